@@ -1,4 +1,7 @@
 //! `[compare]`: the arms of a comparison, what each one changes, and the order of their trials.
+//!
+//! An arm is one variant of the experiment, such as the old or the new version of a service. The first arm is the
+//! baseline. A gate is a difference from the baseline that fails the comparison: `p99 > +10%`.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Gate;
@@ -15,7 +18,7 @@ use crate::{choices, keys};
 pub struct Compare {
     /// Names of the arms, as `--against` takes them.
     pub arms: Vec<String>,
-    /// The changes of each arm, as for `--set`; empty if the name of the arm says it.
+    /// The overrides of each arm as `(key, value)`, as for `--set`. Empty if the file only lists the names of arms.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Vec<(String, String)>>,
     /// In which order trials of the arms follow each other.

@@ -52,7 +52,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// With an article, for messages.
+    /// The name of the value's type with an article, for messages: "a string".
     pub(crate) const fn describe(&self) -> &'static str {
         match self {
             Self::Text { .. } => "a string",
@@ -120,15 +120,19 @@ impl Node {
     }
 
     /// Reports a diagnostic about this string at its place in the file.
-    pub fn report(&self, found: Diagnostic, diagnostics: &mut Diagnostics) {
-        let span = found
+    pub fn report(&self, diagnostic: Diagnostic, diagnostics: &mut Diagnostics) {
+        let span = diagnostic
             .span
             .unwrap_or(Span::new(0, self.text().map_or(0, str::len)));
-        let mut draft = diagnostics.at(&self.inside(span.start, span.end), &found.code, found.message);
-        if let Some(label) = found.label {
+        let mut draft = diagnostics.at(
+            &self.inside(span.start, span.end),
+            &diagnostic.code,
+            diagnostic.message,
+        );
+        if let Some(label) = diagnostic.label {
             draft = draft.label(label);
         }
-        if let Some(help) = found.help {
+        if let Some(help) = diagnostic.help {
             draft.help(help);
         }
     }
@@ -163,7 +167,7 @@ impl Document {
             );
         }
         Self {
-            entries: entries(table.get_ref(), source),
+            entries: convert_table(table.get_ref(), source),
         }
     }
 }
@@ -196,7 +200,7 @@ pub(crate) fn override_value(key: &str, text: &str) -> Node {
         set: Some(format!("{key}={text}")),
     };
     let mut node = match DeValue::parse(text) {
-        Ok(value) if !matches!(value.get_ref(), DeValue::Datetime(_)) => node(&value, text),
+        Ok(value) if !matches!(value.get_ref(), DeValue::Datetime(_)) => convert_value(&value, text),
         _ => Node {
             place: Place::default(),
             value: Value::Text {
@@ -225,27 +229,27 @@ fn relocate(node: &mut Node, place: &Place) {
     }
 }
 
-fn place<T>(spanned: &Spanned<T>) -> Place {
+fn place_of<T>(spanned: &Spanned<T>) -> Place {
     let span = spanned.span();
     Place::in_file(Span::new(span.start, span.end))
 }
 
-fn entries(table: &DeTable<'_>, source: &str) -> Vec<Entry> {
+fn convert_table(table: &DeTable<'_>, source: &str) -> Vec<Entry> {
     let mut entries: Vec<Entry> = table
         .iter()
         .map(|(key, value)| Entry {
             key: key.get_ref().to_string(),
-            key_place: place(key),
-            node: node(value, source),
+            key_place: place_of(key),
+            node: convert_value(value, source),
         })
         .collect();
     entries.sort_by_key(|entry| entry.key_place.span);
     entries
 }
 
-/// The depth is limited by the TOML parser, to 80 levels.
-fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
-    let place = place(spanned);
+/// Converts a value of the TOML parser. The recursion is bounded, since that parser allows only 80 levels.
+fn convert_value(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
+    let place = place_of(spanned);
     let value = match spanned.get_ref() {
         DeValue::String(text) => {
             let start = place.span.and_then(|span| verbatim_start(source, span, text));
@@ -261,8 +265,8 @@ fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
         DeValue::Float(number) => Value::Float(number.as_str().parse().unwrap_or(f64::NAN)),
         DeValue::Boolean(flag) => Value::Boolean(*flag),
         DeValue::Datetime(_) => Value::Datetime,
-        DeValue::Array(items) => Value::Array(items.iter().map(|item| node(item, source)).collect()),
-        DeValue::Table(table) => Value::Table(entries(table, source)),
+        DeValue::Array(items) => Value::Array(items.iter().map(|item| convert_value(item, source)).collect()),
+        DeValue::Table(table) => Value::Table(convert_table(table, source)),
     };
     Node { place, value }
 }

@@ -1,4 +1,8 @@
-//! Makes a plan of an experiment: draws the loads, merges them by due time and numbers the requests; dates the faults.
+//! Expands an experiment into the plan of a trial: computes when each request is due, merges the loads by due time,
+//! numbers the requests, and schedules the faults.
+//!
+//! The target is either a user's service or the built-in system of a plug-in. A service's requests are generated on
+//! demand; a plug-in's are stored in the plan with their payloads.
 
 use tally_base::nanos;
 use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
@@ -23,7 +27,7 @@ impl Plan {
             loads: Vec::with_capacity(experiment.loads.len()),
             schedule: experiment
                 .service()
-                .map(|service| generate(experiment, service).into())
+                .map(|service| service_arrivals(experiment, service).into())
                 .unwrap_or_default(),
             closed: Vec::new(),
             faults: fault::plan(
@@ -49,9 +53,9 @@ impl Plan {
                     },
                     extension: load.extension.clone(),
                 }),
-                // `generate` has already scheduled the open-loop requests of a service.
+                // `service_arrivals` has already scheduled the open-loop requests of a service.
                 None if experiment.service().is_some() => {}
-                None => add_requests(experiment, index, load, format, &mut plan.schedule),
+                None => add_plugin_requests(experiment, index, load, format, &mut plan.schedule),
             }
             let generated = plan.schedule.generated().of_loads(&[index as u16]).count();
             plan.loads.push(PlannedLoad {
@@ -109,7 +113,8 @@ fn arrivals(experiment: &Experiment, load: &Load) -> Arrivals {
     )
 }
 
-fn generate(experiment: &Experiment, service: &Service) -> Generated {
+/// The due times of a service's open-loop loads. A closed-loop load keeps its index, with no arrivals.
+fn service_arrivals(experiment: &Experiment, service: &Service) -> Generated {
     let loads = experiment.loads.iter().zip(&service.loads).map(|(load, spec)| {
         let count = match load.pattern.users() {
             Some(_) => 0,
@@ -121,7 +126,13 @@ fn generate(experiment: &Experiment, service: &Service) -> Generated {
 }
 
 /// Adds the requests of a plug-in's load, up to [`MAX_REQUESTS`] in all.
-fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Format, schedule: &mut Schedule) {
+fn add_plugin_requests(
+    experiment: &Experiment,
+    index: u32,
+    load: &Load,
+    format: &Format,
+    schedule: &mut Schedule,
+) {
     let phases = experiment.phases;
     let room = (MAX_REQUESTS as usize).saturating_sub(schedule.len());
     let expected = load.pattern.expected_requests(phases.warmup, phases.measure) as usize;

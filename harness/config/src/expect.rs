@@ -138,7 +138,7 @@ pub(crate) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Option<Expectation> {
     let keys = &table.keys;
-    let when = when(&keys.when, &table.place_of("when"), faults, diagnostics);
+    let when = parse_when(&keys.when, &table.place_of("when"), faults, diagnostics);
     if !keys.abort {
         let help = "remove it, or add `abort = true`";
         table.no_effect(&["grace"], "without `abort = true`", help, diagnostics);
@@ -178,7 +178,8 @@ pub(crate) fn read(
     })
 }
 
-fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostics) -> Option<When> {
+/// Parses a value of `when`, such as `steady` or `during:crash`, and checks that the fault it refers to exists.
+fn parse_when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostics) -> Option<When> {
     let (word, fault) = text
         .split_once(':')
         .map_or((text, None), |(word, fault)| (word, Some(fault)));
@@ -192,7 +193,7 @@ fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostic
         ("after", fault) => When::After(fault.map(str::to_owned)),
         _ => {
             let help = match did_you_mean(word, words) {
-                Some(near) if near != word => format!("did you mean `{near}`?"),
+                Some(suggestion) if suggestion != word => format!("did you mean `{suggestion}`?"),
                 _ => format!("one of {}, during:FAULT, after:FAULT", words.join(", ")),
             };
             diagnostics
@@ -213,7 +214,7 @@ fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostic
     let help = match name {
         None if faults.is_empty() => "add a `[[fault]]`, or leave `when` out".to_owned(),
         Some(name) if !faults.contains(&name.as_str()) => match did_you_mean(name, faults.iter().copied()) {
-            Some(near) => format!("did you mean `{word}:{near}`?"),
+            Some(suggestion) => format!("did you mean `{word}:{suggestion}`?"),
             None if faults.is_empty() => "this file has no faults".to_owned(),
             None => format!("the faults are {}", faults.join(", ")),
         },

@@ -45,8 +45,8 @@ impl Serialize for Experiment {
     }
 }
 
-/// Only from JSON. The derived code is large and generic, so every crate that reads an experiment would compile and optimise it
-/// again. Through the text, this crate compiles it once.
+/// Supports only JSON. The derived code is large and generic, so every crate that reads an experiment would compile it
+/// again. Passing the raw JSON text to a non-generic function compiles it only once, in this crate.
 impl<'de> Deserialize<'de> for Experiment {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = Box::<RawValue>::deserialize(deserializer)?;

@@ -51,35 +51,35 @@ fn write_requests(
     out: &mut String,
 ) -> std::fmt::Result {
     writeln!(out, "\nRequests of one trial")?;
-    for (index, (planned, sends)) in plan.loads.iter().zip(&target.loads).enumerate() {
+    for (index, (planned, description)) in plan.loads.iter().zip(&target.loads).enumerate() {
         let is_scenario = experiment
             .service()
             .is_some_and(|service| service.loads[index].scenario.is_some());
-        let fixed = experiment
+        let fixed_iterations = experiment
             .service()
             .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
         let count = match planned.pattern {
-            _ if let Some(count) = fixed => format!("{count} iterations"),
+            _ if let Some(count) = fixed_iterations => format!("{count} iterations"),
             Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
             _ if is_scenario => format!("{} iterations", planned.requests),
             _ => format!("{} requests", planned.requests),
         };
         writeln!(
             out,
-            "  {}: {count}, {}; {sends}",
+            "  {}: {count}, {}; {description}",
             planned.name,
             planned.pattern.describe(format_duration)
         )?;
     }
 
-    let needs = match experiment.service() {
+    let resource_estimate = match experiment.service() {
         Some(service) => resources::estimate(&experiment.loads, service, plan),
         None => {
             let bytes = plan.open_requests() * BYTES_PER_REQUEST * u64::from(experiment.trials);
             format!("about {} KiB of history on disk", bytes.div_ceil(1_024))
         }
     };
-    writeln!(out, "  {} in all, {needs}", plan.open_requests())
+    writeln!(out, "  {} in all, {resource_estimate}", plan.open_requests())
 }
 
 fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
@@ -267,7 +267,11 @@ fn inconclusive_reasons(experiment: &Experiment, plan: &Plan, target: Explanatio
         ));
     }
     reasons.extend(target.inconclusive);
-    for expectation in experiment.expectations.iter().filter(|one| !one.is_default) {
+    for expectation in experiment
+        .expectations
+        .iter()
+        .filter(|expectation| !expectation.is_default)
+    {
         if plan.windows(&expectation.when).is_empty() {
             reasons.push(format!(
                 "`{}` is about `{}`, which is empty in this plan",

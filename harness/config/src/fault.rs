@@ -1,4 +1,7 @@
 //! The faults of an experiment, and when each of them occurs.
+//!
+//! A fault occurs once, or repeats with `every`. Faults that name the same `schedule` share one series of time slots,
+//! and each slot goes to one of them at random. A victim is a process or node that a fault is injected into.
 
 use std::time::Duration;
 
@@ -41,7 +44,8 @@ impl Fault {
         std::iter::successors(Some(first), next).take_while(fits)
     }
 
-    /// The longest time from the fault's due time to its end: its length, plus any wait for a successor.
+    /// The longest time from the fault's due time to its end: its length, plus any wait for another node to take over
+    /// the victim's role (`successor_within`).
     pub(crate) fn span(&self) -> Duration {
         self.length
             .saturating_add(self.selector.successor_within.unwrap_or_default())
@@ -73,17 +77,19 @@ impl Fault {
             return slots.collect();
         };
         let mut random = Stream::new(seed, schedule, "schedule");
-        let mut undrawn = Vec::new();
-        let is_drawn = |_: &Duration| {
+        let mut undrawn: Vec<&Self> = Vec::new();
+        let mut starts = Vec::new();
+        // All members draw the same random sequence, so they agree on who gets each slot.
+        for slot in slots {
             if undrawn.is_empty() {
-                undrawn = members.clone();
+                undrawn.clone_from(&members);
             }
-            undrawn
-                .swap_remove(random.below(undrawn.len() as u64) as usize)
-                .name
-                == self.name
-        };
-        slots.filter(is_drawn).collect()
+            let drawn = undrawn.swap_remove(random.below(undrawn.len() as u64) as usize);
+            if drawn.name == self.name {
+                starts.push(slot);
+            }
+        }
+        starts
     }
 }
 

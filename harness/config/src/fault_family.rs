@@ -1,4 +1,7 @@
 //! How a kind of fault declares its names and keys. This crate knows no kind itself: a [`Format`](crate::Format) lists them.
+//!
+//! A family is one Rust type that implements one or more values of `kind` in `[[fault]]`. It parses the keys of those
+//! kinds, and is also the action that a run carries out.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -118,7 +121,7 @@ impl FaultTable<'_> {
     }
 }
 
-/// The entry of a [`FaultFamily`] in a list of them.
+/// A [`FaultFamily`] with its type erased, so that different families fit into one list.
 #[derive(Clone, Copy, Debug)]
 pub struct FaultEntry {
     pub(crate) kinds: &'static [KindInfo],
@@ -175,7 +178,7 @@ pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
     for key in families.iter().flat_map(|family| family.keys) {
         match keys.iter_mut().find(|known| known.name == key.name) {
             Some(shared) => shared.help = format!("{} {}", shared.help, key.help).leak(),
-            // Only the family's own kinds can require it.
+            // The key is optional in `[[fault]]`, because only the kinds of this family need it.
             None => keys.push(Key {
                 required: false,
                 ..*key

@@ -1,4 +1,7 @@
 //! What each kind of target declares about faults: its capabilities, and how a fault selects its victims.
+//!
+//! The target is the system under test. A capability is a class of faults that it supports, such as disk faults.
+//! Victims are the programs, nodes or pods that a fault is injected into.
 
 use std::time::Duration;
 
@@ -17,7 +20,7 @@ pub trait FaultTarget {
     /// Its capabilities. A file may use the kinds of fault that need one of them.
     fn capabilities(&self) -> &'static [Capability];
 
-    /// The keys by which its victims are selected, and the hint for those of other targets.
+    /// The keys that select victims on this target, and the help text to show if a file uses another target's keys.
     fn selector_keys(&self) -> (&'static [&'static str], &'static str);
 
     /// Reads the victims of a fault; `kind` is none if the table has no valid one.
@@ -32,7 +35,11 @@ pub trait FaultTarget {
     /// Describes the victims of a selector for `tally explain`.
     fn describe(&self, selector: &Selector) -> String {
         if let Some(role) = &selector.node_role {
-            let when = selector.successor_within.map_or("", |_| " once it changes hands");
+            let when = if selector.successor_within.is_some() {
+                " once it changes hands"
+            } else {
+                ""
+            };
             return format!(
                 "{} of {}, by the role {role}{when}",
                 selector.pick.name(),
@@ -124,6 +131,19 @@ impl Service {
     }
 }
 
+/// Whether both faults stop a process and neither can choose another victim, or both are disk faults. A process or a
+/// disk can fail in only one way at a time.
+fn compete_for_victim(one: &Fault, other: &Fault) -> bool {
+    let both_stop_fixed_victims = [one, other].iter().all(|fault| {
+        let has_choice = fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
+        fault.kind.info().stops_process && !has_choice
+    });
+    let both_hit_disk = [one, other]
+        .iter()
+        .all(|fault| fault.kind.info().needs == Capability::Disk);
+    both_stop_fixed_victims || both_hit_disk
+}
+
 impl FaultTarget for Service {
     fn noun(&self) -> &'static str {
         self.kind().noun
@@ -134,30 +154,18 @@ impl FaultTarget for Service {
     }
 
     fn may_overlap(&self, one: &Fault, other: &Fault) -> bool {
-        let stops_victim = |fault: &Fault| fault.kind.info().stops_process;
-        let is_disk_fault = |fault: &Fault| fault.kind.info().needs == Capability::Disk;
-        let has_choice_of_victims =
-            |fault: &Fault| fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
         let roles = one
             .selector
             .node_role
             .as_ref()
             .zip(other.selector.node_role.as_ref());
-        // Two faults compete if both stop a process and neither can choose another victim, or if both are disk faults:
-        // a process or a disk can fail in only one way at a time.
-        let compete = stops_victim(one)
-            && stops_victim(other)
-            && !has_choice_of_victims(one)
-            && !has_choice_of_victims(other)
-            || is_disk_fault(one) && is_disk_fault(other);
-        let is_step = |fault: &Fault| fault.kind.info().needs == Capability::Steps;
+        let have_different_roles = roles.is_some_and(|(one, other)| one != other);
+        let have_different_kinds = one.kind.name() != other.kind.name();
+
         // Request faults can be told apart, because each one counts the requests that it affects.
-        let is_request_fault = |fault: &Fault| fault.kind.info().needs == Capability::Requests;
-        // Other faults may overlap if they hit different roles, or if they differ in kind and do not compete.
-        is_step(one)
-            || is_request_fault(one)
-            || roles.is_some_and(|(one, other)| one != other)
-            || one.kind.name() != other.kind.name() && !compete
+        matches!(one.kind.info().needs, Capability::Steps | Capability::Requests)
+            || have_different_roles
+            || (have_different_kinds && !compete_for_victim(one, other))
     }
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
@@ -214,11 +222,12 @@ impl FaultTarget for Service {
         let mut among = Vec::new();
         for name in &names {
             let nodes = self.nodes_of(name);
-            for name in nodes
-                .iter()
-                .map(|node| &node.name)
-                .chain(nodes.is_empty().then_some(name))
-            {
+            let candidates: Vec<&String> = if nodes.is_empty() {
+                vec![name]
+            } else {
+                nodes.iter().map(|node| &node.name).collect()
+            };
+            for name in candidates {
                 if !among.contains(name) {
                     among.push(name.clone());
                 }

@@ -1,4 +1,7 @@
-//! What other crates add to the format of experiment files.
+//! The extension points of the experiment file format.
+//!
+//! Other crates register kinds of fault, protocols and at most one plug-in in a [`Format`], which the parser is then
+//! given. A plug-in supplies a built-in system to test in place of a user's service.
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -147,7 +150,7 @@ pub trait Plugin: Debug + Sync {
     /// Updates the settings that follow from the rest of the experiment, such as its seed.
     fn derive_settings(&self, experiment: &mut Experiment);
 
-    /// Checks an experiment on its system as a whole. `loads` and `faults` are the tables of the experiment's.
+    /// Checks an experiment on its system as a whole. `loads` and `faults` are the tables they were read from.
     fn validate(
         &self,
         experiment: &Experiment,

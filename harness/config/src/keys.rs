@@ -20,7 +20,8 @@ pub const DAY: u64 = 24 * HOUR;
 /// The largest element of [`Kind::Counts`].
 pub(crate) const MAX_COUNT: u32 = 10_000_000;
 
-/// Names that are taken in the runs directory: the link to the newest run, and the directory of comparisons.
+/// Names that an experiment cannot have, because the runs directory uses them for the link to the newest run and for
+/// comparisons.
 pub(crate) const RESERVED: &[&str] = &["latest", "comparisons"];
 
 /// Declares a table of the experiment file as a struct with one field per key.
@@ -76,6 +77,8 @@ macro_rules! keys {
                     // fallback.
                     name: [$($key,)? stringify!($field)][0],
                     kind: [$($kind,)? <$type as $crate::FromValue>::KIND][0],
+                    // The first element applies: true with `required`, false with a `default`, else as the type says.
+                    // `$required` is always empty; a repetition needs a variable to repeat by.
                     required: [
                         $($($required)? true,)?
                         $(stringify!($default).is_empty(),)?
@@ -396,16 +399,16 @@ impl Kind {
 pub const fn join<T: Copy, const N: usize>(parts: &[&[T]]) -> [T; N] {
     let mut all = [parts[0][0]; N];
     let mut part = 0;
-    let mut place = 0;
+    let mut filled = 0;
     while part < parts.len() {
         let mut entry = 0;
         while entry < parts[part].len() {
-            all[place] = parts[part][entry];
-            place += 1;
+            all[filled] = parts[part][entry];
+            filled += 1;
             entry += 1;
         }
         part += 1;
     }
-    assert!(place == N);
+    assert!(filled == N);
     all
 }

@@ -1,4 +1,4 @@
-//! Experiment file to timeline of requests and faults, each with its due time.
+//! Turns an experiment file (TOML) into a plan: a timeline of requests and faults, each with its due time.
 //!
 //! `parse` reads a file and reports every problem at once, with its place and remedy. `Plan::expand` decides what a run
 //! does and when. Both are pure: the same text gives the same plan everywhere.

@@ -30,7 +30,7 @@ pub struct Load {
     pub extension: Extension,
 }
 
-const ONE_LINE: &str = "put the method and path in `request`: `request = \"POST /orders\"`";
+const USE_REQUEST_HINT: &str = "put the method and path in `request`: `request = \"POST /orders\"`";
 
 keys! {
     pub(crate) struct LoadKeys in "[[load]]" {
@@ -55,7 +55,7 @@ keys! {
         "thresholds" | "expect" => "use `[[expect]]` tables for the run, and `check` for each response",
         "if" | "repeat" | "each" | "while" | "until" | "one_of" | "parallel" => "it is a key of a step: `steps = [{ ... }]`",
         "rps" => "use `rate`: `rate = \"50/s\"`",
-        "url" | "path" | "method" => ONE_LINE,
+        "url" | "path" | "method" => USE_REQUEST_HINT,
         "json" => "use `body`: `body = '{\"key\": \"{{ id }}\"}'`",
         "duration" => "`phases`, at the top of the file, sets the duration of every load",
     }
@@ -140,14 +140,15 @@ pub fn amount_keys() -> impl Iterator<Item = &'static str> {
     keys.map(|key| key.name).chain(["pattern", "stages"])
 }
 
-/// Reads the pattern of a load, and its think time unless the pattern holds that.
+/// Reads the arrival pattern of a load and its think time. A constant think time of a closed loop is stored in
+/// `Pattern::Closed` instead, and is returned as `None`.
 pub(crate) fn pattern(
     table: &Table<LoadKeys>,
     is_service: bool,
     diagnostics: &mut Diagnostics,
 ) -> Option<(Pattern, Option<Think>)> {
     let earlier_diagnostics = diagnostics.count();
-    let (mut pattern, key) = if table.has("stages") {
+    let (mut pattern, amount_key) = if table.has("stages") {
         let help = "`stages` set the users or the rate: remove it";
         table.refuse(&["pattern"], help, diagnostics);
         table.refuse_all(PatternKeys::SECTION, help, diagnostics);
@@ -182,10 +183,10 @@ pub(crate) fn pattern(
             "remove it; it needs `users` or `steps`",
             diagnostics,
         );
-    } else if !is_service && (think.is_some() || key == "stages") {
-        let key = if key == "stages" { key } else { "think" };
+    } else if !is_service && (think.is_some() || amount_key == "stages") {
+        let unsupported_key = if amount_key == "stages" { "stages" } else { "think" };
         table.refuse(
-            &[key],
+            &[unsupported_key],
             "stages of users and random think times need a service: add `[target]`",
             diagnostics,
         );
@@ -193,7 +194,7 @@ pub(crate) fn pattern(
 
     if diagnostics.count() == earlier_diagnostics && pattern.is_silent() {
         table
-            .invalid(key, "F0205", "this load never sends anything", diagnostics)
+            .invalid(amount_key, "F0205", "this load never sends anything", diagnostics)
             .label("no requests")
             .help("write a rate above 0");
     }

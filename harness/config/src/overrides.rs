@@ -1,14 +1,17 @@
 //! `--set key=value`: replaces values in the tree before it is checked.
+//!
+//! A key is a dotted path into the parsed TOML document, such as `load.spike.rate`. An element of a list is selected by
+//! its `name` or its index.
 
 use crate::diagnose::{Diagnostics, Place, one_of};
 use crate::document::{Document, Entry, Node, Value, override_value};
 use crate::keys::{Addition, Key, Kind, Section};
 
-/// The longest key, in parts.
-const MAX_PARTS: usize = 8;
+/// The limit on the dot-separated segments of a key.
+const MAX_PATH_SEGMENTS: usize = 8;
 
-/// The keys of the table that a path has reached, so that any spelling of a key finds its entry. A table whose keys the user
-/// chooses has none.
+/// The declared keys of one table along a path. With them, an override of `max-rate` finds the file's `max_rate`. The
+/// list is empty for a table whose keys the user chooses, such as `headers`.
 #[derive(Clone)]
 pub(crate) struct Scope<'a> {
     keys: Vec<Key>,
@@ -91,7 +94,7 @@ pub(crate) fn imply_target(document: &mut Document) {
 
 /// The path that `target.command.N` stands for if the service is a `[[program]]`. `--against` replaces a binary in this way.
 fn program_command_path(document: &Document, key: &str) -> Option<String> {
-    let word = key.strip_prefix("target.command.")?;
+    let argument_index = key.strip_prefix("target.command.")?;
     let value = |key| Some(&entry(&document.entries, key)?.node.value);
     let (Value::Table(target), Value::Array(programs)) = (value("target")?, value("program")?) else {
         return None;
@@ -100,7 +103,7 @@ fn program_command_path(document: &Document, key: &str) -> Option<String> {
         entry(target, "program").map_or_else(|| name_of(programs.last()?), |chosen| chosen.node.text())?;
     entry(target, "command")
         .is_none()
-        .then(|| format!("program.{name}.command.{word}"))
+        .then(|| format!("program.{name}.command.{argument_index}"))
 }
 
 /// Sets `key`, or reports why that is impossible. Unknown keys are reported later, by the reader of the table.
@@ -117,7 +120,7 @@ pub(crate) fn apply(
         span: None,
         set: Some(format!("{key}={value}")),
     };
-    if parts.len() > MAX_PARTS || parts.iter().any(|part| part.is_empty()) {
+    if parts.len() > MAX_PATH_SEGMENTS || parts.iter().any(|part| part.is_empty()) {
         diagnostics
             .at(&place, "F0211", "this is not a key of an experiment")
             .help("write the path of a value, such as `--set phases.measure=1m`");
@@ -223,7 +226,7 @@ fn set(
     }
 }
 
-/// Reaches one table of a list by its number or its name.
+/// Like `set`, within the list named `list`. The first of `parts` selects an element by index or by name.
 fn set_in_list(
     items: &mut [Node],
     scope: &Scope<'_>,

@@ -1,4 +1,7 @@
-//! What the expectations of a file promise about availability.
+//! Derives from an experiment's expectations the limits by which outages and recoveries are judged.
+//!
+//! These limits are called promises: the error budget and the latency limit of each load, and the deadline by which the
+//! service must recover from a fault. For example, `success_rate >= 95%` gives an error budget of 5%.
 
 use std::time::Duration;
 
@@ -8,15 +11,16 @@ use tally_history::{LoadPromises, Promises, Window};
 use crate::{Expectation, Experiment, Limit, Plan, When};
 
 /// However short the drain phase is, a service gets this long to serve again: enough for the elections of common stores.
-const SHORTEST_DEADLINE: Duration = Duration::from_secs(10);
+const MIN_RECOVERY_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The most iterations per second, or users, with which a load goes on after its end. One process sends them, even with agents.
+/// The limit on iterations per second, or on users, while a load continues past its planned end to see whether an
+/// outage ends. A single process sends that load, even in a distributed run.
 pub const MAX_OVERTIME_PACE: u32 = 1_000;
 
 impl Plan {
     /// How long the service may take to recover once a fault has ended, unless the file expects a `time_to_recover`.
     pub fn default_deadline(&self) -> Duration {
-        self.phases.drain.max(SHORTEST_DEADLINE)
+        self.phases.drain.max(MIN_RECOVERY_DEADLINE)
     }
 }
 
@@ -35,7 +39,7 @@ impl Experiment {
                     .as_ref()
                     .is_none_or(|name| *name == load.name);
                 if applies && expectation.selection.node.is_none() {
-                    loosen(&mut promises, expectation);
+                    loosen_limits(&mut promises, expectation);
                 }
             }
             promises
@@ -46,7 +50,7 @@ impl Experiment {
                 from: plan.measure_start(),
                 to: plan.measure_end(),
             },
-            recovery: self.deadline(plan),
+            recovery: self.recovery_deadline(plan),
             is_pinned: self
                 .service()
                 .is_some_and(|service| service.client.follow.is_none()),
@@ -56,7 +60,7 @@ impl Experiment {
 
     /// The time allowed for a recovery, in nanoseconds: the longest limit on `time_to_recover`. Unless a limit covers
     /// all loads and faults, it is at least the default deadline.
-    fn deadline(&self, plan: &Plan) -> Option<u64> {
+    fn recovery_deadline(&self, plan: &Plan) -> Option<u64> {
         let mut longest = 0;
         let mut covers_all = false;
         for expectation in &self.expectations {
@@ -79,7 +83,7 @@ impl Experiment {
 
 /// Raises the load's error budget and latency limit to those of `expectation`. The loosest limits are kept, because a
 /// stricter expectation is still checked separately.
-fn loosen(promises: &mut LoadPromises, expectation: &Expectation) {
+fn loosen_limits(promises: &mut LoadPromises, expectation: &Expectation) {
     let covers_recovery =
         !matches!(expectation.when, When::Before | When::During(_)) && expectation.selection.status.is_none();
     for limit in expectation.condition.limits() {

@@ -69,7 +69,7 @@ pub fn parse_variant(
     let mut diagnostics = Diagnostics::default();
     let mut document = Document::parse(source, &mut diagnostics);
     let scope = Scope::new(FileKeys::SECTION, &format.additions);
-    let set_all = |document: &mut Document, diagnostics: &mut Diagnostics| {
+    let apply_overrides = |document: &mut Document, diagnostics: &mut Diagnostics| {
         for (key, value) in overrides {
             overrides::apply(document, &scope, key, value, diagnostics);
         }
@@ -78,14 +78,15 @@ pub fn parse_variant(
     let mut variants = Vec::new();
     if diagnostics.count() == 0 {
         overrides::imply_target(&mut document);
-        set_all(&mut document, &mut diagnostics);
+        apply_overrides(&mut document, &mut diagnostics);
         let tables = document
             .entries
             .extract_if(.., |entry| scope.variants().any(|name| name == entry.key));
         for changes in tables.collect::<Vec<_>>() {
             let mut changed = document.clone();
             overrides::merge(&mut changed, &scope, &changes, &mut diagnostics);
-            set_all(&mut changed, &mut diagnostics);
+            // Applied again, so that the overrides take precedence over the variant.
+            apply_overrides(&mut changed, &mut diagnostics);
             variants.push((changes.key, changed));
         }
     }

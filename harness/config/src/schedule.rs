@@ -1,5 +1,7 @@
-//! The open-loop requests of a plan. Those of a plug-in are stored with their payloads, a million in 60 MiB. Those of a service
-//! have none, and are [`Generated`].
+//! The open-loop requests of a plan, in the order they are due.
+//!
+//! Requests to a plug-in's built-in system are stored with their payloads; a million take 60 MiB. Requests to a user's
+//! service have no payload here, so they are [`Generated`] on demand.
 //!
 //! In `plan.json` the schedule is a list of [`PlannedRequest`]s.
 

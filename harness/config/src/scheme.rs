@@ -1,4 +1,5 @@
-//! What it takes to read an experiment file for a protocol outside the HTTP family.
+//! Describes a protocol other than HTTP and gRPC, such as Redis or PostgreSQL, to the parser of experiment files: its
+//! URL schemes, its default port and the syntax of its requests.
 
 use tally_request::{ParseError, Request, Syntax, Template, separate_lines};
 
@@ -25,7 +26,7 @@ pub struct Scheme {
     pub unsupported: &'static [(&'static [&'static str], &'static str)],
     /// Whether a word in upper case names a command, so that a line which begins with it needs no `;` before it.
     pub is_command: Option<fn(&str) -> bool>,
-    /// What else a request must observe.
+    /// An additional, protocol-specific check of a request.
     pub rule: Option<Rule>,
 }
 
@@ -33,7 +34,7 @@ impl Scheme {
     /// The name of the protocol that the key `driver` selects.
     pub const DRIVER: &str = "driver";
 
-    /// A protocol of words, without TLS.
+    /// A protocol without TLS whose commands are lists of words, such as `SET key value`.
     pub const fn new(names: &'static [&'static str], port: u16) -> Self {
         Self {
             names,
@@ -51,6 +52,7 @@ impl Scheme {
         self.names.contains(&name) || self.secure_names.contains(&name)
     }
 
+    /// Parses a request of one or more commands, and rejects the commands that Tally does not support.
     pub(crate) fn parse(&self, text: &str) -> Result<Request, ParseError> {
         // A word in lower case can begin a command only if the first command has lower case too, and the word has no
         // dot. Among commands in upper case, a word such as `type` is an argument.

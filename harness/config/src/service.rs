@@ -220,10 +220,12 @@ impl Service {
 
     /// The path of a file that the experiment names: in its directory, or among the copies of a stored run.
     pub fn file(&self, named: &Path) -> PathBuf {
-        let beside = self.folder.join(named);
+        let original = self.folder.join(named);
         let copy = named.file_name().map(|name| self.folder.join(COPIES).join(name));
-        copy.filter(|copy| !beside.exists() && copy.exists())
-            .unwrap_or(beside)
+        match copy {
+            Some(copy) if !original.exists() && copy.exists() => copy,
+            _ => original,
+        }
     }
 
     /// The file with Kubernetes objects that is applied for each trial.
@@ -304,11 +306,12 @@ impl Service {
         fingerprint.finish()
     }
 
-    /// The checks of responses to `load`, or with `after` its read-backs.
+    /// The checks that apply to `load`. With `after`, these are its read-backs, which read acknowledged writes again;
+    /// otherwise they are the checks of its own responses.
     pub fn checks_of(&self, load: &str, after: bool) -> impl Iterator<Item = &ServiceCheck> {
-        let fits = move |check: &&ServiceCheck| {
-            check.after.is_some() == after && check.load.as_deref().is_none_or(|own| own == load)
+        let applies = move |check: &&ServiceCheck| {
+            check.after.is_some() == after && check.load.as_deref().is_none_or(|name| name == load)
         };
-        self.checks.iter().filter(fits)
+        self.checks.iter().filter(applies)
     }
 }

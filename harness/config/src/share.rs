@@ -1,4 +1,5 @@
-//! One agent's part of the plan: every n-th request, so that all parts together are the whole plan.
+//! Divides the requests of a plan among agents, the load generators of a distributed run. Each of n agents sends every
+//! n-th request.
 //!
 //! Requests are numbered by due time, so all agents have the same load at every moment.
 

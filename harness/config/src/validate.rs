@@ -18,7 +18,7 @@ use crate::units::format_duration;
 use crate::{Experiment, Format, Function};
 
 /// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
-const FEWEST_TRIALS: u32 = 6;
+const MIN_TRIALS: u32 = 6;
 
 /// The places in the file of values that are checked against each other.
 #[derive(Default)]
@@ -56,7 +56,7 @@ pub(crate) fn check(
     if let Some(target) = format.fault_target(experiment.service()) {
         faults::check(experiment, target, &places.faults, diagnostics);
     }
-    check_amount(experiment, places, diagnostics);
+    check_request_limit(experiment, places, diagnostics);
     if let Some(service) = experiment.service() {
         checks::check(experiment, service, places, diagnostics);
         service::check(experiment, service, places, diagnostics);
@@ -83,30 +83,30 @@ fn check_unique<'a>(
 
 fn check_bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let measure = experiment.phases.measure;
-    for (load, place) in experiment.loads.iter().zip(&places.loads) {
+    for (load, table) in experiment.loads.iter().zip(&places.loads) {
         let Pattern::Burst { at, length, .. } = load.pattern else {
             continue;
         };
-        let [begin, phase, left] = [at, measure, measure.saturating_sub(at)].map(format_duration);
+        let [begin, phase, remaining] = [at, measure, measure.saturating_sub(at)].map(format_duration);
         if at >= measure {
             let message = format!("the burst begins {begin} into a measure phase of {phase}");
-            place
+            table
                 .invalid("at", "F0604", message, diagnostics)
                 .label("never happens")
                 .help("`at` counts from the start of the measure phase");
         } else if at.saturating_add(length) > measure {
             let message = format!("the burst ends after the measure phase of {phase}");
-            place
+            table
                 .invalid("for", "F0604", message, diagnostics)
                 .label("cut off")
-                .help(format!("at most {left} are left after `at`"));
+                .help(format!("at most {remaining} are left after `at`"));
         }
     }
 }
 
 fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
-    for (load, place) in experiment.loads.iter().zip(&places.loads) {
+    for (load, table) in experiment.loads.iter().zip(&places.loads) {
         let length: Duration = match &load.pattern {
             Pattern::Stages { stages } => stages.iter().map(|stage| stage.length).sum(),
             Pattern::Users { stages } => stages.iter().map(|stage| stage.length).sum(),
@@ -118,7 +118,7 @@ fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
                 "the stages take {}, and end after the measure phase",
                 format_duration(length)
             );
-            place
+            table
                 .invalid("stages", "F0604", message, diagnostics)
                 .label("cut off")
                 .help(format!(
@@ -129,7 +129,7 @@ fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
     }
 }
 
-fn check_amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+fn check_request_limit(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
     let requests_of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
     let total = experiment
@@ -166,10 +166,11 @@ fn as_requests(experiment: &Experiment, index: usize, arrivals: u64) -> u64 {
     })
 }
 
+/// Reports a comparison with too few trials, and a percentile with too few requests.
 fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     // A number of trials from `--set` is meant for this run only.
-    let is_of_file = places.trials.set.is_none();
-    if experiment.compare.is_some() && experiment.trials < FEWEST_TRIALS && is_of_file {
+    let is_from_file = places.trials.set.is_none();
+    if experiment.compare.is_some() && experiment.trials < MIN_TRIALS && is_from_file {
         diagnostics
             .at(
                 &places.trials,
@@ -178,10 +179,11 @@ fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut 
             )
             .label("too few")
             .help(format!(
-                "a 95 % interval needs at least {FEWEST_TRIALS}: write `trials = 10`"
+                "a 95 % interval needs at least {MIN_TRIALS}: write `trials = 10`"
             ));
     }
 
+    // The number of requests of a closed loop is not known in advance.
     if experiment.loads.iter().any(|load| load.pattern.users().is_some()) {
         return;
     }

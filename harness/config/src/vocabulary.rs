@@ -85,10 +85,11 @@ pub fn vocabulary(format: &Format) -> Vec<Meaning> {
 /// What a name means: a value, a key with or without its tables (`url`, `target.url`), a metric, an error code. Aliases
 /// are found too.
 pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
-    let percentile = name
+    let is_percentile = name
         .strip_prefix('p')
         .is_some_and(|share| share.parse::<f64>().is_ok());
-    let name = if percentile { FUNCTIONS[0].0 } else { name };
+    // All percentiles share the first entry, `p99`.
+    let name = if is_percentile { FUNCTIONS[0].0 } else { name };
     // A value such as `fixed-3` is listed as `fixed-N`.
     let numbered = name
         .rsplit_once('-')
@@ -109,9 +110,9 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
             } else {
                 None
             };
-            let own = table.and_then(|table| name.strip_prefix(table)).unwrap_or(name);
+            let unqualified_name = table.and_then(|table| name.strip_prefix(table)).unwrap_or(name);
             let mut spellings = meaning.aliases.iter().map(String::as_str).chain([meaning.name]);
-            spellings.any(|spelling| spelling.eq_ignore_ascii_case(own))
+            spellings.any(|spelling| spelling.eq_ignore_ascii_case(unqualified_name))
                 || numbered.as_deref() == Some(meaning.name)
         })
         .chain(other.map(|word| Meaning::of("Not a metric", "", word)))
@@ -191,8 +192,8 @@ fn collect_meanings(
     values: &mut Vec<Meaning>,
     keys: &mut Vec<Meaning>,
 ) {
-    let own = section.all_keys(&format.additions);
-    for key in &own {
+    let section_keys = section.all_keys(&format.additions);
+    for key in &section_keys {
         let place = format!("{path}{}", key.name);
         let topic = topics.iter().find(|(known, _)| *known == place);
         let topic = topic.map_or_else(
@@ -225,7 +226,7 @@ fn collect_meanings(
         });
     }
 
-    for key in &own {
+    for key in &section_keys {
         for inner in key.kind.tables() {
             collect_meanings(
                 inner,

@@ -54,6 +54,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
                 .map(|fault| fault.start)
                 .min()
                 .unwrap_or(measure.end);
+            // If the measure phase opens with a fault, the warm-up serves as the time before it.
             let start = if first > measure.start { measure.start } else { 0 };
             vec![Window { start, end: first }]
         }

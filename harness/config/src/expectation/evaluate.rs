@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use tally_condition::Comparator;
 
-use super::interval::{Interval, join};
+use super::interval::{Interval, all_hold, any_holds};
 use super::{Clause, Comparison, Condition, MetricRef, Term, Unit};
 
 /// The result of evaluating an expectation.
@@ -22,22 +22,36 @@ impl Condition {
     pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Evaluation {
         let evaluate = |clause: &Clause| match clause {
             Clause::Compare(comparison) => comparison.evaluate(lookup),
-            Clause::Any { any } => {
-                Evaluation::join(any.iter().map(|one| one.evaluate(lookup)).collect(), true)
-            }
+            Clause::Any { any } => Evaluation::any(
+                any.iter()
+                    .map(|alternative| alternative.evaluate(lookup))
+                    .collect(),
+            ),
         };
-        Evaluation::join(self.clauses.iter().map(evaluate).collect(), false)
+        Evaluation::all(self.clauses.iter().map(evaluate).collect())
     }
 }
 
 impl Evaluation {
-    fn join(all: Vec<Self>, deciding: bool) -> Self {
-        let held = join(all.iter().map(|one| one.held), deciding);
-        let shown: Vec<String> = all.into_iter().map(|one| one.shown).collect();
+    /// Combines the results of clauses that are joined by `&&`.
+    fn all(parts: Vec<Self>) -> Self {
         Self {
-            held,
-            shown: shown.join(if deciding { "; " } else { ", " }),
+            held: all_hold(parts.iter().map(|part| part.held)),
+            shown: Self::join_texts(parts, ", "),
         }
+    }
+
+    /// Combines the results of alternatives that are joined by `||`.
+    fn any(parts: Vec<Self>) -> Self {
+        Self {
+            held: any_holds(parts.iter().map(|part| part.held)),
+            shown: Self::join_texts(parts, "; "),
+        }
+    }
+
+    fn join_texts(parts: Vec<Self>, separator: &str) -> String {
+        let texts: Vec<String> = parts.into_iter().map(|part| part.shown).collect();
+        texts.join(separator)
     }
 }
 
@@ -54,15 +68,15 @@ impl Comparison {
             .unwrap_or(Unit::Number);
         let sides = (self.left.show(left, unit), self.right.show(right, unit));
         let shown = if held == Some(false) {
-            self.missed(sides)
+            self.describe_failure(sides)
         } else {
-            self.measured(sides)
+            self.describe_values(sides)
         };
         Evaluation { held, shown }
     }
 
     /// The measured values. The limit stands in the expectation, which is shown beside them.
-    fn measured(&self, (left, right): (String, String)) -> String {
+    fn describe_values(&self, (left, right): (String, String)) -> String {
         match (&self.left, &self.right) {
             (_, Term::Constant { .. }) => left,
             (Term::Constant { .. }, _) => right,
@@ -71,13 +85,18 @@ impl Comparison {
     }
 
     /// The measured value and the limit it missed.
-    fn missed(&self, (left, right): (String, String)) -> String {
+    fn describe_failure(&self, (left, right): (String, String)) -> String {
         use Comparator::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
-        let turned = matches!(self.left, Term::Constant { .. });
-        let (measured, limit) = if turned { (right, left) } else { (left, right) };
-        let equal = measured.ends_with(&format!("= {limit}"));
-        let word = match (self.comparator, turned) {
-            (Less, false) | (Greater, true) if equal => "allowed less than",
+        let is_limit_first = matches!(self.left, Term::Constant { .. });
+        let (measured, limit) = if is_limit_first {
+            (right, left)
+        } else {
+            (left, right)
+        };
+        // "2 s, allowed 2 s" would look like a pass, so this case spells out that the limit is strict.
+        let prints_as_limit = measured.ends_with(&format!("= {limit}"));
+        let word = match (self.comparator, is_limit_first) {
+            (Less, false) | (Greater, true) if prints_as_limit => "allowed less than",
             (Greater, false) | (Less, true) => "wanted more than",
             (Less | AtMost, false) | (Greater | AtLeast, true) => "allowed",
             (AtLeast, false) | (AtMost, true) => "wanted at least",
@@ -97,7 +116,8 @@ impl Term {
         value.is_finite().then_some(value)
     }
 
-    /// `unit` is that of both sides: `0.99` is 99% beside a share.
+    /// Formats the term with its value. `unit` is the common unit of both sides, so the constant in `success_rate >
+    /// 0.99` is shown as 99%.
     fn show(&self, value: Option<f64>, unit: Unit) -> String {
         match (self, value) {
             (Self::Constant { value, .. }, _) => unit.with_digits(*value),

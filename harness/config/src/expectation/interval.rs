@@ -1,4 +1,6 @@
 //! Decides a condition on metrics that are known only within bounds.
+//!
+//! For example, with a p99 between 1 s and 3 s, `p99(latency) < 5s` is true, and `p99(latency) < 2s` is undecided.
 
 use tally_condition::Comparator;
 
@@ -49,15 +51,24 @@ impl Condition {
     pub fn decide(&self, lookup: Lookup<'_>) -> Option<bool> {
         let clauses = self.clauses.iter().map(|clause| match clause {
             Clause::Compare(comparison) => comparison.decide(lookup),
-            Clause::Any { any } => join(any.iter().map(|one| one.decide(lookup)), true),
+            Clause::Any { any } => any_holds(any.iter().map(|alternative| alternative.decide(lookup))),
         });
-        join(clauses, false)
+        all_hold(clauses)
     }
 }
 
-/// Combines results in three-valued logic, where `None` is unknown: OR if `deciding` is true, AND if it is false. One
-/// result that equals `deciding` settles the outcome, even if others are unknown.
-pub(super) fn join(results: impl Iterator<Item = Option<bool>>, deciding: bool) -> Option<bool> {
+/// AND in three-valued logic, where `None` is unknown.
+pub(super) fn all_hold(results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    combine(results, false)
+}
+
+/// OR in three-valued logic, where `None` is unknown.
+pub(super) fn any_holds(results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    combine(results, true)
+}
+
+/// One result that equals `deciding` settles the outcome, even if others are unknown.
+fn combine(results: impl Iterator<Item = Option<bool>>, deciding: bool) -> Option<bool> {
     results.reduce(|a, b| {
         if [a, b].contains(&Some(deciding)) {
             Some(deciding)
@@ -84,6 +95,7 @@ impl Comparison {
 }
 
 impl Term {
+    /// The bounds of the term's value. `None` if data is missing, a divisor may be 0, or a bound is not a number.
     pub(super) fn interval(&self, lookup: Lookup<'_>) -> Option<Interval> {
         let (sign, left, right) = match self {
             Self::Constant { value, .. } => return Some(Interval::exactly(*value)),
@@ -102,10 +114,10 @@ impl Term {
             '*' => left * right,
             _ => left / right,
         });
-        let all = values
+        let bounds = values
             .into_iter()
             .fold(Interval::exactly(values[0]), Interval::including);
-        (!values.iter().any(|value| value.is_nan())).then_some(all)
+        (!values.iter().any(|value| value.is_nan())).then_some(bounds)
     }
 }
 

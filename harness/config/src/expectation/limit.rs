@@ -1,4 +1,7 @@
-//! The plain limits among the clauses of a condition.
+//! Extracts the constant limits on errors, latency and recovery time from a condition.
+//!
+//! For example, `success_rate >= 99%` allows 1% of the requests to fail, and `p95(latency) < 1s` allows 5% of them to
+//! take longer than a second.
 
 use tally_condition::Comparator;
 
@@ -39,7 +42,7 @@ impl Comparison {
             (Term::Constant { value, .. }, Term::Metric(metric)) => (metric, *value, true),
             _ => return None,
         };
-        let (at_most, at_least) = match self.comparator {
+        let (is_upper_bound, is_lower_bound) = match self.comparator {
             Comparator::Less | Comparator::AtMost => (!is_constant_first, is_constant_first),
             Comparator::Greater | Comparator::AtLeast => (is_constant_first, !is_constant_first),
             Comparator::Equal => (true, true),
@@ -51,8 +54,8 @@ impl Comparison {
             return None;
         };
         Some(match (measured, metric.function) {
-            (Metric::SuccessRate, _) if at_least => Limit::Errors(1.0 - value),
-            _ if !at_most => return None,
+            (Metric::SuccessRate, _) if is_lower_bound => Limit::Errors(1.0 - value),
+            _ if !is_upper_bound => return None,
             (Metric::ErrorRate, _) => Limit::Errors(value),
             (Metric::TimeToRecover, Function::Max | Function::Value) => Limit::Recovery(nanos),
             (Metric::Latency, Function::Max) => Limit::Latency { nanos, beyond: 0.0 },

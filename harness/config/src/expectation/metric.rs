@@ -1,4 +1,5 @@
-//! What an expectation asks of a run: a function of a metric, or of two.
+//! A measured value in an expectation: an aggregate function of a metric, as in `p99(latency)`, or of the ratio of two
+//! metrics.
 
 use serde::{Deserialize, Serialize};
 use tally_history::{DurationOf, Form, Function, Metric};
@@ -15,7 +16,7 @@ pub enum Sample {
     Ratio(Metric, Metric),
 }
 
-/// A function of a metric: what a run is asked for.
+/// An aggregate function with its argument, such as `p99(latency)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MetricRef {
     /// The aggregate function.

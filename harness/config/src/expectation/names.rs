@@ -14,7 +14,7 @@ const FUNCTIONS: [&str; 11] = [
 
 /// Reads a metric that is written without a function, such as `lost`. A metric with one value per fault or scale-up
 /// stands for its maximum; other metrics with many values are refused.
-pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
+pub(crate) fn bare_metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
     let metric = metric(name, span, metrics)?;
     let function = match metric.form() {
         Form::Share | Form::Counter | Form::Number | Form::Time => Function::Value,
@@ -34,6 +34,7 @@ pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
     }))
 }
 
+/// Looks up a metric by name. The error suggests what the user probably meant.
 pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metric> {
     if let Some(metric) = metrics.iter().find(|metric| metric.name() == name) {
         return Ok(*metric);
@@ -90,7 +91,7 @@ pub(crate) fn function(name: &str, span: Span) -> Parsed<Function> {
     Ok(function)
 }
 
-/// `p50` to `p99.99`.
+/// Parses `p50` to `p99.99` into hundredths of a percent: `p99.9` is 9,990.
 fn percentile(name: &str, span: Span) -> Parsed<Function> {
     let digits = name
         .strip_prefix('p')
@@ -125,8 +126,8 @@ fn has_single_value(metric: Metric) -> bool {
     )
 }
 
-/// Whether a function can be taken of a sample.
-pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
+/// Checks that the function can be applied to its argument: `rate(refused)` is valid, `rate(latency)` is not.
+pub(crate) fn check_function_applies(metric: MetricRef, span: Span) -> Parsed<()> {
     let wrong = |message: String, help: String| {
         Err(Diagnostic::new("F0502", message)
             .at(span)

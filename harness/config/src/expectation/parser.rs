@@ -1,14 +1,15 @@
-//! Gives the names and functions of a condition their meaning in an expectation, and checks its units.
+//! Turns the syntax tree of a condition into a [`Condition`]: resolves the names of metrics and functions, and checks
+//! that the units match.
 
 use tally_base::{Diagnostic, Span};
 use tally_condition::{Expr, Kind, Quantity};
 use tally_history::Metric;
 
-use super::names::{bare, fits, function, metric};
+use super::names::{bare_metric, check_function_applies, function, metric};
 use super::{Clause, Comparison, Condition, MetricRef, Sample, Term, Unit};
 
 /// The longest condition in bytes.
-const MAX_TEXT: usize = 1_024;
+const MAX_CONDITION_BYTES: usize = 1_024;
 const EXAMPLE: &str = "p99(latency) < 800ms && lost == 0";
 
 type Parsed<T> = Result<T, Diagnostic>;
@@ -19,8 +20,8 @@ type Parsed<T> = Result<T, Diagnostic>;
 ///
 /// A syntax error, or one problem per comparison, each with its place in `text`: `F0501` to `F0509`.
 pub fn parse_condition(text: &str, metrics: &[Metric]) -> Result<Condition, Vec<Diagnostic>> {
-    if text.len() > MAX_TEXT {
-        let message = format!("a condition has at most {MAX_TEXT} bytes");
+    if text.len() > MAX_CONDITION_BYTES {
+        let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
         return Err(vec![
             Diagnostic::new("F0501", message).help("write several expectations"),
         ]);
@@ -55,10 +56,13 @@ fn condition(
                 parts.flat_map(|part| part.clauses).collect()
             }
         }
-        _ => {
-            let read = comparison(expr, negated, metrics).map_err(|diagnostic| diagnostics.push(diagnostic));
-            read.into_iter().map(Clause::Compare).collect()
-        }
+        _ => match comparison(expr, negated, metrics) {
+            Ok(parsed) => vec![Clause::Compare(parsed)],
+            Err(diagnostic) => {
+                diagnostics.push(diagnostic);
+                Vec::new()
+            }
+        },
     };
     Condition { clauses }
 }
@@ -69,7 +73,7 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
     };
     let (left, right) = (term(left, metrics)?, term(right_side, metrics)?);
     if left.unit().together(right.unit()).is_none() {
-        return Err(mismatch(&left, &right, right_side.span));
+        return Err(unit_mismatch(&left, &right, right_side.span));
     }
     let comparator = if negated {
         comparator.negated()
@@ -88,7 +92,7 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
 fn term(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     match &expr.kind {
         Kind::Number(text) => constant(text, expr.span),
-        Kind::Name(name) => bare(name, expr.span, metrics),
+        Kind::Name(name) => bare_metric(name, expr.span, metrics),
         Kind::Call(name, argument) => call(name, expr.head, argument, metrics),
         Kind::Arithmetic(left, sign, right) => {
             arithmetic(*sign, term(left, metrics)?, term(right, metrics)?, expr.head)
@@ -140,7 +144,7 @@ fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Pars
         function: function(name, span)?,
         sample,
     };
-    fits(metric, argument.span).map(|()| Term::Metric(metric))
+    check_function_applies(metric, argument.span).map(|()| Term::Metric(metric))
 }
 
 fn named_metric(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Metric> {
@@ -186,7 +190,7 @@ fn arithmetic(sign: char, left: Term, right: Term, span: Span) -> Parsed<Term> {
     })
 }
 
-fn mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
+fn unit_mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
     let help = match (left.unit(), right.unit()) {
         (Unit::Time, Unit::Number) => format!("write a unit: `{right}ms` or `{right}s`"),
         (Unit::Bytes, Unit::Number) => format!("write a unit: `{right}MiB`"),
@@ -237,8 +241,12 @@ mod tests {
     #[test]
     fn the_length_of_a_condition_is_limited() {
         let parse = |length: usize| parse_condition(&format!("{:length$}", "lost == 0"), &Metric::all(&[]));
-        assert!(parse(MAX_TEXT).is_ok());
-        assert!(parse(MAX_TEXT + 1).unwrap_err()[0].message.contains("at most"));
+        assert!(parse(MAX_CONDITION_BYTES).is_ok());
+        assert!(
+            parse(MAX_CONDITION_BYTES + 1).unwrap_err()[0]
+                .message
+                .contains("at most")
+        );
     }
 
     proptest! {

@@ -1,4 +1,7 @@
 //! Estimates the memory and disk space of a trial of a service. `tests/benchmarks/soak.py` compares them with real runs.
+//!
+//! A read-back reads an acknowledged write again to check that it was kept. A model is a data type, such as a queue,
+//! whose history of operations is checked for consistency.
 
 use tally_consistency::AnyModel;
 
@@ -6,25 +9,25 @@ use crate::{Load, Plan, RequestSpec, Service};
 
 /// Bytes of memory: for any run, for each of its seconds, and for each operation or transaction that a model checks.
 const BASE_MEMORY: f64 = 60e6;
-const SECOND_MEMORY: f64 = 3e3;
-const OPERATION_MEMORY: f64 = 250.0;
-const TRANSACTION_MEMORY: f64 = 850.0;
+const MEMORY_PER_SECOND: f64 = 3e3;
+const MEMORY_PER_OPERATION: f64 = 250.0;
+const MEMORY_PER_TRANSACTION: f64 = 850.0;
 
 /// The read-back works in batches, so its memory grows with the writes only until those are full.
-const READ_MEMORY: f64 = 70.0;
-const MAX_READ_MEMORY: f64 = 65e6;
+const READ_BACK_MEMORY_PER_WRITE: f64 = 70.0;
+const MAX_READ_BACK_MEMORY: f64 = 65e6;
 
 /// Bytes in the run directory: for each second, request, read-back, and operation or transaction of a model.
-const SECOND_RECORD: f64 = 3e3;
-const REQUEST_RECORD: f64 = 17.0;
-const READ_RECORD: f64 = 6.0;
-const OPERATION_RECORD: f64 = 15.0;
-const TRANSACTION_RECORD: f64 = 260.0;
+const RECORD_PER_SECOND: f64 = 3e3;
+const RECORD_PER_REQUEST: f64 = 17.0;
+const RECORD_PER_READ_BACK: f64 = 6.0;
+const RECORD_PER_OPERATION: f64 = 15.0;
+const RECORD_PER_TRANSACTION: f64 = 260.0;
 
 /// Bytes of temporary files: for each request or iteration, each write or read of it, and each change of a scenario's item.
-const ROW_SCRATCH: f64 = 56.0;
-const LEDGER_SCRATCH: f64 = 24.0;
-const ITEM_SCRATCH: f64 = 400.0;
+const SCRATCH_PER_ROW: f64 = 56.0;
+const SCRATCH_PER_WRITE_OR_READ: f64 = 24.0;
+const SCRATCH_PER_ITEM_CHANGE: f64 = 400.0;
 
 /// The bytes that a trial needs in memory, in the run directory (`record`) and in temporary files (`scratch`).
 #[derive(Clone, Copy, Default)]
@@ -39,13 +42,14 @@ impl Needs {
     fn add(&mut self, iterations: f64, load: &Load, spec: &RequestSpec, service: &Service) {
         let scenario = spec.scenario.as_ref();
         let requests = iterations * scenario.map_or(1.0, crate::Scenario::requests_per_iteration);
-        self.record += requests * REQUEST_RECORD;
-        self.scratch += (requests + scenario.map_or(0.0, |_| iterations)) * ROW_SCRATCH;
+        self.record += requests * RECORD_PER_REQUEST;
+        let iteration_rows = if scenario.is_some() { iterations } else { 0.0 };
+        self.scratch += (requests + iteration_rows) * SCRATCH_PER_ROW;
 
         if spec.model.is_some() || spec.register.is_some() {
             let (memory, record) = match spec.model.as_ref().map(|spec| spec.model) {
-                Some(AnyModel::Append(_)) => (TRANSACTION_MEMORY, TRANSACTION_RECORD),
-                _ => (OPERATION_MEMORY, OPERATION_RECORD),
+                Some(AnyModel::Append(_)) => (MEMORY_PER_TRANSACTION, RECORD_PER_TRANSACTION),
+                _ => (MEMORY_PER_OPERATION, RECORD_PER_OPERATION),
             };
             self.memory += requests * memory;
             self.record += requests * record;
@@ -53,14 +57,18 @@ impl Needs {
 
         let read_backs = service.checks_of(&load.name, true).count() as f64;
         if read_backs > 0.0 {
-            let effects = scenario.map_or(1, |own| {
-                own.steps.iter().filter(|step| step.effect.is_some()).count()
+            let effects = scenario.map_or(1, |scenario| {
+                scenario.steps.iter().filter(|step| step.effect.is_some()).count()
             });
             let writes = iterations * effects as f64;
-            self.memory += (writes * READ_MEMORY).min(MAX_READ_MEMORY);
-            self.record += writes * read_backs * READ_RECORD;
-            self.scratch +=
-                writes * ((1.0 + read_backs) * LEDGER_SCRATCH + scenario.map_or(0.0, |_| ITEM_SCRATCH));
+            self.memory += (writes * READ_BACK_MEMORY_PER_WRITE).min(MAX_READ_BACK_MEMORY);
+            self.record += writes * read_backs * RECORD_PER_READ_BACK;
+            let item_bytes = if scenario.is_some() {
+                SCRATCH_PER_ITEM_CHANGE
+            } else {
+                0.0
+            };
+            self.scratch += writes * ((1.0 + read_backs) * SCRATCH_PER_WRITE_OR_READ + item_bytes);
         }
     }
 
@@ -75,8 +83,8 @@ impl Needs {
 pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String {
     let seconds = plan.measure_end() as f64 / 1e9;
     let mut fixed_needs = Needs {
-        memory: BASE_MEMORY + seconds * SECOND_MEMORY,
-        record: seconds * SECOND_RECORD,
+        memory: BASE_MEMORY + seconds * MEMORY_PER_SECOND,
+        record: seconds * RECORD_PER_SECOND,
         scratch: 0.0,
     };
 

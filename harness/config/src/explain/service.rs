@@ -22,7 +22,7 @@ pub(super) fn explain(
 ) -> Result<Explanation, std::fmt::Error> {
     let mut target = String::new();
     write(service, trials, phases, &mut target)?;
-    let loads = service.loads.iter().map(spec).collect();
+    let loads = service.loads.iter().map(describe_requests).collect();
     Ok(Explanation {
         target,
         loads,
@@ -58,17 +58,18 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        let recreating = format_duration(RECREATE_TIME.saturating_mul(trials).saturating_add(phases));
+        let time_with_recreation =
+            format_duration(RECREATE_TIME.saturating_mul(trials).saturating_add(phases));
         if workload.recreate_autoscaler {
             writeln!(
                 out,
-                "  before each trial its autoscaler is deleted and created again, so the run takes about {recreating}"
+                "  before each trial its autoscaler is deleted and created again, so the run takes about {time_with_recreation}"
             )?;
         } else if trials > 1 && !service.has_containers() {
             writeln!(
                 out,
                 "  between trials its autoscaler's stabilization window must pass, so the run takes about {}: less with a shorter \
-                 scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
+                 scaleDown.stabilizationWindowSeconds, and {time_with_recreation} with `recreate_autoscaler = true` in [safety]",
                 format_duration(
                     STABILIZATION_TIME
                         .saturating_mul(trials - 1)
@@ -181,28 +182,28 @@ fn write_program(program: &Program, out: &mut String) -> std::fmt::Result {
 }
 
 /// Describes the requests of a load.
-fn spec(spec: &RequestSpec) -> String {
-    let what = match (&spec.requests[..], &spec.targets) {
+fn describe_requests(spec: &RequestSpec) -> String {
+    let description = match (&spec.requests[..], &spec.targets) {
         _ if let Some(model) = &spec.model => format!("operations of the model {}", model.model),
         _ if spec.scenario.is_some() => format!("a scenario of the steps {}", spec.step_names().join(", ")),
         (_, Some(file)) => format!("the requests of {}", file.display()),
-        ([one], None) => one.line(),
+        ([request], None) => request.line(),
         (several, None) => format!("{} requests in rotation", several.len()),
     };
-    let what = what
+    let description = description
         + &spec
             .think
             .map(|think| format!(", thinking for {think}"))
             .unwrap_or_default();
     match &spec.data {
-        None => what,
+        None => description,
         Some(data) => {
             let order = match data.order {
                 RowOrder::Circular => "in a cycle",
                 RowOrder::Queue => "each once",
                 RowOrder::Random => "at random",
             };
-            format!("{what}, with the rows of {} {order}", data.file.display())
+            format!("{description}, with the rows of {} {order}", data.file.display())
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::document::{Entry, Node, Value, override_value};
 use crate::scheme::{Environment, Scheme};
 
 /// The most keys that the help for an unknown one lists.
-const MAX_LISTED: usize = 8;
+const MAX_KEYS_IN_HELP: usize = 8;
 
 /// A table of the file, with the declarations of its keys. Keys are looked up by their documented names, however the file
 /// spells them. Reading an invalid value reports it and returns `None`, so that the caller can go on.
@@ -83,12 +83,12 @@ pub trait FromValue: Sized {
 /// If one of its keys is required.
 pub fn defaults<T: FromValue>() -> T {
     let diagnostics = &mut Diagnostics::default();
-    let nothing = Section {
+    let empty_section = Section {
         title: "",
         keys: &[],
         instead: &[],
     };
-    let parent = &Reader::new(&nothing, &[], Place::top(), Arc::default(), diagnostics);
+    let parent = &Reader::new(&empty_section, &[], Place::top(), Arc::default(), diagnostics);
     let field = Field {
         parent,
         name: "",
@@ -143,7 +143,7 @@ impl Reader {
         };
         for entry in entries {
             match reader.entry(&entry.key) {
-                _ if reader.key(&entry.key).is_none() => reader.unknown(entry, section, diagnostics),
+                _ if reader.key(&entry.key).is_none() => reader.report_unknown(entry, section, diagnostics),
                 Some(first) if first.key != entry.key => {
                     diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
                 }
@@ -170,7 +170,7 @@ impl Reader {
         self.keys.iter().filter(|key| key.required && !self.has(key.name))
     }
 
-    fn unknown(&self, entry: &Entry, section: &Section, diagnostics: &mut Diagnostics) {
+    fn report_unknown(&self, entry: &Entry, section: &Section, diagnostics: &mut Diagnostics) {
         let key = &entry.key;
         let title = self.title;
         if let Some((_, hint)) = section.instead.iter().find(|(name, _)| name == key) {
@@ -188,10 +188,13 @@ impl Reader {
             Some(self.key(alias)?.name)
         };
         // A missing key is the most likely one to be meant.
-        let near = did_you_mean(&written, self.missing_keys().map(|key| key.name));
-        let help = match near.or_else(|| did_you_mean(&written, names())).or_else(by_alias) {
+        let similar_missing_key = did_you_mean(&written, self.missing_keys().map(|key| key.name));
+        let help = match similar_missing_key
+            .or_else(|| did_you_mean(&written, names()))
+            .or_else(by_alias)
+        {
             Some(name) => format!("did you mean `{name}`?"),
-            None if self.keys.len() > MAX_LISTED => {
+            None if self.keys.len() > MAX_KEYS_IN_HELP => {
                 let nearest = quoted(tally_base::nearest(&written, names(), 3), ", ");
                 format!("the nearest keys are {nearest}; `tally explain` lists all")
             }
@@ -278,13 +281,15 @@ impl Reader {
             )
         };
         let written_value = match self.entries.iter().find(|entry| key.is_called(&entry.key)) {
+            // A flattened struct has no entry. It reads its keys from this table, so the empty value is only a
+            // stand-in.
             _ if matches!(key.kind, Kind::Flat(_)) => {
                 read(key.name, &override_value(key.name, "{}"), diagnostics)
             }
             Some(entry) => read(&entry.key, &entry.node, diagnostics),
             None => {
                 // `Reader::new` has already reported the keys that the table itself requires.
-                if key.required && !self.key(key.name).is_some_and(|own| own.required) {
+                if key.required && !self.key(key.name).is_some_and(|declared| declared.required) {
                     self.report_missing(key, diagnostics);
                 }
                 None

@@ -1,4 +1,5 @@
-//! Reads values into the common types, within the bounds that their keys declare.
+//! Implements [`FromValue`] for strings, numbers, durations, lists and tables. Each value is checked against the type
+//! and bounds that its key declares; an invalid one is reported and yields `None`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -89,7 +90,7 @@ impl<'a> Field<'a> {
         None
     }
 
-    /// The same key with an element of its value.
+    /// A field with the same key and declaration, but with `node` as its value, such as one element of a list.
     pub const fn element(&self, node: &'a Node) -> Self {
         Self { node, ..*self }
     }
@@ -198,8 +199,8 @@ impl FromValue for String {
         }
 
         let is_name = matches!(field.kind, Kind::Name | Kind::Names | Kind::Folder);
-        let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
-        if is_name && !((1..=40).contains(&text.len()) && text.bytes().all(fits)) {
+        let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
+        if is_name && !((1..=40).contains(&text.len()) && text.bytes().all(is_name_byte)) {
             diagnostics
                 .at(
                     &field.node.place,

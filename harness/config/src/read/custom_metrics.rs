@@ -12,17 +12,24 @@ use crate::{Capture, Service};
 const MAX_METRICS: usize = 200;
 
 /// The custom metrics that the service's loads record, sorted by name. `tables` has the `[[load]]` table of each load.
-pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut Diagnostics) -> Vec<Metric> {
+pub(super) fn collect(
+    service: Option<&Service>,
+    tables: &[Reader],
+    diagnostics: &mut Diagnostics,
+) -> Vec<Metric> {
     let mut kinds = BTreeMap::new();
     for (spec, table) in service.iter().flat_map(|service| &service.loads).zip(tables) {
         for Capture { name, from } in spec.samples() {
-            let kind = match (from.is_duration(), from.asks_duration()) {
-                (true, _) => Custom::Durations,
-                (_, true) => Custom::Timed,
-                _ => Custom::Numbers,
+            let kind = if from.is_duration() {
+                Custom::Durations
+            } else if from.asks_duration() {
+                Custom::Timed
+            } else {
+                Custom::Numbers
             };
-            let known = kinds.entry(name).or_insert(kind);
-            if (*known == Custom::Durations) != from.is_duration() {
+            // Several steps may record the same metric, but durations cannot be mixed with other values.
+            let combined_kind = kinds.entry(name).or_insert(kind);
+            if (*combined_kind == Custom::Durations) != from.is_duration() {
                 table
                     .invalid(
                         "name",
@@ -33,7 +40,7 @@ pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut
                     .label("in this load")
                     .help("use two metrics");
             }
-            *known = kind.max(*known);
+            *combined_kind = kind.max(*combined_kind);
 
             if kinds.len() > MAX_METRICS {
                 table

@@ -6,16 +6,18 @@ use tally_history::Selection;
 
 use crate::{DEFAULT_EXPECTATION, Expectation, Experiment, Metric, When, parse_condition};
 
-/// The expectations of a service's experiment that has none: its requests succeed outside the faults. Models and registers are left
-/// to their checkers, because aborts and absent keys are normal for them, and the arms of a comparison to its gates.
+/// The default for a service: at least 99% of its requests succeed outside the faults.
+///
+/// Loads that are checked for consistency (`model`, `reads`, `writes`) are exempt, because aborted transactions and
+/// absent keys are normal for them. A comparison gets no default, because its `fail_if` conditions judge it.
 pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
     if experiment.compare.is_some() {
         return Vec::new();
     }
-    let service = experiment.service();
-    let Some((service, condition)) =
-        service.zip(parse_condition(DEFAULT_EXPECTATION, &[Metric::SuccessRate]).ok())
-    else {
+    let Some(service) = experiment.service() else {
+        return Vec::new();
+    };
+    let Ok(condition) = parse_condition(DEFAULT_EXPECTATION, &[Metric::SuccessRate]) else {
         return Vec::new();
     };
     let loads = experiment.loads.iter().zip(&service.loads);

@@ -1,4 +1,5 @@
-//! `[[fault]]`: the keys of every fault. Its target reads the victims, and its kind reads the rest.
+//! Reads a `[[fault]]` table. The keys that all faults share are read here. The target reads the keys that select
+//! victims (the programs or pods to hit), and the parser of the fault's `kind` reads the remaining keys.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Se
 
 /// What the fault log calls the victim of a fault that hits the whole host.
 const HOST: &str = "this machine";
-/// The default `for` of a one-way change.
+/// The default `for` of a one-way change, which is a fault that is never undone.
 const DEFAULT_SETTLING_TIME: Duration = Duration::from_secs(1);
 
 keys! {
@@ -66,7 +67,7 @@ pub(super) fn read(
         .flat_map(|other| other.keys)
         .map(|key| key.name)
         .collect();
-    foreign_keys.retain(|name| family.keys.iter().all(|own| own.name != *name));
+    foreign_keys.retain(|name| family.keys.iter().all(|key| key.name != *name));
     foreign_keys.sort_unstable();
     foreign_keys.dedup();
     fault.refuse_for_kind(&foreign_keys, diagnostics);
@@ -114,7 +115,7 @@ fn supported_kind<'a>(
         let written = table.node("kind")?.text()?;
         let needs = format.fault_kinds().find(|kind| kind.name == name)?.needs;
         let offers = |kind: &TargetKind| is_service && kind.capabilities.contains(&needs);
-        let elsewhere = match TargetKind::keys_where(offers) {
+        let other_targets_hint = match TargetKind::keys_where(offers) {
             keys if keys.is_empty() => keys,
             keys => format!("it needs {keys} in [target]; as it is, "),
         };
@@ -131,7 +132,7 @@ fn supported_kind<'a>(
             )
             .label("not for this target")
             .help(format!(
-                "{elsewhere}the target can be hit by {}",
+                "{other_targets_hint}the target can be hit by {}",
                 quoted(supported, ", ")
             ));
     }
@@ -160,8 +161,8 @@ fn read_victims(
         table.refuse(&foreign_keys, "it hits the whole host: remove it", diagnostics);
         return Some(Selector::among(vec![HOST.to_owned()], Pick::One));
     }
-    let (own, hint) = target.selector_keys();
-    foreign_keys.retain(|name| !own.contains(name));
+    let (target_keys, hint) = target.selector_keys();
+    foreign_keys.retain(|name| !target_keys.contains(name));
     table.refuse(&foreign_keys, hint, diagnostics);
     target.select(keys, kind, table, diagnostics)
 }

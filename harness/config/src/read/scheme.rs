@@ -25,17 +25,22 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
     }
     // Only the key `driver` selects a driver; no protocol or URL of that name does.
     let find = |name: &str| if name == Scheme::DRIVER { None } else { find(name) };
-    let named = node("protocol").and_then(Node::text).and_then(find);
+    // The key `protocol` decides only if there is no `url` with a scheme.
+    let from_protocol_key = node("protocol").and_then(Node::text).and_then(find);
     let Some((url, written)) = node("url")
         .map(first_url)
         .and_then(|url| Some((url, url.text()?)))
     else {
-        return Ok(named);
+        return Ok(from_protocol_key);
     };
     if !written.contains("{{") {
-        return Ok(written.split_once("://").map_or(named, |(name, _)| find(name)));
+        return Ok(written
+            .split_once("://")
+            .map_or(from_protocol_key, |(name, _)| find(name)));
     }
     let text = database_url::expand(written, &|name| file.environment?(name));
     let text = text.map_err(|problem| (url.place.clone(), problem))?;
-    Ok(text.split_once("://").map_or(named, |(name, _)| find(name)))
+    Ok(text
+        .split_once("://")
+        .map_or(from_protocol_key, |(name, _)| find(name)))
 }

@@ -1,4 +1,7 @@
-//! The top level of the file.
+//! Reads the top-level table of an experiment file, calls the readers of the tables in it, and assembles the
+//! experiment.
+//!
+//! A file with `[target]` tests a user's service. A file without it tests the built-in system of the plug-in.
 
 use super::faults::{self, FaultKeys};
 use crate::compare::{self, CompareKeys};
@@ -145,6 +148,7 @@ pub(super) fn read(
         service.apply_base_path();
     }
 
+    // If `[target]` is invalid, the faults are skipped, because their victims cannot be resolved.
     let fault_tables = if is_service && service.is_none() {
         &[]
     } else {
@@ -160,7 +164,7 @@ pub(super) fn read(
     (faults, places.faults) = fault_tables.iter().filter_map(read_fault).unzip();
     let metrics = [
         format.metrics(),
-        super::custom_metrics::of(service.as_ref(), &places.loads, diagnostics),
+        super::custom_metrics::collect(service.as_ref(), &places.loads, diagnostics),
     ]
     .concat();
     let expectations = read_expectations(&keys.expect, &keys.fault, &metrics, &mut places, diagnostics);
@@ -244,6 +248,8 @@ fn read_expectations(
     tables.iter().filter_map(read).collect()
 }
 
+/// Reads the valid loads. Their requests go into `service.loads` and their tables into `places.loads`, at the same
+/// indices as in the result.
 fn read_loads(
     file: &Reader,
     tables: &[Table<LoadKeys>],
@@ -302,6 +308,8 @@ fn read_loads(
     loads
 }
 
+/// Reads `[safety]`. Stores the keys that concern the target in `service`, reports those that do not apply to this kind
+/// of target, and returns the general limits.
 fn read_safety(
     file: &Reader,
     table: Option<Table<SafetyKeys>>,

@@ -68,6 +68,7 @@ impl Iterator for Merge {
 pub struct Generated {
     /// The state before each block, and after the last.
     states: Arc<[Merge]>,
+    /// The indices of the selected loads.
     loads: Vec<u16>,
     /// For each state, how many arrivals these loads have before it.
     starts: Vec<u32>,
@@ -120,7 +121,7 @@ impl Generated {
         self.starts.last().copied().unwrap_or(0).into()
     }
 
-    /// The one with this index.
+    /// The arrival with this index among the selected loads. Its block is generated again unless it is cached.
     pub fn get(&self, index: u64) -> Option<Arrival> {
         if index >= self.count() {
             return None;

@@ -1,4 +1,5 @@
-//! Puts the path of the target's URL before those of its requests.
+//! Prefixes request paths with the base path, which is the path of the target's URL. With `url = "http://host/api"`,
+//! `GET /orders` becomes `GET /api/orders`.
 
 use tally_request::{Request, Template};
 
@@ -40,7 +41,7 @@ impl Service {
     pub(crate) fn apply_base_path(&mut self) {
         let base = self.base_path().to_owned();
         let mut requests = self.loads.iter().flat_map(|spec| &spec.requests);
-        let is_repeated = requests.any(|request| is_relative(request) && begins_with(request, &base));
+        let are_paths_complete = requests.any(|request| is_relative(request) && begins_with(request, &base));
 
         let requests = self.loads.iter_mut().flat_map(|spec| &mut spec.requests);
         let read_backs = self
@@ -50,7 +51,7 @@ impl Service {
         for request in requests.chain(read_backs) {
             if is_relative(request) && !begins_with(request, &base) {
                 match Template::parse(&format!("{base}{}", request.path.text())) {
-                    Ok(path) if !is_repeated => request.path = path,
+                    Ok(path) if !are_paths_complete => request.path = path,
                     _ => _ = self.outside_base_path.get_or_insert_with(|| request.line()),
                 }
             }

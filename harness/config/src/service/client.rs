@@ -1,4 +1,6 @@
 //! The keys of `[target]` that choose a protocol outside the HTTP family, and its login.
+//!
+//! A driver is a user's program that Tally hands requests to, for a protocol that Tally does not speak itself.
 
 use serde::{Deserialize, Serialize};
 use tally_request::{Name, Scope, Syntax, Template};
@@ -69,8 +71,11 @@ impl Service {
     /// How long after `timeout` a completion of `model` is still awaited. A driver is not told of a timeout, so the element of a
     /// late dequeue would otherwise never be seen or acknowledged.
     pub fn late_grace(&self, model: &crate::ModelSpec, drain: std::time::Duration) -> std::time::Duration {
-        // The grace is the whole drain phase if all of these hold, and otherwise zero.
-        drain * u32::from(model.consumes() && self.has_driver() && self.connection.attempts == 1)
+        if model.consumes() && self.has_driver() && self.connection.attempts == 1 {
+            drain
+        } else {
+            std::time::Duration::ZERO
+        }
     }
 
     /// Reports `key` of `table` unless the load goes to a cluster.
@@ -85,6 +90,7 @@ impl Service {
         }
     }
 
+    /// Checks that `follow` is used with a cluster, and names a role that its nodes declare.
     pub(super) fn check_follow(&self, target: &Reader, diagnostics: &mut Diagnostics) {
         self.only_with_cluster(target, "follow", diagnostics);
         target.only_with(&["follow_deposed"], "follow", diagnostics);
@@ -107,7 +113,7 @@ impl Client {
 
     /// Takes the TLS mode from the URL. A URL with a password or variables is also kept as written, to be expanded when
     /// needed.
-    fn apply(&mut self, url: &DatabaseUrl, target: &Reader) {
+    fn apply_url(&mut self, url: &DatabaseUrl, target: &Reader) {
         let mode = url.get("sslmode").filter(|mode| *mode != "disable");
         self.is_secure |= mode.is_some();
         self.tls_mode = match mode {
@@ -175,6 +181,8 @@ impl ClientKeys {
         if has_server { None } else { self.driver.as_ref() }
     }
 
+    /// Builds the client's settings, and reports keys that do not apply to the protocol. `username` and `database` take
+    /// precedence over the same parts of the URL.
     pub(super) fn to_client(
         &self,
         process: &ProcessKeys,
@@ -217,7 +225,7 @@ impl ClientKeys {
         // An invalid URL was already reported when its key was read.
         let parts = DatabaseUrl::of(target).and_then(Result::ok);
         if let Some(parts) = &parts {
-            client.apply(parts, target);
+            client.apply_url(parts, target);
         }
         if !client.is_secure && (url.is_some() || !target.has("url")) {
             target.no_effect(
@@ -228,13 +236,13 @@ impl ClientKeys {
             );
         }
 
-        let part = |name: &str| Some(Template::literal(parts.as_ref()?.get(name)?));
+        let url_part = |name: &str| Some(Template::literal(parts.as_ref()?.get(name)?));
         for (key, value) in [
-            ("username", self.username.clone().or_else(|| part("user"))),
+            ("username", self.username.clone().or_else(|| url_part("user"))),
             ("password", self.password.clone()),
-            ("database", self.database.clone().or_else(|| part("dbname"))),
-            ("application_name", part("application_name")),
-            ("options", part("options")),
+            ("database", self.database.clone().or_else(|| url_part("dbname"))),
+            ("application_name", url_part("application_name")),
+            ("options", url_part("options")),
         ] {
             let Some(value) = value else { continue };
             if value.names().any(|name| !matches!(name, Name::Environment(_))) {

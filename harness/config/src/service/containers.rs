@@ -49,7 +49,7 @@ impl Service {
         self.compose.is_some() || self.workload.is_some() && !self.running.is_empty()
     }
 
-    /// What its nodes connect to besides each other, as far as network faults can get in between.
+    /// The endpoints outside the service whose connections from its nodes a network fault can affect.
     pub const fn outsiders(&self) -> &'static [&'static str] {
         if self.workload.is_some() {
             &[API_SERVER]
@@ -128,6 +128,7 @@ impl Service {
         );
         let ports = ports(keys, self.topology.port.take().as_deref(), target, diagnostics);
         for node in &mut self.running {
+            // The first port is known by the name of its node, and the others as `NODE.PORT`.
             let keyed = ports.iter().enumerate().map(|(index, port)| Port {
                 key: if index == 0 {
                     node.name.clone()
@@ -159,6 +160,7 @@ fn ports(
         );
     }
 
+    // Move the port that receives the load to the front, or add it there if it is an undeclared number.
     let Some(load_port) = load_port else { return ports };
     match (
         ports.iter().position(|port| port.is_called(load_port)),
@@ -203,7 +205,7 @@ pub fn node_name(name: &str) -> String {
 }
 
 /// Whether `name` matches `pattern`, in which `*` stands for any text.
-fn matches(pattern: &str, name: &str) -> bool {
+fn matches_glob(pattern: &str, name: &str) -> bool {
     let mut literals = pattern.split('*');
     let rest = literals.next().and_then(|first| name.strip_prefix(first));
     let Some(last) = literals.next_back() else {
@@ -272,7 +274,7 @@ fn compose_nodes(
     if let Some(pattern) = keys
         .services
         .iter()
-        .find(|pattern| !names.iter().any(|name| matches(pattern, name)))
+        .find(|pattern| !names.iter().any(|name| matches_glob(pattern, name)))
     {
         unknown_name(target, "services", ("service", pattern), &names, diagnostics);
         return Vec::new();
@@ -283,7 +285,7 @@ fn compose_nodes(
             || keys
                 .services
                 .iter()
-                .any(|pattern| matches(pattern, &service.name))
+                .any(|pattern| matches_glob(pattern, &service.name))
     };
     let (targets, others): (Vec<_>, Vec<_>) = compose_services.iter().partition(receives_load);
     let cluster = (targets.len() > 1).then(|| cluster_name(&targets, &names));

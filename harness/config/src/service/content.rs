@@ -102,23 +102,27 @@ impl Content {
             request.body = Template::form(&fields).ok();
         }
 
-        let is_type = |(name, value): &(String, Template), kind: &str| {
+        let is_content_type = |(name, value): &(String, Template), kind: &str| {
             name.eq_ignore_ascii_case("content-type") && value.text().starts_with(kind)
         };
+        // A user's multipart content type is dropped, because it lacks Tally's boundary. A user's form content type is
+        // kept.
         if table.has("multipart") {
             request
                 .headers
-                .retain(|header| !is_type(header, "multipart/form-data"));
+                .retain(|header| !is_content_type(header, "multipart/form-data"));
         } else if request
             .headers
             .iter()
-            .any(|header| is_type(header, "application/x-www-form-urlencoded"))
+            .any(|header| is_content_type(header, "application/x-www-form-urlencoded"))
         {
             return Some(request);
         }
-        // An empty type overrides that of `[target]`; the real one has the boundary, and is added with the body.
+        // For multipart, an empty content type overrides the one in `[target]`. The real value contains the boundary,
+        // and is added with the body.
         for (key, kind) in [("form", "application/x-www-form-urlencoded"), ("multipart", "")] {
-            if table.has(key) && !add_header(&mut request, "content-type", &Template::literal(kind)) {
+            if table.has(key) && !add_header_if_absent(&mut request, "content-type", &Template::literal(kind))
+            {
                 let message = format!("`{key}` sets the header `content-type` itself");
                 table
                     .invalid("headers", "F0210", message, diagnostics)
@@ -131,14 +135,14 @@ impl Content {
 }
 
 /// Adds a header, unless the request has one of that name. Returns whether it did.
-fn add_header(request: &mut Request, name: &str, value: &Template) -> bool {
+fn add_header_if_absent(request: &mut Request, name: &str, value: &Template) -> bool {
     let is_new = !request
         .headers
         .iter()
-        .any(|(own, _)| own.eq_ignore_ascii_case(name));
-    request
-        .headers
-        .extend(is_new.then(|| (name.to_owned(), value.clone())));
+        .any(|(existing, _)| existing.eq_ignore_ascii_case(name));
+    if is_new {
+        request.headers.push((name.to_owned(), value.clone()));
+    }
     is_new
 }
 
@@ -153,7 +157,7 @@ fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
     }
     // The name and the type of a file that the row chooses are known only when it is sent.
     let file = keys.file.as_deref().filter(|file| !has_placeholder(file));
-    let own_name = file
+    let default_filename = file
         .and_then(Path::file_name)
         .map(|name| Template::literal(&name.to_string_lossy()));
     Part {
@@ -162,7 +166,7 @@ fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
         file: keys.file.clone(),
         content: None,
         row_files: None,
-        filename: keys.filename.clone().or(own_name),
+        filename: keys.filename.clone().or(default_filename),
         content_type: keys.content_type.clone().or_else(|| file.map(media_type)),
     }
 }

@@ -10,11 +10,12 @@ use tally_request::{Name, Scope, Template, Within};
 use crate::document::{Node, Value};
 use crate::keys::Reader;
 
-/// What is wrong, and what to write.
+/// An error message, and the help text that says how to fix it.
 pub(crate) type Problem = (String, String);
 
-/// libpq's parameters that have no effect on what Tally sends, with the values for which that holds; none means all.
-const IGNORED: &[(&str, &[&str])] = &[
+/// libpq parameters that Tally can safely ignore, each with the values for which that is true. An empty list allows any
+/// value.
+const IGNORED_PARAMETERS: &[(&str, &[&str])] = &[
     ("channel_binding", &["disable", "prefer"]),
     ("client_encoding", &["auto", "utf8", "utf-8"]),
     ("connect_timeout", &[]),
@@ -31,7 +32,7 @@ const IGNORED: &[(&str, &[&str])] = &[
     ("target_session_attrs", &["any", "prefer-standby"]),
     ("tcp_user_timeout", &[]),
 ];
-const SUPPORTED: &str =
+const SUPPORTED_PARAMETERS: &str =
     "host port user password dbname application_name options sslmode sslrootcert sslcert sslkey";
 const SSL_MODES: [&str; 6] = [
     "disable",
@@ -75,7 +76,7 @@ pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>
     let outline: String = pieces.collect();
     let (before_query, query) = written.split_at(outline.find('?').unwrap_or(written.len()));
     let outline = &outline[..before_query.len()];
-    let login_start = outline.find("://").map_or(0, |scheme| scheme + 3);
+    let login_start = outline.find("://").map_or(0, |scheme| scheme + "://".len());
     let login_end = outline
         .rfind('@')
         .filter(|login_end| *login_end >= login_start)
@@ -149,6 +150,8 @@ impl DatabaseUrl {
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, server) = authority.rsplit_once('@').unwrap_or(("", authority));
+        // An unescaped `/` or `?` in a password ends the authority early, which leaves the `@` in the path or the
+        // query.
         if login.is_empty()
             && (path.contains('@') || query.split('=').next().is_some_and(|name| name.contains('@')))
         {
@@ -159,6 +162,7 @@ impl DatabaseUrl {
         }
 
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        // The colons inside an IPv6 address, `[::1]`, do not introduce a port.
         let (host, port) = server
             .rsplit_once(':')
             .filter(|(_, port)| !port.ends_with(']'))
@@ -231,7 +235,7 @@ impl DatabaseUrl {
 }
 
 fn check_parameter(name: &str, value: &str) -> Result<(), Problem> {
-    let is_ignored = IGNORED.iter().any(|(known, values)| {
+    let is_ignored = IGNORED_PARAMETERS.iter().any(|(known, values)| {
         *known == name && (values.is_empty() || values.iter().any(|known| known.eq_ignore_ascii_case(value)))
     });
     let help = match name {
@@ -241,7 +245,7 @@ fn check_parameter(name: &str, value: &str) -> Result<(), Problem> {
                 &format!("write one of {}", SSL_MODES.join(", ")),
             );
         }
-        _ if is_ignored || SUPPORTED.split(' ').any(|known| known == name) => return Ok(()),
+        _ if is_ignored || SUPPORTED_PARAMETERS.split(' ').any(|known| known == name) => return Ok(()),
         "hostaddr" => "use `connect_to` in [target]",
         "target_session_attrs" => "remove it; in a cluster, `follow` in [target] selects the primary",
         "channel_binding" => {

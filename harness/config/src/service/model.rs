@@ -1,4 +1,7 @@
 //! `model` in `[[load]]`: the file says how each operation is sent, and Tally generates the operations.
+//!
+//! A model is an abstract data type, such as a register, a queue or a lock. The history of its operations is checked
+//! against the guarantees that the service claims. A [`Function`] declares one operation, such as `enqueue`.
 
 mod declared;
 
@@ -261,6 +264,7 @@ impl Operation {
                 "add `capture` to `dequeue`, `prepare`, `acquire`, or for a `cas` to `read`",
             );
         }
+        // An operation such as `cas` can be declined in a successful response, so the file must say how to tell.
         if !function.declined_by.is_empty() && !self.table.as_ref().is_some_and(|table| table.has("applied"))
         {
             let help = format!(
@@ -269,18 +273,19 @@ impl Operation {
             refuse(format!("`applied` is missing in `{name}`"), &help);
         }
 
-        let check = |key: &str, of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
-            let table = self.table.as_ref()?;
-            if !function.results.contains(&key) {
-                table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
-            }
-            of(&table.keys).clone()
-        };
+        let read_expression =
+            |key: &str, field_of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
+                let table = self.table.as_ref()?;
+                if !function.results.contains(&key) {
+                    table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
+                }
+                field_of(&table.keys).clone()
+            };
         OperationSpec {
             function: name.to_owned(),
-            value: check("value", |keys| &keys.value, diagnostics),
-            applied: check("applied", |keys| &keys.applied, diagnostics),
-            capture: check("capture", |keys| &keys.capture, diagnostics),
+            value: read_expression("value", |keys| &keys.value, diagnostics),
+            applied: read_expression("applied", |keys| &keys.applied, diagnostics),
+            capture: read_expression("capture", |keys| &keys.capture, diagnostics),
         }
     }
 }
@@ -312,6 +317,8 @@ impl ModelKeys {
             diagnostics,
         );
 
+        // A model may be written in several forms, each with required and optional keys. The last form whose first
+        // required key is in the load applies; the default is the first form.
         let chosen_form = kind.forms.iter().rfind(|(required, _)| load.has(required[0]));
         let (required, optional) = *chosen_form.or(kind.forms.first())?;
         let context = format!("for `model = \"{}\"`", kind.name);

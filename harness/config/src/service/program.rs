@@ -1,4 +1,7 @@
 //! `[[program]]`: the programs that Tally starts. One with `count` is a cluster, and becomes one [`Program`] per node.
+//!
+//! A node is one instance of a program. A role, such as `leader`, is a state of a node that a probe detects at run
+//! time.
 
 pub(super) mod action;
 pub(crate) mod expand;
@@ -91,6 +94,7 @@ impl Program {
         self.keyed_words().map(|(_, word)| word)
     }
 
+    /// Like `words`, with the key of `[[program]]` that each template comes from.
     fn keyed_words(&self) -> impl Iterator<Item = (&'static str, &Template)> {
         (self.command.iter().map(|word| ("command", word)))
             .chain(self.environment.iter().map(|(_, value)| ("environment", value)))
@@ -252,17 +256,17 @@ pub(super) fn read_programs(
     let read = |table| Some((table, Layout::read(table, diagnostics)?));
     let (tables, layouts): (Vec<&Reader>, Vec<Layout>) = tables.iter().filter_map(read).unzip();
     let mut programs: Vec<(&Reader, Program)> = Vec::new();
-    let mut nodes = 0;
-    let mut ports = 0;
+    let mut node_count = 0;
+    let mut port_count = 0;
     for (table, layout) in tables.into_iter().zip(&layouts) {
-        nodes += layout.count;
-        ports += layout.count * layout.ports_of(0).len();
-        if nodes > MAX_NODES || ports > MAX_PORTS {
+        node_count += layout.count;
+        port_count += layout.count * layout.ports_of(0).len();
+        if node_count > MAX_NODES || port_count > MAX_PORTS {
             table
                 .invalid(
                     "count",
                     "F0205",
-                    format!("the programs have {nodes} nodes with {ports} named ports"),
+                    format!("the programs have {node_count} nodes with {port_count} named ports"),
                     diagnostics,
                 )
                 .label("too many")
@@ -314,14 +318,15 @@ pub(super) fn read_programs(
     }
 
     let (tables, programs): (Vec<&Reader>, Vec<Program>) = programs.into_iter().unzip();
-    let mut reported = Vec::new();
+    // The nodes of a cluster share one table, so an unknown port is reported for only one of them.
+    let mut reported_programs = Vec::new();
     for (table, program) in tables.into_iter().zip(&programs) {
         let earlier_diagnostics = diagnostics.count();
-        if !reported.contains(&program.group()) {
+        if !reported_programs.contains(&program.group()) {
             port::check_references(table, program, &programs, dependencies, diagnostics);
         }
         if diagnostics.count() > earlier_diagnostics {
-            reported.push(program.group());
+            reported_programs.push(program.group());
         }
     }
     programs
@@ -356,7 +361,7 @@ fn read_node(
     Some(node)
 }
 
-/// Reports that the value of `key` names no `what` among `known`.
+/// Reports that `key` refers to a `name` that is not among `known`. `what` is the noun for the message, such as "port".
 pub fn unknown_name(
     table: &Reader,
     key: &str,

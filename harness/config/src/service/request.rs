@@ -9,7 +9,7 @@ use tally_workloads::Fingerprint;
 use super::content::Content;
 use super::model::{ModelKeys, ModelSpec};
 use super::scenario::{self, Addressed, ResponseKeys, Scenario, ScenarioKeys};
-use super::variables::{built_in, counters, if_declared, located, of_models, require_in_request};
+use super::variables::{built_in, counters, if_declared, located, model_variables, require_in_request};
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
@@ -56,7 +56,8 @@ pub struct RequestSpec {
     /// Whether every exchange is kept in full, for `--once`.
     #[serde(skip)]
     pub is_traced: bool,
-    /// Whether its read-backs go without a rehearsal, because a hunt is to see what the first write does to the disk.
+    /// Whether to skip the extra iterations that try out the read-backs. `tally hunt` skips them to observe what the
+    /// very first write does to the disk.
     #[serde(skip)]
     pub is_unrehearsed: bool,
 }
@@ -87,7 +88,7 @@ impl RequestSpec {
     /// The variables that the `body_file` of the request with this `index` may use.
     pub fn file_variables(&self, index: usize) -> Vec<String> {
         if self.model.is_some() {
-            return of_models();
+            return model_variables();
         }
         let steps = self.scenario.iter().map(|scenario| &scenario.steps[index]);
         steps
@@ -104,7 +105,7 @@ impl RequestSpec {
         rows: impl Iterator<Item = String>,
     ) {
         let mut hash = Fingerprint::default();
-        // As one text, the requests would have a copy of a file for each step that sends it.
+        // Streamed into the hash, because a single string would hold a copy of a body file for each step that sends it.
         hash.add_written_fact("part", |out| {
             let _cannot_fail = serde_json::to_writer(out, &(requests, columns));
         });
@@ -338,15 +339,15 @@ impl RequestKeys {
             || self
                 .request
                 .as_ref()
-                .is_some_and(|own| own.other_origin(target).is_some());
+                .is_some_and(|addressed| addressed.other_origin(target).is_some());
         let spec = if is_scenario {
-            let own = scenario::OwnKeys {
+            let load_keys = scenario::LoadLevelKeys {
                 scenario: &self.scenario.0,
                 request: self.request.as_ref(),
                 content: &self.content.0,
                 response: &self.response.0,
             };
-            let (scenario, requests) = scenario::read(&own, target, load, diagnostics);
+            let (scenario, requests) = scenario::read(&load_keys, target, load, diagnostics);
             RequestSpec {
                 requests,
                 scenario: Some(scenario),
@@ -370,7 +371,7 @@ impl RequestKeys {
         require_in_request(load, &built_in(load), diagnostics);
         self.refuse_generated_keys(load, diagnostics);
         let mut requests = Vec::from_iter(self.content.0.complete(
-            self.request.as_ref().map(|own| &own.request),
+            self.request.as_ref().map(|addressed| &addressed.request),
             load,
             diagnostics,
         ));
@@ -437,7 +438,8 @@ impl RequestKeys {
         })
     }
 
-    /// A generated value in `reads` or `writes` would not be the one that the request has.
+    /// Reports generators such as `{{ uuid }}` in `reads` and `writes`. Each use yields a new value, so the recorded
+    /// key or value would differ from the one that was sent.
     fn refuse_generated_keys(&self, load: &Reader, diagnostics: &mut Diagnostics) {
         let writes = self
             .writes
@@ -507,8 +509,8 @@ impl FromValue for Request {
 /// A header or an environment variable.
 impl FromValue for (String, Template) {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let fits = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
-        if field.name.is_empty() || !field.name.bytes().all(fits) {
+        let is_token_byte = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+        if field.name.is_empty() || !field.name.bytes().all(is_token_byte) {
             let what = if matches!(field.kind, Kind::Headers) {
                 "header"
             } else {

@@ -1,4 +1,7 @@
 //! The network of a service: which nodes receive the load, and the links that a fault can affect.
+//!
+//! A link stands for the connections from the load generator or a node to one port. Tally intercepts a link either by
+//! giving its source the port of a proxy, or by running the nodes in network namespaces.
 
 use serde::{Deserialize, Serialize};
 use tally_core::NetworkFault;
@@ -12,7 +15,7 @@ use crate::{choices, keys};
 /// The name that stands for the load as the source of connections; no program can have it.
 pub const LOAD: &str = "";
 /// The default name of a service.
-const SERVICE: &str = "service";
+const DEFAULT_SERVICE_NAME: &str = "service";
 
 choices! {
     /// How Tally gets between programs.
@@ -81,7 +84,7 @@ impl Service {
     pub fn first_target_name(&self) -> &str {
         match self.targets().first() {
             Some(first) if self.is_addressed(first) => &first.name,
-            _ => SERVICE,
+            _ => DEFAULT_SERVICE_NAME,
         }
     }
 
@@ -103,6 +106,7 @@ impl Service {
 
         for node in &self.programs {
             ports.extend(node.ports.iter().map(|port| (node.name.as_str(), port.clone())));
+            // A program that declares no ports gets an unnamed one if a placeholder refers to it.
             let mut references = self.programs.iter().flat_map(|other| other.port_references());
             if node.ports.is_empty() && references.any(|key| key == node.name) {
                 ports.push((
@@ -149,6 +153,7 @@ impl Service {
             can_redirect,
         };
 
+        // From the load to each node.
         let nodes_with_url = self.nodes().filter(|node| node.url.is_some());
         let mut links: Vec<Link> = nodes_with_url
             .map(|node| link(LOAD, &node.name, &Port::default(), true))
@@ -164,10 +169,13 @@ impl Service {
                 receives_load && self.url.is_none() && !self.is_balanced(),
             ));
         }
+        // If no node is addressed directly, the load goes to the target's `url` or balancer.
         if !links.iter().any(|link| link.can_redirect) {
             links.insert(0, link(LOAD, self.first_target_name(), &Port::default(), true));
         }
 
+        // From each node to the other ports. Tally cannot intercept the outgoing traffic of a node that it knows only
+        // by URL.
         for from in self.nodes().filter(|node| node.url.is_none()) {
             links.extend(
                 self.outsiders()
@@ -205,6 +213,8 @@ impl Service {
                 && (link.port.fixed.is_some() || is_in_cluster(&link.from) && is_in_cluster(&link.to))
         };
         let used = direct.iter().find(|link| is_used(link));
+        // If the proxy covers none of the links, the fault could only act on a direct link, even one not known to be
+        // used.
         if proxied.is_empty() {
             used.or(direct.first()).cloned()
         } else {

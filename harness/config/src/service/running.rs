@@ -1,4 +1,7 @@
-//! Nodes that something else runs: a list of URLs, and the `roles` and `setup` of `[target]`.
+//! Reads the nodes that Tally does not start as programs, such as the members of a running cluster in `url = [...]`.
+//!
+//! Such nodes have no `[[program]]` table, so `[target]` holds their `roles` (probes that tell, for example, which node
+//! is the leader) and their `setup` steps.
 
 use serde_json::json;
 
@@ -90,7 +93,8 @@ impl FromValue for Urls {
 }
 
 impl Service {
-    /// Lists the nodes at `urls`. A container is a node, and a single URL only if the file treats it as one.
+    /// Fills `self.running` with a node for each of `urls`, or with one node for a Docker container. A single URL
+    /// becomes a node only if it is written as a list, or if `[target]` has `roles` or `setup`.
     pub(super) fn read_urls(&mut self, urls: &[Url], target: &Reader, diagnostics: &mut Diagnostics) {
         let is_list = target
             .node("url")

@@ -26,7 +26,7 @@ pub enum Runtime {
     Docker,
 }
 
-/// A service in a runtime.
+/// A service that a container runtime already runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Managed {
     /// What runs it.
@@ -38,7 +38,7 @@ pub struct Managed {
 }
 
 impl Service {
-    /// Whether its nodes can declare the signal that stops them.
+    /// Whether its nodes are containers, which can declare the signal that stops them.
     pub const fn has_own_stop_signal(&self) -> bool {
         self.managed.is_some() || self.has_containers()
     }
@@ -47,22 +47,22 @@ impl Service {
 /// Reads the container that `[target]` names, and refuses the keys of all other kinds of target.
 pub(crate) fn read(
     keys: &RuntimeKeys,
-    top: &Reader,
-    table: &Reader,
+    file: &Reader,
+    target: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> Option<Managed> {
-    if !table.has("container") {
+    if !target.has("container") {
         let help = "it belongs to a Docker container, which `container` names: remove it";
-        table.refuse(&["container_port"], help, diagnostics);
+        target.refuse(&["container_port"], help, diagnostics);
         return None;
     }
 
     let help = "the target is a Docker container that is already running: remove it";
-    table.refuse(&["workload", "command"], help, diagnostics);
-    if !table.has("driver") {
-        table.refuse(&["environment", "working_dir"], help, diagnostics);
+    target.refuse(&["workload", "command"], help, diagnostics);
+    if !target.has("driver") {
+        target.refuse(&["environment", "working_dir"], help, diagnostics);
     }
-    top.refuse(&["program"], help, diagnostics);
+    file.refuse(&["program"], help, diagnostics);
 
     let options = keys
         .container_port

@@ -2,6 +2,8 @@
 //!
 //! A step is one request. The *setup* and *teardown* come before and after the load; each user runs the *login* and then
 //! repeats the *iteration*. These types are serialised for agents, so their field names are part of that format.
+//!
+//! A step with an [`Effect`] writes or deletes an item. A *read-back* later fetches that item to check the result.
 
 mod flow;
 mod keys;
@@ -22,7 +24,7 @@ use crate::think::Think;
 pub use flow::{Block, Branch, Flow, MAX_PASSES, Repeat};
 pub(crate) use keys::ResponseKeys;
 pub(crate) use keys::ScenarioKeys;
-pub(super) use read::{KEYS, OwnKeys, read};
+pub(super) use read::{KEYS, LoadLevelKeys, read};
 pub use stream::Stream;
 pub(crate) use values::Addressed;
 pub use values::Millionths;
@@ -59,7 +61,7 @@ pub struct Scenario {
     /// The variables that a read-back can use, because they are certain to be set after every step with an [`Effect`].
     /// Not serialised, since agents send no read-backs.
     #[serde(skip)]
-    pub(crate) at_effects: Vec<String>,
+    pub(crate) read_back_variables: Vec<String>,
     /// Whether a variable replaces the built-in `id`. Agents do not get this either.
     #[serde(skip)]
     pub(crate) declares_id: bool,
@@ -264,8 +266,13 @@ impl Scenario {
 
     /// The approximate total think time of an iteration. `think` is the load's default for steps that set none.
     pub fn pauses(&self, think: Duration) -> Duration {
-        let step = |index: usize| self.steps[index].think.map_or(think, |own| own.max).as_secs_f64();
-        Duration::try_from_secs_f64(flow::mean(&self.flow, &step, 1.0)).unwrap_or(Duration::MAX)
+        let pause_after_step = |index: usize| {
+            self.steps[index]
+                .think
+                .map_or(think, |range| range.max)
+                .as_secs_f64()
+        };
+        Duration::try_from_secs_f64(flow::mean(&self.flow, &pause_after_step, 1.0)).unwrap_or(Duration::MAX)
     }
 
     /// The think times that the steps and groups of an iteration set explicitly.
@@ -291,20 +298,19 @@ impl Scenario {
     /// Adds the load's headers to the `request` of a read-back, except those with a variable that may be unset after a
     /// write.
     pub fn read_back(&self, request: &Request) -> Request {
-        self.with_headers(request, &self.at_effects)
+        self.with_headers(request, &self.read_back_variables)
     }
 
     /// Adds each header of the load that `request` lacks and that uses only variables in `known`.
     fn with_headers(&self, request: &Request, known: &[String]) -> Request {
         let applies = |(name, value): &&(String, Template)| {
-            value
-                .names()
-                .filter_map(|name| self.variable(name))
-                .all(|name| known.iter().any(|known| known == name))
-                && !request
-                    .headers
-                    .iter()
-                    .any(|(own, _)| own.eq_ignore_ascii_case(name))
+            let mut variables = value.names().filter_map(|name| self.variable(name));
+            let are_variables_set = variables.all(|name| known.iter().any(|known| known == name));
+            let is_overridden = request
+                .headers
+                .iter()
+                .any(|(existing, _)| existing.eq_ignore_ascii_case(name));
+            are_variables_set && !is_overridden
         };
         let headers = self.headers.iter().filter(applies).chain(&request.headers);
         Request {

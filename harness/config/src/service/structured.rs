@@ -1,4 +1,5 @@
-//! A template that may be written as a TOML table or list, which stands for the same in JSON.
+//! A template that may be written as a TOML table or list, which is converted to JSON: `{ key = "{{ id }}" }` becomes
+//! `{"key":"{{ id }}"}`.
 
 use tally_request::Template;
 
@@ -22,36 +23,36 @@ impl FromValue for Structured {
         if !matches!(field.node.value, Value::Table(_) | Value::Array(_)) {
             return Template::from_value(field, diagnostics).map(Self);
         }
-        let text = json(field, field.node, diagnostics)?;
+        let text = to_json(field, field.node, diagnostics)?;
         located(Template::structured(&text), field.node, diagnostics).map(Self)
     }
 }
 
 /// Writes `node` as JSON and keeps its placeholders. The recursion is bounded, since the TOML parser allows only 80
 /// levels.
-fn json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
+fn to_json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
     Some(match &node.value {
         Value::Array(items) => {
-            let items = items.iter().map(|item| json(field, item, diagnostics));
+            let items = items.iter().map(|item| to_json(field, item, diagnostics));
             format!("[{}]", items.collect::<Option<Vec<_>>>()?.join(","))
         }
         Value::Table(entries) => {
             let members = entries.iter().map(|entry| {
                 Some(format!(
                     "{}:{}",
-                    string(&entry.key),
-                    json(field, &entry.node, diagnostics)?
+                    json_string(&entry.key),
+                    to_json(field, &entry.node, diagnostics)?
                 ))
             });
             format!("{{{}}}", members.collect::<Option<Vec<_>>>()?.join(","))
         }
-        Value::Text { .. } => string(Template::from_value(&field.element(node), diagnostics)?.text()),
+        Value::Text { .. } => json_string(Template::from_value(&field.element(node), diagnostics)?.text()),
         _ => field.element(&node.as_text()).text(diagnostics)?.to_owned(),
     })
 }
 
-/// A JSON string, with its placeholders as they are.
-fn string(mut rest: &str) -> String {
+/// Quotes and escapes text as a JSON string, but leaves its `{{ ... }}` placeholders unchanged.
+fn json_string(mut rest: &str) -> String {
     let mut out = String::from('"');
     while !rest.is_empty() {
         let (text, after) = rest.split_at(rest.find("{{").unwrap_or(rest.len()));

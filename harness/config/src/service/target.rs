@@ -98,6 +98,7 @@ pub(crate) fn read_target(
         programs,
         diagnostics,
     );
+    // A driver (the user's program for another protocol) that is itself the service gets its port from the environment.
     if let (Some(_), Some(program), Ok(port)) = (driver, programs.last_mut(), Template::parse("{{ port }}")) {
         program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
     }
@@ -117,7 +118,7 @@ pub(crate) fn read_target(
     check_identity(target, diagnostics);
 
     let is_grpc = is_grpc(file, target, diagnostics);
-    let wait = default_ready_timeout(target, !programs.is_empty());
+    let default_timeout = default_ready_timeout(target, !programs.is_empty());
     let urls = keys.url.as_ref().map_or(&[][..], |urls| &urls.0);
     if urls.len() > 1 {
         target.no_effect(&["connect_to"], "with several URLs", "remove it", diagnostics);
@@ -136,7 +137,7 @@ pub(crate) fn read_target(
             keys.topology.0.clone()
         },
         ready: keys.ready.clone(),
-        ready_timeout: keys.ready_timeout.unwrap_or(wait),
+        ready_timeout: keys.ready_timeout.unwrap_or(default_timeout),
         headers: keys.headers.clone(),
         error: read_error(target, is_grpc, diagnostics),
         client: keys
@@ -166,6 +167,7 @@ pub(crate) fn read_target(
 
     service.url_path = written_path(target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
+    // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
     if service.has_containers() && service.running.is_empty() {
         return (service, is_grpc);
     }
@@ -183,19 +185,19 @@ pub(crate) fn read_target(
 fn check_identity(target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) {
     let keys = &target.keys;
     if keys.cert.is_some() != keys.key.is_some() {
-        let (one, other) = if keys.key.is_some() {
+        let (given, missing) = if keys.key.is_some() {
             ("key", "cert")
         } else {
             ("cert", "key")
         };
         diagnostics
             .at(
-                &target.key_place(one),
+                &target.key_place(given),
                 "F0202",
-                format!("`{one}` needs `{other}`"),
+                format!("`{given}` needs `{missing}`"),
             )
             .label("alone")
-            .help(format!("add `{other} = \"client.pem\"`"));
+            .help(format!("add `{missing} = \"client.pem\"`"));
     }
 }
 
@@ -247,12 +249,12 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
         loads
             .iter()
             .filter_map(|load| load.get("targets"))
-            .any(|own| std::ptr::eq(own, node))
+            .any(|targets| std::ptr::eq(targets, node))
     };
     let is_call = |node: &&Node| {
         file.scheme.is_none() && !is_targets_file(node) && node.text().is_some_and(Request::names_call)
     };
-    let (calls, others): (Vec<&Node>, Vec<&Node>) = requests(file).into_iter().partition(is_call);
+    let (calls, http_requests): (Vec<&Node>, Vec<&Node>) = request_nodes(file).into_iter().partition(is_call);
     if calls.is_empty() {
         let help = "no request is a gRPC call: write `request = \"GRPC shop.Orders/Create\"`, or remove it";
         target.refuse(&["proto", "import_paths"], help, diagnostics);
@@ -265,7 +267,7 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
         return false;
     }
 
-    if let Some(other) = others.first() {
+    if let Some(other) = http_requests.first() {
         diagnostics
             .at(
                 &other.place,
@@ -286,7 +288,7 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
 }
 
 /// The `request` of every load and check, valid or not, and `targets`, which are HTTP requests.
-fn requests(file: &Reader) -> Vec<&Node> {
+fn request_nodes(file: &Reader) -> Vec<&Node> {
     let mut found = Vec::new();
     let mut pending: Vec<&Node> = ["load", "check"]
         .into_iter()

@@ -1,4 +1,7 @@
 //! The variables of a file: which it declares, and whether they are set where templates and checks use them.
+//!
+//! A load declares a variable with `set`, `capture` or `each`; a `model` brings its own. Declarations are collected
+//! from the raw TOML before any template is parsed, so that a misspelled name can be told from one that is not yet set.
 
 use tally_request::{Check, Name, ParseError, Template};
 
@@ -7,7 +10,7 @@ use crate::document::{Node, Value};
 use crate::keys::Reader;
 
 /// The variables of a load with `model`.
-pub(super) fn of_models() -> Vec<String> {
+pub(super) fn model_variables() -> Vec<String> {
     tally_consistency::variables()
         .iter()
         .copied()
@@ -24,28 +27,38 @@ pub(crate) const MAX_VARIABLES: usize = 5_000;
 
 /// The variables of all loads.
 pub(crate) fn declared(file: &Reader) -> Vec<String> {
-    let (declared, used) = names_in(Vec::from_iter(file.node("load").map(|node| ("load", node))));
+    let VariableNames {
+        declared,
+        used_counters,
+    } = names_in(Vec::from_iter(file.node("load").map(|node| ("load", node))));
     let mut seen = std::collections::BTreeSet::new();
     declared
         .into_iter()
-        .chain(used)
+        .chain(used_counters)
         .filter(|name| seen.insert(name.clone()))
         .collect()
 }
 
 /// The [`COUNTERS`] that a load uses, and does not set itself.
 pub(super) fn counters(load: &Reader) -> Vec<String> {
-    let (declared, mut used) = names_in(load.nodes().collect());
-    used.retain(|name| !declared.contains(name));
-    used
+    let VariableNames {
+        declared,
+        mut used_counters,
+    } = names_in(load.nodes().collect());
+    used_counters.retain(|name| !declared.contains(name));
+    used_counters
 }
 
 /// Whether a load has a variable `id`, which then replaces the built-in one.
 pub(super) fn declares_id(load: &Reader) -> bool {
-    names_in(load.nodes().collect()).0.iter().any(|name| name == "id")
+    names_in(load.nodes().collect())
+        .declared
+        .iter()
+        .any(|name| name == "id")
 }
 
-/// What has a value from the start in `load`: the built-in `id`, if only other loads replace it.
+/// The variables that count as set when `load` begins. If another load declares `id`, it is a variable throughout the
+/// file, but in this load it still has its built-in value.
 pub(super) fn built_in(load: &Reader) -> Vec<String> {
     let id = load.variables.iter().find(|name| *name == "id");
     match id {
@@ -54,8 +67,15 @@ pub(super) fn built_in(load: &Reader) -> Vec<String> {
     }
 }
 
-/// The variables that these keys declare, and the counters that they use.
-fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>) {
+/// The variables found in a part of the file.
+struct VariableNames {
+    declared: Vec<String>,
+    /// The [`COUNTERS`] that its templates and conditions use.
+    used_counters: Vec<String>,
+}
+
+/// Searches the `(key, value)` pairs in `pending`, and everything nested in them.
+fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
     let mut declared = Vec::new();
     let mut used = Vec::new();
     while let Some((key, node)) = pending.pop() {
@@ -70,10 +90,10 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<Stri
                 for entry in entries {
                     match (entry.key.as_str(), &entry.node.value) {
                         _ if is_data => {}
-                        ("capture" | "set" | "each", Value::Table(own)) => {
-                            declared.extend(own.iter().map(|entry| entry.key.clone()));
+                        ("capture" | "set" | "each", Value::Table(variables)) => {
+                            declared.extend(variables.iter().map(|entry| entry.key.clone()));
                         }
-                        ("model", _) => declared.extend(of_models()),
+                        ("model", _) => declared.extend(model_variables()),
                         _ => {}
                     }
                     // The key decides how the value is read: `check` as a condition, and the empty key as the user's
@@ -108,10 +128,14 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<Stri
     let used_counters = counters
         .filter(|name| used.contains(&Name::Variable(name.clone())))
         .collect();
-    (declared, used_counters)
+    VariableNames {
+        declared,
+        used_counters,
+    }
 }
 
-/// `parsed`, unless `unknown` finds a variable in it that is not declared in the file of `table`.
+/// Turns `parsed` into an error if it uses a variable that the file does not declare. `unknown` lists those uses, given
+/// the declared names.
 pub(crate) fn if_declared<T>(
     parsed: Result<T, ParseError>,
     table: &Reader,
@@ -222,7 +246,8 @@ fn report_unset(
                     .iter()
                     .filter_map(|(name, start)| Some((name.as_variable()?, *start)));
                 let is_unset = |name: &str| {
-                    table.variables.iter().any(|own| own == name) && known.iter().all(|own| own != name)
+                    table.variables.iter().any(|variable| variable == name)
+                        && known.iter().all(|variable| variable != name)
                 };
                 for (name, start) in variables.filter(|(name, _)| is_unset(name)).take(100) {
                     let help = if name == "id" {

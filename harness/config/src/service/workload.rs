@@ -277,9 +277,12 @@ impl WorkloadName {
 
 /// A DNS subdomain, as names of objects must be (Kubernetes, "Object Names and IDs").
 fn is_name(text: &str) -> bool {
-    let inside = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
-    let edge = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
-    text.len() <= 253 && text.bytes().all(inside) && edge(text.bytes().next()) && edge(text.bytes().last())
+    let is_name_byte = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
+    let is_valid_end = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
+    text.len() <= 253
+        && text.bytes().all(is_name_byte)
+        && is_valid_end(text.bytes().next())
+        && is_valid_end(text.bytes().last())
 }
 
 impl FromValue for WorkloadName {

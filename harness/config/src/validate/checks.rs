@@ -1,4 +1,7 @@
 //! Checks each `[[check]]` against the loads that it applies to.
+//!
+//! A check with `when = "after"` is a read-back: it fetches the item that an iteration wrote, to verify that the write
+//! was kept. In a scenario, the steps that write are marked with `effect`.
 
 use tally_request::{Generator, Name, Request, Template};
 
@@ -19,30 +22,29 @@ pub(super) fn check(
     // one mistake is reported once.
     let is_complete = diagnostics.count() == 0;
     for check in &service.checks {
-        let is_own = |table: &&Reader| table.node("name").and_then(|name| name.text()) == Some(&check.name);
-        let Some(table) = places.checks.iter().find(is_own) else {
+        let declares_check =
+            |table: &&Reader| table.node("name").and_then(|name| name.text()) == Some(&check.name);
+        let Some(table) = places.checks.iter().find(declares_check) else {
             continue;
         };
 
-        let mut names = Vec::new();
+        let mut selectable_names = Vec::new();
         for (load, spec) in loads() {
             // A read-back can name a load, but not one of its steps.
             if check.after.is_none() {
                 let steps = spec.scenario.iter().flat_map(Scenario::measured);
-                names.extend(steps.map(|step| format!("{load}.{}", step.name)));
+                selectable_names.extend(steps.map(|step| format!("{load}.{}", step.name)));
             }
-            names.push(load.clone());
-            let applies = check
-                .load
-                .as_ref()
-                .is_none_or(|own| own.split('.').next() == Some(load));
-            let scenario = if applies && is_complete {
+            selectable_names.push(load.clone());
+            let scenario = if applies_to(check, load) && is_complete {
                 spec.scenario.as_ref()
             } else {
                 None
             };
             match (scenario, &check.after) {
-                (Some(scenario), Some(after)) => read_back(check, after, load, scenario, table, diagnostics),
+                (Some(scenario), Some(after)) => {
+                    check_read_back(check, after, load, scenario, table, diagnostics);
+                }
                 (Some(scenario), None)
                     if check
                         .that
@@ -59,7 +61,11 @@ pub(super) fn check(
             }
         }
 
-        if let Some(load) = check.load.as_ref().filter(|load| !names.contains(load)) {
+        if let Some(load) = check
+            .load
+            .as_ref()
+            .filter(|load| !selectable_names.contains(load))
+        {
             let message = format!(
                 "check `{}` refers to the load `{}`, which does not exist",
                 check.name,
@@ -68,7 +74,7 @@ pub(super) fn check(
             table
                 .invalid("load", "F0507", message, diagnostics)
                 .label("here")
-                .help(one_of(load, names.iter().map(String::as_str)));
+                .help(one_of(load, selectable_names.iter().map(String::as_str)));
         }
         if check
             .after
@@ -102,14 +108,11 @@ fn report_unchecked_loads(
 ) {
     let loads = experiment.loads.iter().map(|load| &load.name).zip(&service.loads);
     for ((load, spec), table) in loads.zip(&places.loads) {
-        let is_own = |check: &ServiceCheck| {
-            check.after.is_none()
-                && check
-                    .load
-                    .as_ref()
-                    .is_none_or(|own| own.split('.').next() == Some(load))
-        };
-        if spec.scenario.is_none() && spec.capture.is_none() && !service.checks.iter().any(is_own) {
+        let has_response_check = service
+            .checks
+            .iter()
+            .any(|check| check.after.is_none() && applies_to(check, load));
+        if spec.scenario.is_none() && spec.capture.is_none() && !has_response_check {
             table.no_effect(
                 &["tolerate"],
                 "without a check",
@@ -133,6 +136,14 @@ fn report_unchecked_loads(
     }
 }
 
+/// Whether `check` names `load` or one of its steps (`LOAD.STEP`), or applies to all loads.
+fn applies_to(check: &ServiceCheck, load: &str) -> bool {
+    check
+        .load
+        .as_ref()
+        .is_none_or(|selected| selected.split('.').next() == Some(load))
+}
+
 fn has_effects(scenario: &Scenario) -> bool {
     scenario.steps.iter().any(|step| step.effect.is_some())
 }
@@ -148,7 +159,7 @@ fn item_names(request: &Request) -> impl Iterator<Item = &Name> {
 
 /// Checks a read-back of a scenario: a step must write, the variables must be set by then, and the item must belong to
 /// a single iteration.
-fn read_back(
+fn check_read_back(
     check: &ServiceCheck,
     after: &ReadBack,
     load: &str,
@@ -170,8 +181,13 @@ fn read_back(
     }
 
     let earlier_diagnostics = diagnostics.count();
-    require_in_request(table, &scenario.at_effects, diagnostics);
-    require_in_conditions(&["that", "count"], table, &scenario.at_effects, diagnostics);
+    require_in_request(table, &scenario.read_back_variables, diagnostics);
+    require_in_conditions(
+        &["that", "count"],
+        table,
+        &scenario.read_back_variables,
+        diagnostics,
+    );
     let unique = unique_variables(scenario);
     let request_is_unique = after
         .request

@@ -10,7 +10,7 @@ use crate::{Experiment, Fault, FaultTarget};
 /// The most occurrences of one fault in a trial.
 const MAX_OCCURRENCES: usize = 100;
 
-/// `tables` are those of the experiment's faults.
+/// Checks every fault. `tables` has the `[[fault]]` table of each, in the same order.
 pub(super) fn check(
     experiment: &Experiment,
     target: &dyn FaultTarget,
@@ -20,7 +20,7 @@ pub(super) fn check(
     let all = &experiment.faults;
     let measure = experiment.phases.measure;
     for (index, (fault, table)) in all.iter().zip(tables).enumerate() {
-        within_limits(fault, experiment, table, diagnostics);
+        check_limits(fault, experiment, table, diagnostics);
         check_repetition(fault, measure, table, diagnostics);
         check_schedule(fault, all, measure, table, diagnostics);
 
@@ -50,11 +50,11 @@ pub(super) fn check(
     }
 }
 
-fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnostics: &mut Diagnostics) {
+fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnostics: &mut Diagnostics) {
     let name = &fault.name;
     let measure = experiment.phases.measure;
-    let longest = experiment.safety.max_fault;
-    let [at, phase, left] = [fault.at, measure, measure.saturating_sub(fault.at)].map(format_duration);
+    let max_length = experiment.safety.max_fault;
+    let [at, phase, remaining] = [fault.at, measure, measure.saturating_sub(fault.at)].map(format_duration);
     if fault.at >= measure {
         table
             .invalid(
@@ -76,18 +76,20 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
             .label("outside of the measure phase")
             .help(match fault.selector.successor_within {
                 Some(_) => {
-                    format!("at most {left} are left after `at`, for `successor_within` and `for` together")
+                    format!(
+                        "at most {remaining} are left after `at`, for `successor_within` and `for` together"
+                    )
                 }
-                None => format!("at most {left} are left after `at`"),
+                None => format!("at most {remaining} are left after `at`"),
             });
     }
 
-    if fault.length > longest {
+    if fault.length > max_length {
         table
             .invalid(
                 "for",
                 "F0901",
-                format!("`{name}` lasts longer than {}", format_duration(longest)),
+                format!("`{name}` lasts longer than {}", format_duration(max_length)),
                 diagnostics,
             )
             .label("not allowed")
@@ -124,7 +126,8 @@ fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostic
     }
 }
 
-/// Refuses a schedule that has nothing to draw from, or no time for each member.
+/// Checks a `schedule`, in which several faults take turns: it needs at least two faults, the same `at` and `every` for
+/// all of them, and a time slot for each.
 fn check_schedule(
     fault: &Fault,
     all: &[Fault],
@@ -170,12 +173,16 @@ fn end_of_overlap(fault: &Fault, other: &Fault, measure: Duration) -> Option<Dur
             .take(MAX_OCCURRENCES)
             .map(move |at| at..at.saturating_add(length))
     };
-    let first = spans(other).find(|theirs| {
-        spans(fault).any(|own| {
+    let first = spans(other).find(|other_span| {
+        spans(fault).any(|span| {
             // A fault that waits for a successor also waits for the earlier faults.
-            let later = if own.start > theirs.start { fault } else { other };
-            let waits = own.start != theirs.start && later.selector.successor_within.is_some();
-            theirs.start < own.end && own.start < theirs.end && !waits
+            let later = if span.start > other_span.start {
+                fault
+            } else {
+                other
+            };
+            let waits = span.start != other_span.start && later.selector.successor_within.is_some();
+            other_span.start < span.end && span.start < other_span.end && !waits
         })
     });
     first.map(|span| span.end)

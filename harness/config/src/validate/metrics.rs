@@ -19,7 +19,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
         let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
         let can_stop_trial = expectation.abort || expectation.when == When::Before;
-        if let Some(late) = metrics
+        if let Some(scaling_metric) = metrics
             .clone()
             .find(|metric| can_stop_trial && metric.is_of_scaling())
         {
@@ -27,20 +27,22 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .at(
                     place,
                     "F0210",
-                    format!("`{}` is known only when the trial is over", late.name()),
+                    format!("`{}` is known only when the trial is over", scaling_metric.name()),
                 )
                 .label("cannot stop the trial")
                 .help("leave out `abort` and `when = \"before\"`");
         }
 
-        let has_stop = experiment
+        let has_stop_fault = experiment
             .faults
             .iter()
             .any(|fault| fault.kind.info().needs == Capability::Shutdown);
         let sees_in_flight = experiment
             .service()
             .is_none_or(|service| service.kind().has(Feature::InFlight));
-        if !(has_stop && sees_in_flight) && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
+        if !(has_stop_fault && sees_in_flight)
+            && metrics.clone().any(|metric| metric == Metric::DroppedInFlight)
+        {
             diagnostics
                 .at(
                     place,
@@ -48,7 +50,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                     "`dropped_in_flight` is measured only while a program shuts down",
                 )
                 .label("no data")
-                .help(if has_stop {
+                .help(if has_stop_fault {
                     "it needs a program that Tally starts: use `success_rate`"
                 } else {
                     "add a fault with `kind = \"stop\"`"
@@ -111,7 +113,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     }
 }
 
-/// What a file must add so that a violation by a service can be detected at all.
+/// If no check in the file can detect the violations that `metric` counts, the help text that says what to change.
 fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
     let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
     let has_keys = service.loads.iter().any(|spec| spec.register.is_some());

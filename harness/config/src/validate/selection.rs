@@ -28,7 +28,7 @@ impl Experiment {
     /// The scenario of the load that `name` or `name.STEP` selects.
     pub fn scenario_of(&self, name: &str) -> Option<&Scenario> {
         let load = name.split('.').next()?;
-        let index = self.loads.iter().position(|own| own.name == load)?;
+        let index = self.loads.iter().position(|candidate| candidate.name == load)?;
         self.service()?.loads.get(index)?.scenario.as_ref()
     }
 
@@ -36,7 +36,8 @@ impl Experiment {
     pub fn timed_groups(&self, name: &str) -> Vec<Group> {
         let is_timed = |group: &&Group| {
             let selected = Some(format!("{name}.{}", group.name));
-            (self.expectations.iter()).any(|one| one.times_groups() && one.selection.load == selected)
+            (self.expectations.iter())
+                .any(|expectation| expectation.times_groups() && expectation.selection.load == selected)
         };
         let groups = self
             .scenario_of(name)
@@ -198,6 +199,7 @@ fn must_exist(
         .help(help);
 }
 
+/// Whether `text` can be a status of this service: `503` or `5xx`, a gRPC code, or another protocol's error code.
 fn is_status(text: &str, service: &Service) -> bool {
     match text.as_bytes() {
         [b'1'..=b'5', b'x', b'x'] | [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => true,

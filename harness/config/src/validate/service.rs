@@ -44,14 +44,14 @@ fn check_own_connections(
 ) {
     let limit = service.connection.max_connections;
     let mut users = 0;
-    for ((load, spec), place) in experiment.loads.iter().zip(&service.loads).zip(&places.loads) {
+    for ((load, spec), table) in experiment.loads.iter().zip(&service.loads).zip(&places.loads) {
         if spec.connect == Connect::PerUser {
             users += load.pattern.users().unwrap_or(0);
         }
         if users > limit {
             let message = format!("{users} users would each hold a connection");
             diagnostics
-                .at(&place.place_of("connect"), "F0901", message)
+                .at(&table.place_of("connect"), "F0901", message)
                 .label("here")
                 .help(format!(
                     "at most {limit} may be open: raise `connections` in [target]"

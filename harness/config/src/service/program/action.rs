@@ -30,7 +30,7 @@ pub struct NodeAction {
     /// Whether a setup step is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wait: bool,
-    /// The label by which an operator claims the role that this probe tests.
+    /// The pod label with which a Kubernetes operator marks the holder of the role that this probe tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
 }
@@ -139,12 +139,13 @@ impl FromValue for NodeAction {
 
 fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeAction> {
     let mut table = table.clone();
+    // Only `request` uses the target's protocol. For other calls, the table is parsed as for HTTP.
     if !table.has("request") {
         table.scheme = None;
     }
     let keys = ActionKeys::read(&table, diagnostics)?;
 
-    let calls = ["request", "http", "command"]
+    let call_count = ["request", "http", "command"]
         .iter()
         .filter(|key| table.has(key))
         .count();
@@ -164,7 +165,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
             .help("write `label = \"role=primary\"`");
     }
     // Exactly one call is needed, except that a label alone is a probe too.
-    if calls > 1 || calls == 0 && keys.label.is_none() {
+    if call_count > 1 || call_count == 0 && keys.label.is_none() {
         let message = "a probe or setup step needs exactly one of `request`, `http` and `command`";
         table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
         return None;
@@ -177,17 +178,17 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         );
     }
 
-    let complete = |request: Request| Request {
+    let with_content = |request: Request| Request {
         headers: keys.headers,
         body: keys.body.or(request.body),
         ..request
     };
     let call = match (keys.request, keys.http) {
-        (Some(request), _) => NodeCall::Request(complete(request)),
+        (Some(request), _) => NodeCall::Request(with_content(request)),
         (_, Some((text, node))) => {
-            NodeCall::Http(complete(located(Request::parse(&text), &node, diagnostics)?))
+            NodeCall::Http(with_content(located(Request::parse(&text), &node, diagnostics)?))
         }
-        _ if calls == 0 => {
+        _ if call_count == 0 => {
             table.refuse(
                 &["headers", "body", "port", "that"],
                 "a label needs no request: remove it",
@@ -220,22 +221,22 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
 /// Splits each role that has both a probe and a label into `NAME` and `NAME-label`, so that reports show where the
 /// server and its operator disagree.
 pub(crate) fn split_labels(roles: &mut Vec<(String, NodeAction)>) {
-    let claims = roles.iter_mut().filter_map(|(name, probe)| {
-        let call = NodeCall::Label(probe.label.take()?);
-        (probe.call != call).then(|| {
-            (
-                format!("{name}-label"),
-                NodeAction {
-                    call,
-                    port: None,
-                    that: None,
-                    ..probe.clone()
-                },
-            )
-        })
-    });
-    let claims: Vec<_> = claims.collect();
-    roles.extend(claims);
+    let mut label_roles = Vec::new();
+    for (name, probe) in &mut *roles {
+        let Some(label) = probe.label.take() else { continue };
+        let call = NodeCall::Label(label);
+        // A role that has only a label needs no second role.
+        if probe.call != call {
+            let label_probe = NodeAction {
+                call,
+                port: None,
+                that: None,
+                ..probe.clone()
+            };
+            label_roles.push((format!("{name}-label"), label_probe));
+        }
+    }
+    roles.extend(label_roles);
 }
 
 /// Reports the ports and roles that the actions of `node` name and that it does not declare.

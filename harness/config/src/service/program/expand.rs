@@ -2,6 +2,9 @@
 //!
 //! This happens before the table's strings are parsed, so these values work in commands, files, conditions and requests of any
 //! protocol. A condition names them without braces. Other placeholders are left for the trial.
+//!
+//! For example, in the second node of the cluster `etcd`, `{{ node }}` becomes `etcd-1`. If `peer` is its second port,
+//! `{{ port.peer }}` becomes `{{ port.etcd-1.peer }}`, which gets its number when the trial starts.
 
 use std::cell::Cell;
 
@@ -16,7 +19,7 @@ use crate::keys;
 use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
 
 /// The most bytes that variables may add to the table of one node.
-const MAX_EXPANSION: usize = 1 << 20;
+const MAX_EXPANSION_BYTES: usize = 1 << 20;
 /// Placeholders that a variable must not hide. It may hide `host`, since files with such a variable must keep working.
 const BUILT_IN: &[&str] = &["node", "index", "port", "folder", "env"];
 
@@ -80,6 +83,7 @@ impl Layout {
         self.vars.as_ref().map_or(&[], |named| &named.0)
     }
 
+    /// The name of the node with this index.
     pub(super) fn node(&self, index: usize) -> String {
         match self.count {
             1 => self.name().to_owned(),
@@ -94,7 +98,7 @@ impl Layout {
                 ..port.clone()
             })
         };
-        // More than the limit are refused, and need no key.
+        // One port beyond the limit is enough for the caller to report that there are too many.
         self.ports
             .0
             .iter()
@@ -115,6 +119,7 @@ impl Layout {
         }
     }
 
+    /// Reports `vars` that hide a built-in placeholder, or that list the nodes of an unknown program.
     pub(super) fn check(&self, table: &Reader, layouts: &[Self], diagnostics: &mut Diagnostics) {
         let programs: Vec<&str> = layouts.iter().map(Self::name).collect();
         for (name, variable) in self.vars() {
@@ -148,9 +153,13 @@ impl Layout {
         let added_bytes = Cell::new(0);
         let uses_host = Cell::new(false);
         let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
-            Some(_) if added_bytes.get() > MAX_EXPANSION => Some(String::new()),
-            Some((_, variable)) => Some(self.value_of(variable, index, layouts, &uses_host))
-                .inspect(|text| added_bytes.set(added_bytes.get() + text.len())),
+            // Stop growing; the excess is reported below.
+            Some(_) if added_bytes.get() > MAX_EXPANSION_BYTES => Some(String::new()),
+            Some((_, variable)) => {
+                let text = self.value_of(variable, index, layouts, &uses_host);
+                added_bytes.set(added_bytes.get() + text.len());
+                Some(text)
+            }
             None if name == "port" => None,
             None => self.built_in(name, index, layouts, &uses_host),
         };
@@ -166,7 +175,7 @@ impl Layout {
             !is_layout_key
         });
 
-        if added_bytes.get() > MAX_EXPANSION {
+        if added_bytes.get() > MAX_EXPANSION_BYTES {
             table
                 .invalid(
                     "vars",
@@ -193,11 +202,13 @@ impl Layout {
                 substitute(text, &|name| self.built_in(name, index, layouts, uses_host))
             }
             Variable::Nodes(list) => {
-                let of = layouts.iter().find(|other| other.name == list.of).unwrap_or(self);
-                let listed =
-                    (0..of.count).filter(|other| !list.others || of.node(*other) != self.node(index));
+                let listed_program = layouts.iter().find(|other| other.name == list.of).unwrap_or(self);
+                let listed = (0..listed_program.count)
+                    .filter(|other| !list.others || listed_program.node(*other) != self.node(index));
                 let items = listed.map(|other| {
-                    substitute(&list.each, &|name| of.built_in(name, other, layouts, uses_host))
+                    substitute(&list.each, &|name| {
+                        listed_program.built_in(name, other, layouts, uses_host)
+                    })
                 });
                 items.collect::<Vec<_>>().join(&list.join)
             }
@@ -215,11 +226,11 @@ impl Layout {
             "host" => host(&self.node(index)),
             "node" => Some(self.node(index)),
             "index" => Some(index.to_string()),
-            "port" => Some(placeholder(self.node(index))),
+            "port" => Some(port_placeholder(self.node(index))),
             _ => self
                 .port_key(index, Some(name.strip_prefix("port.")?))
-                .map(placeholder)
-                .or_else(|| other_port(name, layouts)),
+                .map(port_placeholder)
+                .or_else(|| resolve_program_port(name, layouts)),
         }
     }
 }
@@ -240,12 +251,12 @@ fn address_of(name: &str, layouts: &[Layout]) -> Option<String> {
     Some(node_address(index).map(|octet| octet.to_string()).join("."))
 }
 
-fn placeholder(key: String) -> String {
+fn port_placeholder(key: String) -> String {
     format!("{{{{ port.{key} }}}}")
 }
 
 /// Rewrites `port.PROGRAM`, `port.PROGRAM.NAME` and `port.NODE.NAME` to the port's key. A cluster stands for its first node.
-fn other_port(name: &str, layouts: &[Layout]) -> Option<String> {
+fn resolve_program_port(name: &str, layouts: &[Layout]) -> Option<String> {
     let path = name.strip_prefix("port.")?;
     let (owner, port) = path
         .split_once('.')
@@ -258,7 +269,7 @@ fn other_port(name: &str, layouts: &[Layout]) -> Option<String> {
                 (0..layout.count).find(|index| layout.name() == owner || layout.node(*index) == owner)?;
             layout.port_key(index, port)
         });
-    key.filter(|key| key != path).map(placeholder)
+    key.filter(|key| key != path).map(port_placeholder)
 }
 
 /// `table` with the values of `node` filled into `keys`. This is for tables other than the node's own, which know no `vars`.
@@ -288,7 +299,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
     };
     let named_port = |node: &Program, name: &str| {
         let port = node.ports.iter().find(|port| port.name == name)?;
-        container_port(port).or_else(|| Some(placeholder(port.key.clone())))
+        container_port(port).or_else(|| Some(port_placeholder(port.key.clone())))
     };
 
     let other_node = |name: &str| service.nodes_of(name).first().copied();
@@ -321,7 +332,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
 /// `[target]`, with its references to the ports of programs resolved.
 pub(super) fn resolve_ports(table: &Reader, layouts: &[Layout]) -> Reader {
     table.map_entries(|entry| {
-        rewrite(&mut entry.node, &|name| other_port(name, layouts));
+        rewrite(&mut entry.node, &|name| resolve_program_port(name, layouts));
         true
     })
 }
@@ -379,20 +390,22 @@ fn rewrite_conditions(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
 
 /// Replaces the names that `value` knows in a condition, outside its strings.
 fn substitute_names(condition: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
-    let is_part = |c: char| c.is_alphanumeric() || "_.-".contains(c);
+    let is_name_char = |c: char| c.is_alphanumeric() || "_.-".contains(c);
     let mut out = String::new();
     let mut rest = condition;
     while let Some(first) = rest.chars().next() {
         let length = match first {
             '\'' | '"' => string_length(rest, first),
             _ => rest
-                .find(|c| !is_part(c))
+                .find(|c| !is_name_char(c))
                 .unwrap_or(rest.len())
                 .max(first.len_utf8()),
         };
         let word = &rest[..length];
         let is_name = Check::is_variable_name(word) || word.starts_with("port.") || word.starts_with("host.");
-        match is_name.then(|| value(word)).flatten() {
+        let replacement = if is_name { value(word) } else { None };
+        match replacement {
+            // The index is a number, so it gets no quotes.
             Some(found) if word == "index" => out.push_str(&found),
             Some(found) => out.push_str(&operand(&found)),
             None => out.push_str(word),

@@ -53,7 +53,7 @@ impl FromValue for PortName {
         Some(Self(match field.node.value {
             Value::Integer(_) => u16::from_value(
                 &Field {
-                    kind: Number::KIND,
+                    kind: PortNumber::KIND,
                     ..*field
                 },
                 diagnostics,
@@ -105,9 +105,9 @@ pub(crate) const FIXED_PORTS: Kind = Kind::Custom(&CustomKind {
     schema: fixed_schema,
 });
 
-struct Number(u16);
+struct PortNumber(u16);
 
-impl FromValue for Number {
+impl FromValue for PortNumber {
     const KIND: Kind = Kind::integer(1, 65_535);
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
@@ -142,12 +142,12 @@ impl FromValue for Ports {
         } else {
             let named = Named::from_value(field, diagnostics)?.0.into_iter();
             named
-                .map(|(name, Number(number))| port(name, Some(number)))
+                .map(|(name, PortNumber(number))| port(name, Some(number)))
                 .collect()
         };
         let mut seen = std::collections::BTreeSet::new();
-        if let Some(twice) = ports.iter().find(|port| !seen.insert(port.name.clone())) {
-            diagnostics.same_name(&field.node.place, "port", &twice.name);
+        if let Some(duplicate) = ports.iter().find(|port| !seen.insert(port.name.clone())) {
+            diagnostics.same_name(&field.node.place, "port", &duplicate.name);
         }
         Some(Self(ports))
     }
@@ -162,16 +162,17 @@ impl FromValue for Ports {
 pub(super) fn check_references(
     table: &Reader,
     program: &Program,
-    all: &[Program],
+    nodes: &[Program],
     dependencies: &[Port],
     diagnostics: &mut Diagnostics,
 ) {
-    let ports = all
+    // A node's first port is skipped here, because the node's name refers to it.
+    let ports = nodes
         .iter()
         .flat_map(|node| node.ports.iter().skip(1))
         .chain(dependencies);
     let known: Vec<&str> = (program.ports.iter().map(|port| port.name.as_str()))
-        .chain(all.iter().map(|node| node.name.as_str()))
+        .chain(nodes.iter().map(|node| node.name.as_str()))
         .chain(ports.map(|port| port.key.as_str()))
         .collect();
 
@@ -185,7 +186,7 @@ pub(super) fn check_references(
             let is_likely_owner = |node: &Program| {
                 (node.cluster.is_some() || !node.ports.is_empty()) && name.starts_with(node.group())
             };
-            if let Some(meant) = all.iter().find(|node| is_typo(name, node.group())) {
+            if let Some(meant) = nodes.iter().find(|node| is_typo(name, node.group())) {
                 table
                     .invalid(
                         key,
@@ -198,7 +199,7 @@ pub(super) fn check_references(
                         "did you mean `port.{}`? For a spare port, choose a more distinct name",
                         meant.group()
                     ));
-            } else if !program.ports.is_empty() || all.iter().any(is_likely_owner) {
+            } else if !program.ports.is_empty() || nodes.iter().any(is_likely_owner) {
                 unknown_name(table, key, ("port", name), &known, diagnostics);
             } else if program.cluster.is_some() {
                 unknown_name(table, key, ("port", name), &[], diagnostics);
@@ -207,7 +208,8 @@ pub(super) fn check_references(
     }
 }
 
-/// Short names (`db` and `lb`) and names that differ only in digits (`redis2` and `redis`) are similar on purpose.
+/// Whether `written` looks like a misspelling of `program`. Short names (`db` and `lb`) and names that differ only in
+/// digits (`redis2` and `redis`) are taken to be similar on purpose.
 fn is_typo(written: &str, program: &str) -> bool {
     let letters = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
     program.len() >= 4

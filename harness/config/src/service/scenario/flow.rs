@@ -110,8 +110,9 @@ pub(super) fn is_plain(flow: &[Vec<Branch>]) -> bool {
 
 /// All blocks of `flow`, however deep.
 pub(super) fn blocks(flow: &[Vec<Branch>]) -> Vec<&Block> {
-    let own = flow.iter().flatten().filter_map(|branch| branch.block.as_deref());
-    own.flat_map(|block| [vec![block], blocks(&block.body), blocks(&block.otherwise)].concat())
+    let outermost = flow.iter().flatten().filter_map(|branch| branch.block.as_deref());
+    outermost
+        .flat_map(|block| [vec![block], blocks(&block.body), blocks(&block.otherwise)].concat())
         .collect()
 }
 
@@ -163,14 +164,16 @@ pub(super) fn pacing(flow: &[Vec<Branch>], steps: &[super::Step], seconds: fn(Th
         }
     };
 
-    let mut total = (0.0, 0.0);
+    let mut total_requests = 0.0;
+    let mut total_pauses = 0.0;
     for choice in flow {
         let weights: f64 = choice.iter().map(|branch| f64::from(branch.weight)).sum();
         for branch in choice {
             let share = f64::from(branch.weight) / weights;
             let (requests, pauses) = of_branch(branch);
-            total = (requests.mul_add(share, total.0), pauses.mul_add(share, total.1));
+            total_requests = requests.mul_add(share, total_requests);
+            total_pauses = pauses.mul_add(share, total_pauses);
         }
     }
-    total
+    (total_requests, total_pauses)
 }

@@ -12,7 +12,8 @@ use crate::service::structured::Structured;
 use crate::think::Think;
 use crate::{choices, keys};
 
-/// Steps within a step. A declaration cannot contain itself, so they are read when their turn comes.
+/// The kind of a key that holds nested steps. A constant declaration cannot refer to itself, so the value stays
+/// unparsed until the enclosing step is read.
 const NESTED: Kind = Kind::Custom(&CustomKind {
     example: "[{ request = \"GET /\" }]",
     words: &[],

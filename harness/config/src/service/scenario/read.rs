@@ -1,4 +1,7 @@
-//! Reads a scenario, and checks that every variable is set on every way to its use.
+//! Reads a scenario: the `setup`, `login`, `steps` and `teardown` of a load.
+//!
+//! It also checks that every variable is set on every path to its use, as a compiler checks definite assignment. For
+//! example, a variable that is captured under an `if` cannot be used after that step.
 
 mod entry;
 
@@ -34,8 +37,8 @@ pub(crate) const KEYS: [&str; 8] = [
 /// The most steps of a scenario.
 const MAX_STEPS: usize = 2_000;
 
-/// The keys of the load itself.
-pub(crate) struct OwnKeys<'a> {
+/// The keys that are written in the `[[load]]` table itself, outside its steps.
+pub(crate) struct LoadLevelKeys<'a> {
     pub(crate) scenario: &'a ScenarioKeys,
     pub(crate) request: Option<&'a Addressed>,
     pub(crate) content: &'a Content,
@@ -44,13 +47,13 @@ pub(crate) struct OwnKeys<'a> {
 
 /// Reads the scenario of `load`, and its requests. The load's own `request` is its only step if it has no `steps`.
 pub(crate) fn read(
-    own: &OwnKeys<'_>,
+    load_keys: &LoadLevelKeys<'_>,
     target: Option<&Url>,
     load: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> (Scenario, Vec<Request>) {
-    let keys = own.scenario;
-    let content = own.content;
+    let keys = load_keys.scenario;
+    let content = load_keys.content;
     let help = "a scenario has `steps`, each with `request`, `capture.NAME` and `effect`";
     load.no_effect(
         &["requests", "targets", "reads", "writes", "capture"],
@@ -90,23 +93,26 @@ pub(crate) fn read(
     };
 
     builder.scenario.counters = counters(load);
-    let (setup, _) = builder.list("setup", keys.setup.as_ref());
+    let (setup, _) = builder.read_part("setup", keys.setup.as_ref());
     let after_setup = builder.known.clone();
     builder.known.extend(builder.scenario.counters.clone());
-    let (login, steps) = builder.list("login", keys.login.as_ref());
+    let (login, steps) = builder.read_part("login", keys.login.as_ref());
     builder.scenario.login = steps;
-    builder.scenario.set = builder.set(&keys.set);
-    builder.iteration(own);
+    builder.scenario.set = builder.read_assignments(&keys.set);
+    builder.read_iteration(load_keys);
+    // The teardown belongs to no user, so it sees only the variables of the setup.
     builder.known = after_setup;
-    let (teardown, steps) = builder.list("teardown", keys.teardown.as_ref());
+    let (teardown, steps) = builder.read_part("teardown", keys.teardown.as_ref());
     builder.scenario.teardown = steps.start;
-    builder.scenario.other_flows =
-        Some([setup, login, teardown]).filter(|all| !all.iter().all(|one| flow::is_plain(one)));
+    let other_flows = [setup, login, teardown];
+    if !other_flows.iter().all(|part| flow::is_plain(part)) {
+        builder.scenario.other_flows = Some(other_flows);
+    }
 
     if load.has("steps") {
         builder
             .header_variables
-            .extend(builder.scenario.at_effects.iter().cloned());
+            .extend(builder.scenario.read_back_variables.iter().cloned());
         let header_variables = Vec::from_iter(builder.header_variables);
         require_in_templates(load.node("headers"), load, &header_variables, builder.diagnostics);
     }
@@ -134,7 +140,8 @@ struct Builder<'a> {
     known: Vec<String>,
     /// The variables that some entry up to this point sets, even if that entry may be skipped.
     assigned: BTreeSet<String>,
-    /// The variables of the load's headers that at least one request knows. A header with any other would never be sent.
+    /// The variables in the load's headers that are set before at least one request. A header that uses any other
+    /// variable would never be sent.
     header_variables: BTreeSet<String>,
     /// Whether a request has certainly been sent by this point.
     has_sent: bool,
@@ -146,7 +153,7 @@ struct Builder<'a> {
 
 impl Builder<'_> {
     /// Adds the steps of `setup`, `login` or `teardown`.
-    fn list(&mut self, key: &'static str, steps: Option<&Steps>) -> (Flow, Range<usize>) {
+    fn read_part(&mut self, key: &'static str, steps: Option<&Steps>) -> (Flow, Range<usize>) {
         let tables = steps.map_or(&[][..], |steps| &steps.0);
         let start = self.requests.len();
         self.has_sent = false;
@@ -167,8 +174,8 @@ impl Builder<'_> {
     }
 
     /// Adds the steps of an iteration.
-    fn iteration(&mut self, own: &OwnKeys<'_>) {
-        let keys = own.scenario;
+    fn read_iteration(&mut self, load_keys: &LoadLevelKeys<'_>) {
+        let keys = load_keys.scenario;
         let load = self.load;
         let start = self.requests.len();
         self.inherited = Inherited {
@@ -181,9 +188,9 @@ impl Builder<'_> {
                 name: "request".to_owned(),
                 effect: Some(Effect::Write),
                 tolerate: None,
-                ..self.step_with_checks(own.response, own.request, load)
+                ..self.step_with_checks(load_keys.response, load_keys.request, load)
             };
-            self.add(step, own.request, own.content, load);
+            self.push_step(step, load_keys.request, load_keys.content, load);
             return self
                 .scenario
                 .flow
@@ -199,7 +206,7 @@ impl Builder<'_> {
         require_in_conditions(&["check", "metric"], load, &self.known, self.diagnostics);
         let earlier_diagnostics = self.diagnostics.count();
         self.scenario.flow = keys.steps.iter().map(|entry| self.entry(entry)).collect();
-        let metrics = self.metrics(own.response, self.is_grpc(), load);
+        let metrics = self.metrics(load_keys.response, self.is_grpc(), load);
         for step in &mut self.scenario.steps[start..] {
             step.metrics.extend(metrics.clone());
         }
@@ -239,7 +246,9 @@ impl Builder<'_> {
         self.requests.last().is_some_and(Request::is_call)
     }
 
-    fn set(&mut self, variables: &[Variable<Structured>]) -> Vec<(String, Template)> {
+    /// Reads the variables of `set` or `each` in order, and marks them as set. Each value may use the variables before
+    /// it.
+    fn read_assignments(&mut self, variables: &[Variable<Structured>]) -> Vec<(String, Template)> {
         let set = |Variable { name, value, node }: &Variable<Structured>| {
             require_in_templates(Some(node), self.load, &self.known, self.diagnostics);
             self.known.push(name.clone());
@@ -271,7 +280,8 @@ impl Builder<'_> {
         };
         let mut samples: Vec<Capture> = keys.metric.iter().filter_map(read).collect();
 
-        // In a list of conditions a bare value is one too, as in a check.
+        // If one sample of a metric is a condition, its plain values count as conditions too, as in a check. A double
+        // negation converts them.
         for list in samples.chunk_by_mut(|a, b| a.name == b.name) {
             if list.iter().any(|sample| sample.from.is_condition()) {
                 for sample in list
@@ -289,7 +299,7 @@ impl Builder<'_> {
 
     /// A step with the checks and metrics of `keys`.
     fn step_with_checks(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
-        let is_grpc = request.is_some_and(|own| own.request.is_call());
+        let is_grpc = request.is_some_and(|addressed| addressed.request.is_call());
         require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
         if is_grpc || table.scheme.is_some() {
             table.refuse(&["stream"], "it only applies to HTTP", self.diagnostics);
@@ -311,9 +321,14 @@ impl Builder<'_> {
     }
 
     /// Adds an entry that has a request.
-    fn step(&mut self, table: &Table<EntryKeys>) {
+    fn read_step(&mut self, table: &Table<EntryKeys>) {
         let keys = &table.keys.step.0;
-        if table.scheme.is_some() || keys.request.as_ref().is_some_and(|own| own.request.is_call()) {
+        if table.scheme.is_some()
+            || keys
+                .request
+                .as_ref()
+                .is_some_and(|addressed| addressed.request.is_call())
+        {
             table.refuse(&["redirects"], "it only applies to HTTP", self.diagnostics);
         }
 
@@ -324,7 +339,7 @@ impl Builder<'_> {
         });
         let step = Step {
             name: self.inherited.name.clone().unwrap_or_else(numbered),
-            set: self.set(&table.keys.set),
+            set: self.read_assignments(&table.keys.set),
             captures: captures.collect(),
             think: table.keys.think,
             effect: keys.effect,
@@ -344,16 +359,18 @@ impl Builder<'_> {
                 self.diagnostics,
             );
         }
-        self.add(step, keys.request.as_ref(), &keys.content.0, table);
+        self.push_step(step, keys.request.as_ref(), &keys.content.0, table);
         require_in_conditions(&["metric"], table, &self.known, self.diagnostics);
     }
 
     /// Appends a step and its request, and marks the variables that it captures as set.
-    fn add(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
+    fn push_step(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
         let scenario = &mut self.scenario;
         let diagnostics = &mut *self.diagnostics;
         self.has_sent = true;
-        step.origin = request.and_then(|own| own.other_origin(self.target)).cloned();
+        step.origin = request
+            .and_then(|addressed| addressed.other_origin(self.target))
+            .cloned();
         if step.origin.is_some() {
             table.no_effect(
                 &["effect"],
@@ -391,8 +408,8 @@ impl Builder<'_> {
                 self.header_variables.insert(name.clone());
             }
         }
-        let request = content.complete(request.map(|own| &own.request), table, diagnostics);
-        // The load's headers may hold the target's credentials.
+        let request = content.complete(request.map(|addressed| &addressed.request), table, diagnostics);
+        // Another server does not get the load's headers, because they may hold the target's credentials.
         let request = request.map(|request| match step.origin {
             Some(_) => request,
             None => scenario.with_headers(&request, &self.known),
@@ -402,9 +419,11 @@ impl Builder<'_> {
         // A read-back may use only the variables that are set after every step with an effect.
         if step.effect.is_some() {
             if scenario.steps.iter().all(|step| step.effect.is_none()) {
-                scenario.at_effects = self.known.clone();
+                scenario.read_back_variables = self.known.clone();
             }
-            scenario.at_effects.retain(|name| self.known.contains(name));
+            scenario
+                .read_back_variables
+                .retain(|name| self.known.contains(name));
         }
         if let Some(request) = request {
             self.requests.push(request);

@@ -1,4 +1,5 @@
-//! The types of value that only scenarios have.
+//! Parses the values of a scenario's keys: probabilities, loop bounds, requests with a full URL, and lists of
+//! conditions.
 
 use serde_json::json;
 use tally_condition::Quantity;
@@ -34,6 +35,7 @@ impl FromValue for Millionths {
         {
             None => f64::from_value(field, diagnostics)?,
             Some(Some(Quantity::Share(share) | Quantity::Number(share))) => share,
+            // Any other text fails the range check below.
             Some(_) => f64::NAN,
         };
         if !(0.0..=1.0).contains(&share) {
@@ -75,6 +77,7 @@ impl FromValue for Repeat {
 
 /// A request, which may have a whole URL in place of its path.
 pub(crate) struct Addressed {
+    /// The scheme, host and port, if the request has a whole URL.
     pub(crate) origin: Option<Template>,
     pub(crate) request: Request,
 }
@@ -84,7 +87,7 @@ impl Addressed {
     pub(crate) fn other_origin(&self, target: Option<&Url>) -> Option<&Template> {
         let parts = |url: &Url| (url.secure, url.host.to_lowercase(), url.port);
         self.origin.as_ref().filter(|origin| {
-            !Url::parse(origin.text()).is_ok_and(|own| Some(parts(&own)) == target.map(parts))
+            !Url::parse(origin.text()).is_ok_and(|url| Some(parts(&url)) == target.map(parts))
         })
     }
 }
@@ -92,10 +95,10 @@ impl Addressed {
 impl FromValue for Addressed {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?.trim_end();
-        let is_method = |start: &usize| text[..*start].trim().chars().all(|c| c.is_ascii_alphabetic());
+        let follows_method = |start: &usize| text[..*start].trim().chars().all(|c| c.is_ascii_alphabetic());
         let start = ["http://", "https://"]
             .iter()
-            .find_map(|scheme| text.find(scheme).filter(is_method));
+            .find_map(|scheme| text.find(scheme).filter(follows_method));
         let (Some(start), None) = (start, field.parent.scheme) else {
             return Some(Self {
                 origin: None,
@@ -103,10 +106,10 @@ impl FromValue for Addressed {
             });
         };
 
-        let host = text.find("://")? + 3;
-        let end = text[host..]
+        let host_start = text.find("://")? + "://".len();
+        let end = text[host_start..]
             .find(['/', '?'])
-            .map_or(text.len(), |length| host + length);
+            .map_or(text.len(), |length| host_start + length);
         let origin = located(Template::parse(&text[start..end]), field.node, diagnostics)?;
 
         let problem = if origin

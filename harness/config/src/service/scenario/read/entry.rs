@@ -1,7 +1,9 @@
-//! Reads one entry of `steps`: its chance, its condition and its loop, around a request, a group or a choice.
+//! Reads one entry of a scenario's `steps`: a request, a group or a weighted choice, with the chance, condition and
+//! loop around it.
 //!
-//! The layers are read from the outside in: `with_chance` reads `chance`, `choice` reads `if` and `else`, and `passes`
-//! reads the loop and its body. After a part that may be skipped, `rewind` forgets the variables that the part has set.
+//! The layers are read from the outside in: `with_chance` reads `chance`, `read_conditional` reads `if` and `else`, and
+//! `read_loop` reads the loop and its body. After a part that may be skipped, `rewind` forgets the variables that the
+//! part has set, so that later steps cannot rely on them.
 
 use std::ops::Range;
 
@@ -19,19 +21,28 @@ use crate::service::variables::require_in_conditions;
 const MAX_DEPTH: usize = 16;
 
 type Entry = Table<EntryKeys>;
-/// What is certain at some point: the variables that are set, and whether a request was sent.
-type Certain = (Vec<String>, bool);
+/// What holds on every path to some point of the scenario.
+struct Guarantees {
+    /// The variables that are set.
+    variables: Vec<String>,
+    /// Whether a request has been sent.
+    has_sent: bool,
+}
 
 impl Builder<'_> {
-    fn certain(&self) -> Certain {
-        (self.known.clone(), self.has_sent)
+    fn guarantees(&self) -> Guarantees {
+        Guarantees {
+            variables: self.known.clone(),
+            has_sent: self.has_sent,
+        }
     }
 
-    /// Goes back to an earlier point, and returns what was certain here.
-    fn rewind(&mut self, earlier: &Certain) -> Certain {
-        let here = self.certain();
-        (self.known, self.has_sent) = earlier.clone();
-        here
+    /// Restores the guarantees of an `earlier` point, and returns those that it replaces.
+    fn rewind(&mut self, earlier: &Guarantees) -> Guarantees {
+        let replaced = self.guarantees();
+        self.known.clone_from(&earlier.variables);
+        self.has_sent = earlier.has_sent;
+        replaced
     }
 
     /// Adds an entry of a list of steps, as a choice.
@@ -44,9 +55,9 @@ impl Builder<'_> {
     /// Reads an entry. A `chance` makes two weighted branches of it: one that takes the entry, and one that skips it or
     /// takes `else`.
     fn with_chance(&mut self, entry: &Entry) -> Vec<Branch> {
-        let before = self.certain();
+        let before = self.guarantees();
         let start = self.requests.len();
-        let choice = self.choice(entry);
+        let choice = self.read_conditional(entry);
         let has_else = entry.has("else") && !entry.has("if");
         let chance = entry.keys.chance.map(|chance| chance.0);
         let Some(weight) = chance.filter(|chance| *chance < CERTAIN) else {
@@ -69,7 +80,7 @@ impl Builder<'_> {
 
         let else_start = self.requests.len();
         let skipped = if has_else {
-            let body = self.otherwise(entry, &before);
+            let body = self.read_else(entry, &before);
             Branch {
                 block: Some(Box::new(Block {
                     body,
@@ -105,18 +116,19 @@ impl Builder<'_> {
 
     /// Reads the `else` of an entry, starting from the state `before` that entry. Afterwards, a variable is certainly
     /// set only if both branches set it.
-    fn otherwise(&mut self, entry: &Entry, before: &Certain) -> Flow {
-        let ((known, has_sent), outer) = (self.rewind(before), self.enter(entry));
-        let entries = self.nested("else", entry.keys.otherwise.as_ref(), entry);
+    fn read_else(&mut self, entry: &Entry, before: &Guarantees) -> Flow {
+        let after_then = self.rewind(before);
+        let outer = self.enter(entry);
+        let entries = self.nested_entries("else", entry.keys.otherwise.as_ref(), entry);
         let flow = entries.iter().map(|entry| self.entry(entry)).collect();
-        self.known.retain(|name| known.contains(name));
-        self.has_sent &= has_sent;
+        self.known.retain(|name| after_then.variables.contains(name));
+        self.has_sent &= after_then.has_sent;
         self.inherited = outer;
         flow
     }
 
     /// Reads an entry with its `if` and `else`. The callers handle `chance` and `weight`.
-    fn choice(&mut self, entry: &Entry) -> Vec<Branch> {
+    fn read_conditional(&mut self, entry: &Entry) -> Vec<Branch> {
         let keys = &entry.keys;
         let outer = self.enter(entry);
         let start = self.requests.len();
@@ -131,7 +143,7 @@ impl Builder<'_> {
         entry.only_with(&["parallel"], "steps", self.diagnostics);
 
         self.inherited.name = keys.name.clone().or_else(|| outer.name.clone());
-        let before = self.certain();
+        let before = self.guarantees();
         let condition = if self.refuse_loop_variable(entry) {
             None
         } else {
@@ -139,11 +151,11 @@ impl Builder<'_> {
         };
         let mut block = Block {
             condition,
-            ..self.passes(entry)
+            ..self.read_loop(entry)
         };
         self.inherited = outer;
         if entry.has("if") {
-            block.otherwise = self.otherwise(entry, &before);
+            block.otherwise = self.read_else(entry, &before);
         }
 
         let steps = start..self.requests.len();
@@ -161,17 +173,16 @@ impl Builder<'_> {
 
     /// Reads a condition of the flow.
     fn read_condition(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
-        let (check, place) = (
-            self.expression(written?, self.is_grpc(), entry)?,
-            &written?.1.place,
-        );
+        let written = written?;
+        let (_, node) = written;
+        let check = self.expression(written, self.is_grpc(), entry)?;
         if check.asks_response() && !self.has_sent {
             self.diagnostics
-                .at(place, "F0461", "there may be no response yet")
+                .at(&node.place, "F0461", "there may be no response yet")
                 .label("tested before the request")
                 .help("put a step before it, or use `until`, which is tested after the request");
         }
-        self.refuse_unassigned(&check, &written?.1);
+        self.refuse_unassigned(&check, node);
         Some(check)
     }
 
@@ -222,7 +233,8 @@ impl Builder<'_> {
         is_tested
     }
 
-    /// Like [`Self::read_condition`], for a condition that holds for the steps that follow.
+    /// Like [`Self::read_condition`], for `if` and `while`. The variables that the condition needs in order to be true
+    /// count as set in the steps that it guards.
     fn guard(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
         let check = self.read_condition(written, entry)?;
         let required = check.required_variables().into_iter();
@@ -232,9 +244,9 @@ impl Builder<'_> {
     }
 
     /// The loop of an entry, with its body.
-    fn passes(&mut self, entry: &Entry) -> Block {
+    fn read_loop(&mut self, entry: &Entry) -> Block {
         let keys = &entry.keys;
-        let before = self.certain();
+        let before = self.guarantees();
         let start = self.requests.len();
         entry.not_both(
             ["each", "repeat"],
@@ -245,7 +257,7 @@ impl Builder<'_> {
 
         let mut block = Block {
             repeat: keys.repeat,
-            each: self.set(&keys.each).pop(),
+            each: self.read_assignments(&keys.each).pop(),
             as_long_as: self.guard(keys.as_long_as.as_ref(), entry),
             ..Block::default()
         };
@@ -284,14 +296,18 @@ impl Builder<'_> {
         }
 
         if is_group || has_no_request {
-            block.set = self.set(&keys.set);
+            block.set = self.read_assignments(&keys.set);
             block.think = keys.think;
             if !is_group && entry.has("metric") {
                 block.metrics = self.samples(entry);
             }
-            block.body = self.group(entry);
+            block.body = self.read_group(entry);
             block.parallel = keys.parallel.then_some(start..self.requests.len());
-            if let (Some(name), true, None) = (&keys.name, is_group, self.inherited.part) {
+            let is_in_iteration = self.inherited.part.is_none();
+            if is_group
+                && is_in_iteration
+                && let Some(name) = &keys.name
+            {
                 self.scenario.groups.push(Group {
                     name: name.clone(),
                     steps: start..self.requests.len(),
@@ -299,7 +315,7 @@ impl Builder<'_> {
                 });
             }
         } else {
-            self.step(entry);
+            self.read_step(entry);
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];
         }
         self.inherited.is_unordered = was_unordered;
@@ -332,7 +348,7 @@ impl Builder<'_> {
     }
 
     /// The `steps` or the `one_of` of an entry.
-    fn group(&mut self, entry: &Entry) -> Flow {
+    fn read_group(&mut self, entry: &Entry) -> Flow {
         entry.not_both(
             ["steps", "one_of"],
             "a step has `steps` or `one_of`, not both",
@@ -340,18 +356,23 @@ impl Builder<'_> {
             self.diagnostics,
         );
         let keys = &entry.keys;
-        let before = self.certain();
+        let before = self.guarantees();
         if entry.has("one_of") {
             let mut branches = Vec::new();
             // The variables that every branch sets, and whether every branch sends a request.
-            let mut common = (self.load.variables.to_vec(), true);
-            for table in &self.nested("one_of", keys.one_of.as_ref(), entry) {
+            let mut common = Guarantees {
+                variables: self.load.variables.to_vec(),
+                has_sent: true,
+            };
+            for table in &self.nested_entries("one_of", keys.one_of.as_ref(), entry) {
                 let start = self.requests.len();
                 let choice = self.with_chance(table);
                 branches.push(branch(table.keys.weight, choice, start..self.requests.len()));
-                let (known, has_sent) = self.rewind(&before);
-                common.0.retain(|name| known.contains(name));
-                common.1 &= has_sent;
+                let after_branch = self.rewind(&before);
+                common
+                    .variables
+                    .retain(|name| after_branch.variables.contains(name));
+                common.has_sent &= after_branch.has_sent;
             }
             self.rewind(&common);
             return vec![branches];
@@ -359,11 +380,12 @@ impl Builder<'_> {
 
         let mut body = Vec::new();
         let mut captured = Vec::new();
-        for table in &self.nested("steps", keys.steps.as_ref(), entry) {
+        for table in &self.nested_entries("steps", keys.steps.as_ref(), entry) {
             body.push(self.entry(table));
             if keys.parallel {
                 // None of these requests can use the response to another.
-                captured.extend(self.known.drain(before.0.len().min(self.known.len())..));
+                let first_new = before.variables.len().min(self.known.len());
+                captured.extend(self.known.drain(first_new..));
                 if !flow::is_plain(&body[body.len() - 1..]) || !table.has("request") || table.has("think") {
                     self.diagnostics
                         .at(&table.place, "F0210", "parallel steps are single requests")
@@ -377,7 +399,7 @@ impl Builder<'_> {
     }
 
     /// The entries under `key`.
-    fn nested(&mut self, key: &str, node: Option<&Node>, entry: &Entry) -> Vec<Entry> {
+    fn nested_entries(&mut self, key: &str, node: Option<&Node>, entry: &Entry) -> Vec<Entry> {
         let Some(node) = node else { return Vec::new() };
         if self.inherited.depth == MAX_DEPTH {
             self.diagnostics
@@ -407,7 +429,7 @@ impl Builder<'_> {
     }
 }
 
-/// A `choice` among `steps` as one branch of another.
+/// Wraps `choice`, which covers `steps`, as a single branch of an enclosing choice.
 fn branch(weight: u32, mut choice: Vec<Branch>, steps: Range<usize>) -> Branch {
     if choice.len() == 1 {
         return Branch {
