@@ -3,16 +3,18 @@
 use tokio::net::TcpListener;
 use tonic::transport::server::TcpIncoming;
 
+use crate::transport::Connections;
+
 /// The connections of `listener`, with `TCP_NODELAY`. The accept queue is as long as the kernel allows
 /// (`net.core.somaxconn`); the 128 of the standard library turn away part of a burst for a second.
 ///
 /// `Server::tcp_nodelay` has no effect on a server that is given its connections. Without the option, sends on an accepted
 /// connection can wait for an acknowledgement for up to 40 ms (Nagle's algorithm, RFC 896, with delayed acknowledgements,
 /// RFC 1122, section 4.2.3.2).
-pub fn incoming(listener: TcpListener) -> TcpIncoming {
+pub fn incoming(listener: TcpListener) -> Connections {
     // Listening again only changes the length of the queue; if that fails, the old length works too.
     let _best_effort = rustix::net::listen(&listener, i32::MAX);
-    TcpIncoming::from(listener).with_nodelay(Some(true))
+    Box::pin(TcpIncoming::from(listener).with_nodelay(Some(true)))
 }
 
 #[cfg(test)]

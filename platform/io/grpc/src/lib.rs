@@ -20,6 +20,7 @@ mod probe;
 mod scheduler;
 mod spare;
 mod streams;
+mod transport;
 
 pub use cluster_client::ClusterClient;
 pub use cluster_server::{ClusterServer, PodSource};
@@ -33,3 +34,4 @@ pub use probe::{Description, Health, Probe};
 pub use scheduler::{SchedulerServer, TriggerParsing};
 pub use spare::await_identity;
 pub use streams::{StreamEvent, Streams};
+pub use transport::{Connections, serve};

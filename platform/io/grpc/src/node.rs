@@ -148,7 +148,7 @@ pub async fn send_faults(
         .map_err(unreachable)?
         .connect_timeout(FAULT_TIMEOUT)
         .timeout(FAULT_TIMEOUT);
-    let mut client = NodeClient::new(endpoint.connect().await.map_err(unreachable)?);
+    let mut client = NodeClient::new(crate::transport::connect(&endpoint).await.map_err(unreachable)?);
     let reply = client.harm(authenticated_request(request, secret)).await?;
     Ok(reply.into_inner())
 }

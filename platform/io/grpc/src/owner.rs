@@ -2,14 +2,14 @@
 //! the kernel knows who owns a connection.
 
 use std::fmt::Write;
-use std::io::Result;
 use std::net::{IpAddr, SocketAddr};
 
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use rustix::process::{Uid, geteuid};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use crate::incoming;
+use crate::transport::Connections;
 
 /// The kernel's tables of connections (proc_net_tcp.txt), for IPv4 and IPv6. An IPv6 socket may connect to an IPv4 address too.
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
@@ -17,8 +17,8 @@ const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 const ESTABLISHED: &str = "01";
 
 /// Like [`incoming()`], but only connections from local processes of the same user or of root. All others are closed silently.
-pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<TcpStream>> {
-    incoming(listener).filter_map(async |accepted| {
+pub fn incoming_of_owner(listener: TcpListener) -> Connections {
+    Box::pin(incoming(listener).filter_map(|accepted| async move {
         let stream = match accepted {
             Ok(stream) => stream,
             Err(error) => return Some(Err(error)),
@@ -34,7 +34,7 @@ pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<Tcp
         }
         tracing::warn!(%peer, owner = owner.map(Uid::as_raw), "closed a connection from another user");
         None
-    })
+    }))
 }
 
 /// The user who owns the socket at `peer` that is connected to `server`; none if that socket is not on this host.
@@ -85,6 +85,8 @@ fn matches_address(text: &str, address: SocketAddr) -> bool {
 mod tests {
     use std::os::unix::process::CommandExt;
     use std::process::{Command, Stdio};
+
+    use tokio::net::TcpStream;
 
     use super::*;
 

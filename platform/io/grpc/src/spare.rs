@@ -50,7 +50,7 @@ pub async fn await_identity(listener: TcpListener) -> io::Result<((NodeId, u32),
     let (sender, mut identities) = mpsc::channel(1);
     let shutdown = CancellationToken::new();
     let router = tonic::transport::Server::builder().add_service(NodeServer::new(Spare(sender)));
-    tokio::spawn(router.serve_with_incoming_shutdown(incoming, shutdown.clone().cancelled_owned()));
+    tokio::spawn(crate::serve(router, incoming, &shutdown));
     let _stop_on_return = shutdown.drop_guard();
     let identity = identities
         .recv()

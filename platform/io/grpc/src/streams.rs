@@ -161,7 +161,7 @@ impl Streams {
             return false;
         };
         let endpoint = endpoint.connect_timeout(Duration::from_secs(1)).tcp_nodelay(true);
-        let Ok(channel) = endpoint.connect().await else {
+        let Ok(channel) = crate::transport::connect(&endpoint).await else {
             return false;
         };
 

@@ -281,14 +281,11 @@ async fn listen(
     let (grpc, grpc_address) = bind(config.grpc).await?;
 
     let (_, health) = tonic_health::server::health_reporter();
-    let server = tonic::transport::Server::builder()
+    let router = tonic::transport::Server::builder()
         .add_service(health)
         .add_service(ClusterServer::service(Arc::clone(&context.ports.cluster)))
-        .add_service(SchedulerServer::service(triggers))
-        .serve_with_incoming_shutdown(
-            tally_grpc::incoming_of_owner(grpc),
-            context.shutdown.clone().cancelled_owned(),
-        );
+        .add_service(SchedulerServer::service(triggers));
+    let server = tally_grpc::serve(router, tally_grpc::incoming_of_owner(grpc), &context.shutdown);
     spawn_critical(&context.tasks, &context.shutdown, "the gRPC server", async move {
         if let Err(error) = server.await {
             tracing::error!(%error, "the gRPC server ended");

@@ -69,10 +69,10 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
         secret,
         shutdown.clone(),
     );
-    let server = tonic::transport::Server::builder()
+    let router = tonic::transport::Server::builder()
         .add_service(ClusterServer::service(Arc::new(processes.clone())))
-        .add_service(SupervisorServer::new(calls))
-        .serve_with_incoming_shutdown(incoming_of_owner(listener), shutdown.clone().cancelled_owned());
+        .add_service(SupervisorServer::new(calls));
+    let server = tally_grpc::serve(router, incoming_of_owner(listener), &shutdown);
     let served = tokio::spawn(server);
     tokio::spawn(announce_when_ready(
         control_plane.clone(),

@@ -1,5 +1,6 @@
 //! A worker or a replica as a process: its machine, its streams, its health.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,7 +71,12 @@ struct Node {
 ///
 /// # Errors
 /// Anything that keeps it from starting.
-pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error> {
+pub fn run(settings: Settings, listener: TcpListener) -> Pin<Box<dyn Future<Output = Result<(), Error>>>> {
+    // Boxed, so that the node is compiled here, and not again in every crate that runs one.
+    Box::pin(run_until_terminated(settings, listener))
+}
+
+async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Result<(), Error> {
     let keys = Keys::generate(settings.platform.suite, rand::random())
         .map_err(|error| Error::Start(format!("no key: {error}")))?;
 
@@ -151,10 +157,10 @@ fn spawn_server(
     tasks: &TaskTracker,
     shutdown: &CancellationToken,
 ) {
-    let server = tonic::transport::Server::builder()
+    let router = tonic::transport::Server::builder()
         .add_service(health(streams))
-        .add_service(service)
-        .serve_with_incoming_shutdown(incoming(listener), shutdown.clone().cancelled_owned());
+        .add_service(service);
+    let server = tally_grpc::serve(router, incoming(listener), shutdown);
     spawn_critical(tasks, shutdown, "the node's server", async move {
         if let Err(error) = server.await {
             tracing::error!(%error, "the node's server ended");

@@ -32,8 +32,7 @@ pub(crate) async fn serve_grpc(
     shutdown: &CancellationToken,
 ) -> Result<(), Error> {
     let listener = bind(address).await?;
-    let served = router
-        .serve_with_incoming_shutdown(tally_grpc::incoming(listener), shutdown.clone().cancelled_owned());
+    let served = tally_grpc::serve(router, tally_grpc::incoming(listener), shutdown);
     tokio::spawn(async move {
         if let Err(error) = served.await {
             tracing::error!(%error, "the gRPC server ended");
