@@ -38,8 +38,10 @@ fn agents(job: &Job) -> Vec<u32> {
         let read = |file: &str| std::fs::read_to_string(format!("/proc/{process}/{file}"));
         let status = read("status").unwrap_or_default();
         let parent = format!("PPid:\t{}", job.process());
-        let command = read("cmdline").unwrap_or_default();
-        status.lines().any(|line| line == parent) && command.contains("serve\0agent")
+        // Reading a command line waits for that process's memory lock, which a process of low priority can hold for long.
+        // So only those of the job's children are read.
+        status.lines().any(|line| line == parent)
+            && read("cmdline").is_ok_and(|command| command.contains("serve\0agent"))
     };
     let entries = std::fs::read_dir("/proc").unwrap().flatten();
     let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -114,7 +116,8 @@ fn agents_together_send_the_plan_once() {
 fn a_lost_agent_is_named_and_the_run_inconclusive() {
     let _turn = turn();
     let sandbox = Sandbox::new();
-    let (job, agents) = begun(&sandbox, "6s");
+    // The kill must come before the agent has finished, on a crowded machine too.
+    let (job, agents) = begun(&sandbox, "20s");
     send(agents[1], Signal::KILL);
     let done = job.wait().expect(3);
     assert!(

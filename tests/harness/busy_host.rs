@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
 use super::flow::says;
-use super::program::{Done, Sandbox, installed, service_turn, until};
+use super::program::{Done, Sandbox, installed, service_turn, until, with_short_ready_timeout};
 
 const SERVER: &str = "
 import http.server, sys, time
@@ -99,25 +99,29 @@ fn a_restart_that_gets_no_cpu_is_inconclusive_and_one_that_wants_none_fails() {
         ("pass", 3, "waiting for a CPU"),
         ("time.sleep(60)", 1, "did not come back"),
     ] {
-        let sandbox = Sandbox::new();
-        sandbox.write("stuck.py", STUCK);
-        let text = format!(
-            "version = 1\nname = 'stuck'\nphases = {{ warmup = '0s', measure = '2s', drain = '1s' }}\n\
-             target = {{ command = ['python3', 'stuck.py', '{{{{ port }}}}', '{work}'], ready_timeout = '6s' }}\n\
+        let run = |timeout: &str| {
+            let sandbox = Sandbox::new();
+            sandbox.write("stuck.py", STUCK);
+            let text = format!(
+                "version = 1\nname = 'stuck'\nphases = {{ warmup = '0s', measure = '2s', drain = '1s' }}\n\
+             target = {{ command = ['python3', 'stuck.py', '{{{{ port }}}}', '{work}'], ready_timeout = '{timeout}' }}\n\
              load = [{{ name = 'get', rate = '5/s', request = 'GET /' }}]\n\
              fault = [{{ name = 'crash', kind = 'kill', at = '1s', for = '10ms' }}]\n"
-        );
-        let mut job = sandbox.start(&["run", &sandbox.write("stuck.toml", &text)]);
-        // The first start gets the CPU.
-        until("the restart", || {
-            (sandbox.path("restarted").exists() || job.has_ended()).then_some(())
-        });
-        let loops = [busy_loop(&sandbox), busy_loop(&sandbox)];
-        let done = job.wait();
-        for mut process in loops {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
+            );
+            let mut job = sandbox.start(&["run", &sandbox.write("stuck.toml", &text)]);
+            // The first start gets the CPU.
+            until("the restart", || {
+                (sandbox.path("restarted").exists() || job.has_ended()).then_some(())
+            });
+            let loops = [busy_loop(&sandbox), busy_loop(&sandbox)];
+            let done = job.wait();
+            for mut process in loops {
+                process.kill().unwrap();
+                process.wait().unwrap();
+            }
+            done
+        };
+        let done = with_short_ready_timeout(run, |done| done.code == tally::Exit::Setup as i32);
         says(&done.expect(exit), words);
     }
 }

@@ -7,7 +7,9 @@ use std::process::Command;
 use rustix::process::{Signal, geteuid};
 use serde_json::{Value, json};
 
-use super::program::{Sandbox, in_turns, installed, send, service_turn, skip, until};
+use super::program::{
+    Sandbox, in_turns, installed, send, service_turn, skip, until, with_short_ready_timeout,
+};
 
 const HEAD: &str = r#"
 version = 1
@@ -346,7 +348,18 @@ fn a_cluster_that_does_not_come_up_names_the_step_and_shows_the_log() {
             "node.py",
             &include_str!("../cluster/node.py").replace("os.write(1, ", "("),
         );
-        let done = sandbox.tally(&["run", "own.toml", "--set", "target.ready_timeout=6s"]);
+        let done = with_short_ready_timeout(
+            |timeout| {
+                sandbox.tally(&[
+                    "run",
+                    "own.toml",
+                    "--set",
+                    &format!("target.ready_timeout={timeout}"),
+                ])
+            },
+            // Only a node that answers its probes with 404 is meant to stay unready.
+            |done| done.err.contains("was not ready") && !done.err.contains("HTTP/1.1\" 404"),
+        );
         assert_has(&done.expect(tally::Exit::Setup as i32).err, &texts);
     });
 }

@@ -175,7 +175,7 @@ for line in sys.stdin:
 version = 1
 name = "x"
 phases = {{ measure = "3s", drain = "1s" }}
-target = {{ program = "store", driver = ["python3", "driver.py", "{service}"], ready_timeout = "4s" }}
+target = {{ program = "store", driver = ["python3", "driver.py", "{service}"] }}
 load = [{{ name = "a", rate = "10/s", request = "a" }}]
 fault = [{{ name = "crash", kind = "kill", at = "1s", for = "100ms" }}]
 [[program]]
@@ -183,12 +183,20 @@ name = "store"
 command = ["sh", "-c", "mkdir $0/started || touch down; sleep 999", "{{{{ folder }}}}", "{{{{ port }}}}"]
 "#
         );
-        says(
-            &sandbox
-                .tally(&["run", "-v", &sandbox.write("x.toml", &file)])
-                .expect(code),
-            text,
+        let file = sandbox.write("x.toml", &file);
+        let done = super::program::with_short_ready_timeout(
+            |timeout| {
+                sandbox.tally(&[
+                    "run",
+                    "-v",
+                    &file,
+                    "--set",
+                    &format!("target.ready_timeout={timeout}"),
+                ])
+            },
+            |done| done.code == tally::Exit::Setup as i32,
         );
+        says(&done.expect(code), text);
     }
 }
 

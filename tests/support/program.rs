@@ -96,6 +96,16 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// Runs a test that waits for a `ready_timeout` to expire, and so needs a short one. A crowded machine can take longer than that
+/// to start a healthy program. If `never_started` says that it did, nothing was tested, and `run` gets a long timeout instead.
+pub(crate) fn with_short_ready_timeout(
+    run: impl Fn(&str) -> Done,
+    never_started: impl Fn(&Done) -> bool,
+) -> Done {
+    let done = run("6s");
+    if never_started(&done) { run("40s") } else { done }
+}
+
 /// Sends a signal; a process that is gone already is no error.
 pub(crate) fn send(process: u32, signal: Signal) {
     let pid = Pid::from_raw(process as i32).unwrap();
