@@ -39,10 +39,10 @@ jobs:
           - name: services
             stages: build simulation catalog zoo known-bugs services demo package leaks
           - name: containers
-            stages: build kind-up kind-workload container compose kind-pods kind-down leaks
+            stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
             full: kind-autoscalers
           - name: platform
-            stages: build functions kind-up kind-platform kind-cleanup kind-down kind-fixture leaks
+            stages: build functions kind-image kind-up kind-platform kind-cleanup kind-down kind-fixture leaks
             full: kind-scaling kind-installed
     runs-on: ubuntu-24.04
     # The stages need root on Debian 12, with FUSE, namespaces and a Docker whose containers' processes they can see.
