@@ -35,7 +35,7 @@ pub enum FetchError {
     },
 }
 
-/// Sends `request` on a connection of its own and waits for the response, `timeout` for everything together.
+/// Sends `request` on a connection of its own and waits for the response. Connecting may take `timeout`, and so may the rest.
 ///
 /// # Errors
 /// See [`FetchError`].

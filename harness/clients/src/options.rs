@@ -32,7 +32,7 @@ pub struct RetryPolicy {
     pub attempt_timeout: Duration,
     /// The backoff before the second attempt, doubled for each later one. Jitter scales it by 0.5 to 1.5.
     pub base: Duration,
-    /// No pause is longer than this.
+    /// The longest pause before jitter, which can add half of it.
     pub cap: Duration,
     /// Whether 429 and 503 are tried again (after `Retry-After`) rather than being the outcome.
     pub busy: bool,
