@@ -12,12 +12,14 @@ use tally_output::{Exit, Output};
 use tally_reports::{Capacity, RateRun, unit};
 
 use self::judge::{Concurrency, Sustained, judge};
-use self::search::{Next, deciding, next};
+use self::search::{Next, deciding_run, next};
 use crate::comparison::link;
 use crate::run::{Interrupt, Settings, execute};
 
 /// A search usually takes 10 to 20 runs. One that takes this many has contradictory results.
 const MAX_RUNS: usize = 40;
+/// The explanation for a search in which the highest allowed rate held.
+const AT_MAX_RATE: &str = "That is the most that `max_rate` (--max-rate) and the limit of requests per run allow, so the service may sustain more.";
 
 /// A search for the highest rate that holds. Rates are requests or iterations per second.
 #[derive(Debug)]
@@ -47,7 +49,7 @@ impl RateSearch<'_> {
         let interrupt = Interrupt::listen();
         let mut concurrency = Concurrency {
             connections: self.connections,
-            unloaded: f64::INFINITY,
+            unloaded_service_time: f64::INFINITY,
         };
         let mut capacity = Capacity {
             of_iterations: self.requests_per_iteration.is_some(),
@@ -87,7 +89,8 @@ impl RateSearch<'_> {
         (exit, capacity)
     }
 
-    /// Completes `run` and adds it to `capacity`; the error ends the search.
+    /// Runs the experiment at the rate of `run`, fills in the results and adds `run` to `capacity`. An error ends the
+    /// search.
     fn attempt(
         &self,
         mut run: RateRun,
@@ -114,7 +117,7 @@ impl RateSearch<'_> {
         let window = trial.summary.window("").ok_or(Exit::Bug)?;
 
         if window.service.count > 0 {
-            concurrency.unloaded = concurrency.unloaded.min(window.service.mean);
+            concurrency.unloaded_service_time = concurrency.unloaded_service_time.min(window.service.mean);
         }
         let requests = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
         let sustained = judge(requests, exit, &report, trial, *concurrency);
@@ -130,7 +133,7 @@ impl RateSearch<'_> {
         run.latency = (trial.validity().counts() && run.held.is_some()).then_some(window.latency);
         run.page = finished
             .directory
-            .and_then(|own| link(self.directory, &own.join("report.html")));
+            .and_then(|run_directory| link(self.directory, &run_directory.join("report.html")));
         run.run.clone_from(&report.run_id);
 
         let line = format!(
@@ -176,26 +179,47 @@ fn conclude(capacity: &mut Capacity, highest_held: Option<u64>, lowest_not_held:
         .filter(|run| run.held == Some(true))
         .map(|run| run.rate)
         .max();
-    let held = highest_held.map_or_else(
-        || match unconfirmed {
-            Some(rate) => format!(
-                "{}/s held at first, but no rate was confirmed by a longer run.",
-                unit::count(rate)
-            ),
-            None => "No rate held.".to_owned(),
-        },
-        |rate| format!("{}/s held, also in a run twice as long.", unit::count(rate)),
-    );
-    let (exit, limit, why) = match lowest_not_held.and_then(|rate| deciding(&capacity.runs, rate)) {
+    let held = match (highest_held, unconfirmed) {
+        (Some(rate), _) => format!("{}/s held, also in a run twice as long.", unit::count(rate)),
+        (None, Some(rate)) => format!(
+            "{}/s held at first, but no rate was confirmed by a longer run.",
+            unit::count(rate)
+        ),
+        (None, None) => "No rate held.".to_owned(),
+    };
+
+    let (exit, limit, why) = match lowest_not_held.and_then(|rate| deciding_run(&capacity.runs, rate)) {
         Some(run) if run.held.is_some() => {
             capacity.fails_at = lowest_not_held;
-            (highest_held.map_or(Exit::Fail, |_| Exit::Pass), "service", format!("{}/s failed: {}.", unit::count(run.rate), run.reason))
+            let exit = if highest_held.is_some() {
+                Exit::Pass
+            } else {
+                Exit::Fail
+            };
+            (
+                exit,
+                "service",
+                format!("{}/s failed: {}.", unit::count(run.rate), run.reason),
+            )
         }
-        Some(run) if !run.is_generator_limit => (Exit::Inconclusive, "undecided", format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason)),
-        Some(run) => (Exit::Inconclusive, "generator", format!("At {}/s the load generator was the limit, so the service may sustain more: {}.", unit::count(run.rate), run.reason)),
-        None => (Exit::Inconclusive, "max_rate", "That is the most that `max_rate` (--max-rate) and the limit of requests per run allow, so the service may sustain more.".to_owned()),
+        Some(run) if !run.is_generator_limit => (
+            Exit::Inconclusive,
+            "undecided",
+            format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason),
+        ),
+        Some(run) => (
+            Exit::Inconclusive,
+            "generator",
+            format!(
+                "At {}/s the load generator was the limit, so the service may sustain more: {}.",
+                unit::count(run.rate),
+                run.reason
+            ),
+        ),
+        None => (Exit::Inconclusive, "max_rate", AT_MAX_RATE.to_owned()),
     };
-    (capacity.holds_at, capacity.limited_by, capacity.sentence) =
-        (highest_held, Some(limit), format!("{held} {why}"));
+    capacity.holds_at = highest_held;
+    capacity.limited_by = Some(limit);
+    capacity.sentence = format!("{held} {why}");
     exit
 }

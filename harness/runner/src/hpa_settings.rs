@@ -24,7 +24,7 @@ use pod_counts::PodCounts;
 use record::{Record, RecordedSync, Size};
 
 /// The assumed resource request of each pod, in thousandths, for metrics that are a share of the request.
-const REQUEST: i64 = 1000;
+const POD_RESOURCE_REQUEST: i64 = 1000;
 
 /// HPA settings to replay.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,7 +95,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
     })?;
 
     let recorded = AverageObject::read(&record.spec, compat)?;
-    let alike = agreement(&recorded, &record);
+    let alike = count_reproduced_decisions(&recorded, &record);
     let mut rows = vec![PodCounts::recorded(&record.sizes).row("recorded", &record, &recorded)];
 
     let same = Settings {
@@ -103,9 +103,9 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
         spec: record.spec.clone(),
     };
     for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
-        let fails = |problem: String| format!("{name}: {problem}");
-        let object = AverageObject::read(spec, compat).map_err(fails)?;
-        let simulate = |period| PodCounts::simulate(&object, &record, period).map_err(fails);
+        let with_name = |problem: String| format!("{name}: {problem}");
+        let object = AverageObject::read(spec, compat).map_err(with_name)?;
+        let simulate = |period| PodCounts::simulate(&object, &record, period).map_err(with_name);
         rows.push(simulate(None)?.row(name, &record, &recorded));
         if let Some(seconds) = others.sync_period {
             rows.push(simulate(Some(seconds * 1_000_000_000))?.row(
@@ -129,13 +129,13 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
         version: record.version.clone(),
         looks: record.syncs.len(),
         alike,
-        start: record.start as f64 / 1e9,
+        start: record.pod_start_time as f64 / 1e9,
         rows,
     })
 }
 
 /// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
-fn agreement(recorded: &AverageObject, record: &Record) -> usize {
+fn count_reproduced_decisions(recorded: &AverageObject, record: &Record) -> usize {
     let decision = |sync: &RecordedSync| Reconcile {
         at: Instant::from_nanos(sync.at),
         scale: scale(sync.pods.wanted, sync.pods.serving),
@@ -175,9 +175,9 @@ fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metri
         let pod = |state, usage| PodSample {
             state,
             usage,
-            request: Some(REQUEST),
+            request: Some(POD_RESOURCE_REQUEST),
         };
-        let reading = sync.used(name, *target).map(|total_usage| {
+        let reading = sync.total_usage(name, *target).map(|total_usage| {
             let usage = total_usage / i64::from(ready);
             let counted = std::iter::repeat_n(
                 pod(PodState::Counted, Some(usage)),
@@ -201,13 +201,13 @@ fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metri
 }
 
 /// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
-fn pressure(object: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
+fn load_over_target(object: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
     let ratios = object.metrics.iter().filter_map(|(name, target)| {
         let target_usage = match target {
-            PodTarget::Utilization(percent) => i64::from(*percent) * REQUEST / 100,
+            PodTarget::Utilization(percent) => i64::from(*percent) * POD_RESOURCE_REQUEST / 100,
             PodTarget::AverageValue(value) => *value,
         };
-        let total_usage = sync.used(name, *target)? as f64;
+        let total_usage = sync.total_usage(name, *target)? as f64;
         Some(total_usage / f64::from(ready.max(1)) / target_usage.max(1) as f64)
     });
     ratios.fold(0.0, f64::max)

@@ -60,7 +60,7 @@ impl CpuTimes {
 struct Reading {
     machine: CpuTimes,
     /// The CPU time of each process with its reaped children, by id and start time.
-    own: BTreeMap<(u32, u64), u64>,
+    trial_cpu: BTreeMap<(u32, u64), u64>,
 }
 
 impl Reading {
@@ -72,18 +72,18 @@ impl Reading {
             let family = Process::family(std::process::id());
             processes.extend(Process::descendants(std::process::id(), &family));
         }
-        let own = processes.iter().map(|process| {
+        let cpu_by_process = processes.iter().map(|process| {
             let time: Duration = process.cpu_times().into_iter().sum();
             ((process.id, process.started), time.as_nanos() as u64)
         });
-        let own = own.collect();
-        Some(Self { machine, own })
+        let trial_cpu = cpu_by_process.collect();
+        Some(Self { machine, trial_cpu })
     }
 
     /// For each thread of the descendants, the nanoseconds that it has spent on a run queue: the second field of its `schedstat`
     /// (Documentation/scheduler/sched-stats.rst).
     fn run_delays(&self) -> BTreeMap<PathBuf, u64> {
-        let descendants = self.own.keys().filter(|(id, _)| *id != std::process::id());
+        let descendants = self.trial_cpu.keys().filter(|(id, _)| *id != std::process::id());
         let threads = descendants.filter_map(|(id, _)| std::fs::read_dir(format!("/proc/{id}/task")).ok());
         let delays = threads.flatten().filter_map(|thread| {
             let path = thread.ok()?.path().join("schedstat");
@@ -106,9 +106,12 @@ impl Reading {
         let idle = since(|t| t.idle);
         let steal = since(|t| t.steal);
         let capacity = processes + since(|t| t.interrupts) + idle + steal;
-        let own = self.own.iter();
-        let own = own.map(|(id, time)| time.saturating_sub(earlier.own.get(id).copied().unwrap_or(0)));
-        let others = processes.saturating_sub(own.sum());
+        let used_by_trial: u64 = self
+            .trial_cpu
+            .iter()
+            .map(|(id, time)| time.saturating_sub(earlier.trial_cpu.get(id).copied().unwrap_or(0)))
+            .sum();
+        let others = processes.saturating_sub(used_by_trial);
         let length = capacity / u64::from(self.machine.cpus);
         load.cpus = self.machine.cpus;
         load.length += length;
@@ -143,7 +146,8 @@ pub(crate) fn observe(service_is_descendant: bool, until: &Receiver<()>) -> Opti
     }
 }
 
-/// A time in which Tally waits for the programs that it has started.
+/// The CPU counters at the start of a wait for the programs under test, to tell afterwards whether they were starved
+/// of CPU.
 #[derive(Debug)]
 pub(crate) struct Wait {
     allowed: CpuSet,
@@ -207,7 +211,7 @@ mod tests {
         ] {
             let earlier = Reading {
                 machine: CpuTimes::default(),
-                own: BTreeMap::from([((1, 0), 500 * TICK_NANOS)]),
+                trial_cpu: BTreeMap::from([((1, 0), 500 * TICK_NANOS)]),
             };
             let now = Reading {
                 machine: CpuTimes {
@@ -218,7 +222,7 @@ mod tests {
                     steal: steal * TICK_NANOS,
                 },
                 // The second process started in the interval.
-                own: BTreeMap::from([
+                trial_cpu: BTreeMap::from([
                     ((1, 0), (500 + own / 2) * TICK_NANOS),
                     ((2, 7), own / 2 * TICK_NANOS),
                 ]),

@@ -1,4 +1,10 @@
-//! The trial loop.
+//! Runs one trial in real time: starts the system under test, sends the load while faults are injected, and cleans
+//! up.
+//!
+//! Three steps follow the load. The *drain* waits for outstanding results. The *overtime* sends more requests while
+//! an outage lasts, to see whether it ends. The *read-back* checks that acknowledged writes still exist.
+//!
+//! *Agents* are other processes that send the load in place of this one.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +21,7 @@ use tally_history::{FaultRecord, LOST_AGENTS, Sample, TrialWriter};
 use crate::error::TrialError;
 use crate::figures::Figures;
 use crate::host;
-use crate::result::{Ended, Memory, TrialResult};
+use crate::result::{Crash, Ended, Memory, TrialResult};
 use crate::target::{Deployment, Load, Target};
 use crate::trial::Trial;
 use crate::writer::SharedWriter;
@@ -145,6 +151,14 @@ struct Running<'a> {
     ended: Mutex<BTreeSet<String>>,
 }
 
+/// Whether the service came back after the faults. If it did, neither field is set.
+struct Recovery {
+    /// It stayed down, which fails the trial.
+    stayed_down: Option<Crash>,
+    /// It stayed down while it was starved of CPU, so it is not blamed.
+    starved: Option<Crash>,
+}
+
 /// Sets a flag when dropped, so that threads which wait for it also end after an error or a panic.
 struct SetOnDrop<'a>(&'a AtomicBool);
 
@@ -171,7 +185,8 @@ impl Running<'_> {
             let observing = scope.spawn(move || host::observe(self.deployment.is_descendant(), &observed));
             let lanes = self.send_and_drain(&mut faults);
             let lost_agents = self.agents.map_or_else(Vec::new, AgentGroup::lost);
-            // A lost agent may have used numbers and rows that it did not report.
+            // There is no overtime after an agent was lost: it may have used request numbers and data rows that it
+            // did not report.
             let overtime = if lanes.is_ok() && lost_agents.is_empty() && !faults.is_empty() {
                 self.phase("recovery", || self.load.keep_trying(&faults))
                     .flatten()
@@ -192,15 +207,8 @@ impl Running<'_> {
             }
 
             self.ensure_target_is_tracked()?;
-            let wait = host::Wait::begin();
-            let mut stayed_down = self.deployment.check_recovery(&faults);
-            // A service that was starved of CPU during the wait is not blamed for staying down.
-            let starved = if wait.is_some_and(|wait| wait.has_starved()) {
-                stayed_down.take()
-            } else {
-                None
-            };
-            let read = self.load.read_back(&faults);
+            let Recovery { stayed_down, starved } = self.check_recovery(&faults);
+            let read_back = self.load.read_back(&faults);
             drop(finish);
             let memory = join(sampling, "the sampling thread")?;
 
@@ -208,9 +216,14 @@ impl Running<'_> {
             self.deployment.check_path()?;
             let mut crashes = self.deployment.crashes(&faults);
             crashes.extend(stayed_down);
+
+            // These errors were held back so that the record could be completed first.
+            let lanes = lanes?;
+            overtime?;
+            read_back?;
             Ok(TrialResult {
                 started: Some(self.trial.start().wall),
-                lanes: lanes.and_then(|lanes| overtime.and(read).map(|()| lanes))?,
+                lanes,
                 faults,
                 memory,
                 host: join(observing, "the thread that observes the machine")?,
@@ -227,6 +240,18 @@ impl Running<'_> {
         })
     }
 
+    /// Waits for the service to come back, and observes whether it gets CPU time meanwhile.
+    fn check_recovery(&self, faults: &[FaultRecord]) -> Recovery {
+        let wait = host::Wait::begin();
+        let mut stayed_down = self.deployment.check_recovery(faults);
+        let starved = if wait.is_some_and(|wait| wait.has_starved()) {
+            stayed_down.take()
+        } else {
+            None
+        };
+        Recovery { stayed_down, starved }
+    }
+
     /// Fails if Tally has lost track of the target.
     fn ensure_target_is_tracked(&self) -> Result<(), TrialError> {
         match self.trial.lost_target_reason.get() {
@@ -240,10 +265,10 @@ impl Running<'_> {
     /// Runs the load, the faults and the runner's watch side by side, and then the drain. Fills `faults` even if the load fails.
     fn send_and_drain(&self, faults: &mut Vec<FaultRecord>) -> Result<Vec<LaneReport>, TrialError> {
         let Self { trial, load, .. } = *self;
-        let sent = &AtomicBool::new(false);
+        let load_sent = &AtomicBool::new(false);
         let drained = &AtomicBool::new(false);
         std::thread::scope(|scope| {
-            let end_load = SetOnDrop(sent);
+            let end_load = SetOnDrop(load_sent);
             let end_drain = SetOnDrop(drained);
             // There is room for every fault, so that a slow read-back never delays the next one.
             let (on_fault, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
@@ -253,7 +278,7 @@ impl Running<'_> {
             let receiving = (self.agents)
                 .map(|agents| scope.spawn(move || agents.receive(&on_data, drained, &|| trial.now())));
             let injecting = scope.spawn(move || self.inject(&on_fault));
-            let following = scope.spawn(move || self.follow_faults(&ended_faults, sent));
+            let reading_back = scope.spawn(move || self.read_back_after_faults(&ended_faults, load_sent));
             let watching = scope.spawn(move || trial.runner.watch(trial, &watched));
 
             let lanes = self.phase("load", || match self.agents {
@@ -272,7 +297,7 @@ impl Running<'_> {
             let joined = [
                 receiving.map_or(Ok(()), |thread| join(thread, "the thread that reads agents")),
                 join(listening, "the listening thread"),
-                join(following, "the read-back thread").flatten(),
+                join(reading_back, "the read-back thread").flatten(),
                 join(watching, "the watching thread"),
                 injected,
                 drain,
@@ -359,29 +384,34 @@ impl Running<'_> {
     }
 
     /// Lets the load read back after each fault, with all the faults that have ended so far.
-    fn follow_faults(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), TrialError> {
+    fn read_back_after_faults(
+        &self,
+        faults: &Receiver<FaultRecord>,
+        load_sent: &AtomicBool,
+    ) -> Result<(), TrialError> {
         let mut ended = Vec::new();
         faults.iter().try_for_each(|fault| {
             ended.push(fault);
-            self.load.after_fault(&ended, sent)
+            self.load.after_fault(&ended, load_sent)
         })
     }
 
     /// Samples until `finished` is set, and once more then.
     fn sample(&self, finished: &AtomicBool) -> Memory {
         let mut peaks = Memory::default();
-        let mut own_peak = 0;
+        let mut harness_peak = 0;
         loop {
             let is_last = finished.load(Ordering::Acquire);
             if let Some(why) = self.deployment.lost() {
                 self.trial.lost_target_reason.get_or_init(|| why);
             }
 
-            let own = tally_supervisor::own_resident_bytes();
-            own_peak = own_peak.max(own);
+            let harness_bytes = tally_supervisor::own_resident_bytes();
+            harness_peak = harness_peak.max(harness_bytes);
             let sample = Sample {
                 at: self.trial.now(),
-                rss: [0, 0, own],
+                // The deployment fills in the first two entries, which are for its own processes.
+                rss: [0, 0, harness_bytes],
                 ..Sample::default()
             };
             if let Some(sample) = self.deployment.sample(sample, &mut peaks) {
@@ -389,7 +419,7 @@ impl Running<'_> {
             }
             self.trial.write(TrialWriter::tick);
             if is_last {
-                peaks.observe("harness", own_peak);
+                peaks.observe("harness", harness_peak);
                 return peaks;
             }
             std::thread::sleep(SAMPLE_INTERVAL);

@@ -29,7 +29,7 @@ pub(super) struct Concurrency {
     /// None if requests share connections.
     pub(super) connections: Option<u32>,
     /// The lowest mean time from sending to the response in any run so far, in nanoseconds.
-    pub(super) unloaded: f64,
+    pub(super) unloaded_service_time: f64,
 }
 
 /// Whether the rate held, and why not.
@@ -40,14 +40,14 @@ pub(super) fn judge(
     trial: &TrialReport,
     concurrency: Concurrency,
 ) -> Sustained {
-    let phase = trial.measure_phase().map_or(0..0, |span| {
+    let measured_seconds = trial.measure_phase().map_or(0..0, |span| {
         span.from.div_ceil(1_000_000_000)..span.to / 1_000_000_000
     });
     let seconds: Vec<&Second> = trial
         .summary
         .seconds
         .iter()
-        .filter(|second| phase.contains(&second.second))
+        .filter(|second| measured_seconds.contains(&second.second))
         .collect();
 
     // A rate that was not sent on time was not tested, whatever the expectations say.
@@ -70,12 +70,18 @@ pub(super) fn judge(
     let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
 
     match (exit, backlog) {
-        _ if fills_connections(concurrency.unloaded, 0.95) => Sustained::NotOffered(OUT_OF_CONNECTIONS),
+        // Even at its fastest, the service would need nearly all connections for this rate.
+        _ if fills_connections(concurrency.unloaded_service_time, 0.95) => {
+            Sustained::NotOffered(OUT_OF_CONNECTIONS)
+        }
         (Exit::Fail, _) => Sustained::No(reason),
         _ if trial.generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
         (Exit::Pass, Some(backlog)) => Sustained::No(backlog),
         _ if trial.generator.valid => Sustained::Unknown(reason),
-        _ if fills_connections(service_time_p99, 0.9) && service_time_p99 > 2.0 * concurrency.unloaded => {
+        // The generator was late. That is the service's doing if its slower responses tied up the connections.
+        _ if fills_connections(service_time_p99, 0.9)
+            && service_time_p99 > 2.0 * concurrency.unloaded_service_time =>
+        {
             Sustained::No("responses slowed down until all connections were waiting".to_owned())
         }
         _ => Sustained::NotOffered(LATE),

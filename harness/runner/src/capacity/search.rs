@@ -9,8 +9,10 @@ use tally_reports::RateRun;
 
 /// The search ends when the rate that fails is at most this factor above the one that holds.
 const PRECISION: f64 = 1.05;
+/// The same factor if the higher rate was undecided. The generator's own limit is not worth finding precisely.
+const UNDECIDED_PRECISION: f64 = 1.25;
 /// A run that cannot tell is tried this often before the generator counts as the limit.
-const ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
@@ -23,11 +25,22 @@ pub(super) enum Next {
 }
 
 /// The run that decides about `rate`: the last one that could tell. A confirmation overrides the shorter runs before it.
-pub(super) fn deciding(runs: &[RateRun], rate: u64) -> Option<&RateRun> {
-    let own = runs.iter().filter(|run| run.rate == rate);
-    own.max_by_key(|run| (run.confirms, run.held.is_some()))
+pub(super) fn deciding_run(runs: &[RateRun], rate: u64) -> Option<&RateRun> {
+    let runs_at_rate = runs.iter().filter(|run| run.rate == rate);
+    runs_at_rate.max_by_key(|run| (run.confirms, run.held.is_some()))
 }
 
+/// Whether the gap between the rate `low`, which held, and the run `high`, which did not, is still too wide.
+fn needs_bisection(low: u64, high: &RateRun) -> bool {
+    let precision = if high.held.is_some() {
+        PRECISION
+    } else {
+        UNDECIDED_PRECISION
+    };
+    high.rate > low + 1 && high.rate as f64 > low as f64 * precision
+}
+
+/// The step after `runs`, in a search that begins at the rate `start` and stays within `rates`.
 pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) -> Next {
     let run = |rate: u64| Next::Run {
         rate: rate.clamp(*rates.start(), *rates.end()),
@@ -41,9 +54,10 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
             .count()
     };
 
-    if let Some(last) = runs
-        .last()
-        .filter(|last| last.held.is_none() && runs_with_same_result(last) < ATTEMPTS)
+    // An undecided run is repeated.
+    if let Some(last) = runs.last()
+        && last.held.is_none()
+        && runs_with_same_result(last) < MAX_ATTEMPTS
     {
         return Next::Run {
             rate: last.rate,
@@ -51,7 +65,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         };
     }
 
-    let decided = || runs.iter().filter_map(|run| deciding(runs, run.rate));
+    let decided = || runs.iter().filter_map(|run| deciding_run(runs, run.rate));
     // `high` is the run with the lowest rate that did not hold, and `low` the run with the highest rate below that.
     let high = decided()
         .filter(|run| run.held != Some(true))
@@ -59,10 +73,6 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
     let low = decided()
         .filter(|run| high.is_none_or(|high| run.rate < high.rate))
         .max_by_key(|run| run.rate);
-    // The generator's own limit is not worth finding precisely.
-    let needs_bisection = |low: u64, high: &RateRun| {
-        high.rate > low + 1 && high.rate as f64 > low as f64 * high.held.map_or(1.25, |_| PRECISION)
-    };
 
     match (low, high) {
         (None, None) => run(start),
@@ -72,7 +82,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         // One failure may have been a hiccup.
         (_, Some(high))
             if !high.confirms
-                && runs.iter().filter(|run| run.rate == high.rate).count() < ATTEMPTS
+                && runs.iter().filter(|run| run.rate == high.rate).count() < MAX_ATTEMPTS
                 && runs_with_same_result(high) == 1 =>
         {
             run(high.rate)

@@ -20,7 +20,7 @@ pub struct ComparisonPlan {
     pub source: String,
     /// The arms; the others are compared with the first.
     pub arms: Vec<Arm>,
-    /// The experiment of every arm in every pair.
+    /// The experiment of each trial, indexed by arm and then by pair.
     pub experiments: Vec<Vec<Experiment>>,
 }
 
@@ -95,10 +95,10 @@ pub(super) fn run_rest(
     };
 
     let slots = plan.slots();
-    let earlier = writer.record().trials.clone();
-    let mut exit = earlier.iter().map(exit_of).fold(Exit::Pass, Exit::worse);
+    let recorded_trials = writer.record().trials.clone();
+    let mut exit = recorded_trials.iter().map(exit_of).fold(Exit::Pass, Exit::worse);
     for (index, slot) in slots.iter().enumerate() {
-        if earlier
+        if recorded_trials
             .iter()
             .any(|trial| (trial.arm, trial.pair) == (slot.arm, slot.pair))
         {
@@ -118,7 +118,7 @@ pub(super) fn run_rest(
             experiment.seed
         ));
 
-        let settings = of_arm(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
+        let settings = arm_settings(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
         let mut finished = execute(&plan.source, experiment, &settings, interrupt, output);
         // A comparison is about timings, even if the experiment expects nothing of them.
         let mut trials = finished.report.iter().flat_map(|report| &report.trials);
@@ -185,12 +185,12 @@ pub(super) fn exit_of(trial: &ArmTrial) -> Exit {
 }
 
 impl ComparisonPlan {
-    /// All that its arms touch outside Tally's own.
+    /// Everything that any arm touches and that Tally did not create.
     pub fn footprint(&self, settings: &Settings) -> tally_config::Footprint {
         let mut footprint = tally_config::Footprint::default();
         for (arm, trials) in self.arms.iter().zip(&self.experiments) {
             if let Some(first) = trials.first() {
-                footprint.extend(of_arm(arm, settings, PathBuf::new()).footprint(first));
+                footprint.extend(arm_settings(arm, settings, PathBuf::new()).footprint(first));
             }
         }
         footprint
@@ -198,14 +198,14 @@ impl ComparisonPlan {
 }
 
 /// The settings of one trial: those of the comparison, with the folder, changes and launcher of its arm.
-fn of_arm(arm: &Arm, settings: &Settings, runs_dir: PathBuf) -> Settings {
+fn arm_settings(arm: &Arm, settings: &Settings, runs_dir: PathBuf) -> Settings {
     let plugin = settings.plugin.as_ref();
-    let own = plugin.and_then(|plugin| plugin.for_arm(&arm.label, arm.is_simulated));
+    let arm_launcher = plugin.and_then(|plugin| plugin.for_arm(&arm.label, arm.is_simulated));
     Settings {
         runs_dir,
         changes: [settings.changes.clone(), sets(&arm.changes)].concat(),
         agents: if arm.is_simulated { None } else { settings.agents },
-        plugin: own.or_else(|| plugin.cloned()),
+        plugin: arm_launcher.or_else(|| plugin.cloned()),
         ..settings.clone()
     }
 }

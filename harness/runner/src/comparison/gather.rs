@@ -1,10 +1,12 @@
 //! Finds stored runs and comparisons by name and sorts them into arms.
+//!
+//! An *arm* is one side of a comparison: the runs of one variant of an experiment.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Value;
-use tally_history::{ComparisonReader, RunReader};
+use tally_history::{ArmTrial, ComparisonReader, RunReader};
 use tally_reports::{Arm, ComparedRun};
 
 /// A problem with one of the runs.
@@ -28,7 +30,7 @@ pub struct Gathered {
 }
 
 /// One run, with its label if it was given one.
-struct Found {
+struct LabelledRun {
     label: Option<String>,
     run: ComparedRun,
 }
@@ -55,7 +57,7 @@ pub fn gather(root: &Path, wanted: &[String]) -> Result<Gathered, Vec<Missing>> 
             Ok(Stored::Run(run)) => {
                 interleaved = false;
                 let label = label.map(str::to_owned);
-                found.push(Found { label, run: *run });
+                found.push(LabelledRun { label, run: *run });
             }
             Err(problem) => problems.push(Missing {
                 wanted: text.clone(),
@@ -65,7 +67,7 @@ pub fn gather(root: &Path, wanted: &[String]) -> Result<Gathered, Vec<Missing>> 
     }
     if problems.is_empty() {
         Ok(Gathered {
-            arms: arms(found),
+            arms: group_into_arms(found),
             interleaved,
             left_out,
         })
@@ -107,7 +109,7 @@ fn runs_of_comparison(
     comparison: &ComparisonReader,
     label: Option<&str>,
     left_out: &mut Vec<Missing>,
-) -> Vec<Found> {
+) -> Vec<LabelledRun> {
     let mut found = Vec::new();
     let record = comparison.record();
     // In the order of the arms, not in the order in which they ran.
@@ -116,22 +118,8 @@ fn runs_of_comparison(
         let mut trials: Vec<_> = record.trials.iter().filter(|trial| trial.arm == index).collect();
         trials.sort_by_key(|trial| trial.pair);
         for trial in trials {
-            let place = comparison.run(trial);
-            let shown = trial
-                .run
-                .as_ref()
-                .map_or_else(String::new, |run| run.display().to_string());
-            let run = place
-                .ok_or_else(|| "it has no run directory".to_owned())
-                .and_then(|place| {
-                    RunReader::open(&place, &place.display().to_string()).map_err(|error| error.to_string())
-                })
-                .and_then(|run| {
-                    ComparedRun::read(&shown, &run, &crate::registry().reports)
-                        .map_err(|error| error.to_string())
-                });
-            match run {
-                Ok(run) if !run.report.trials.is_empty() => found.push(Found {
+            match read_trial(comparison, trial) {
+                Ok(run) if !run.report.trials.is_empty() => found.push(LabelledRun {
                     label: Some(name.clone()),
                     run,
                 }),
@@ -145,7 +133,21 @@ fn runs_of_comparison(
     found
 }
 
-fn arms(found: Vec<Found>) -> Vec<Arm> {
+fn read_trial(comparison: &ComparisonReader, trial: &ArmTrial) -> Result<ComparedRun, String> {
+    let directory = comparison
+        .run(trial)
+        .ok_or_else(|| "it has no run directory".to_owned())?;
+    let run =
+        RunReader::open(&directory, &directory.display().to_string()).map_err(|error| error.to_string())?;
+    let id = trial
+        .run
+        .as_ref()
+        .map_or_else(String::new, |path| path.display().to_string());
+    ComparedRun::read(&id, &run, &crate::registry().reports).map_err(|error| error.to_string())
+}
+
+/// Groups runs with the same label into one arm.
+fn group_into_arms(found: Vec<LabelledRun>) -> Vec<Arm> {
     let labels = labels(&found);
     let mut arms: Vec<Arm> = Vec::new();
     for (found, label) in found.into_iter().zip(labels) {
@@ -162,7 +164,7 @@ fn arms(found: Vec<Found>) -> Vec<Arm> {
 
 /// The label of each run: the given one, otherwise its default name. Runs with one name but different settings are
 /// numbered, as in `orders` and `orders (2)`. If no run has a label and all have the same settings, their ids are used.
-fn labels(found: &[Found]) -> Vec<String> {
+fn labels(found: &[LabelledRun]) -> Vec<String> {
     let settings_keys: Vec<String> = found.iter().map(|found| settings_key(&found.run)).collect();
     let all_runs_alike = found.iter().all(|found| found.label.is_none())
         && settings_keys
@@ -178,22 +180,22 @@ fn labels(found: &[Found]) -> Vec<String> {
             labels.push(label.clone());
             continue;
         }
-        let keys_of_name = keys_by_name.entry(name(&found.run)).or_default();
+        let keys_of_name = keys_by_name.entry(default_label(&found.run)).or_default();
         let place = keys_of_name.iter().position(|known| *known == settings_key);
         let place = place.unwrap_or_else(|| {
             keys_of_name.push(settings_key);
             keys_of_name.len() - 1
         });
         labels.push(match place {
-            0 => name(&found.run),
-            place => format!("{} ({})", name(&found.run), place + 1),
+            0 => default_label(&found.run),
+            place => format!("{} ({})", default_label(&found.run), place + 1),
         });
     }
     labels
 }
 
 /// The default label of a run: the one that a plug-in gives it, or the name of its experiment.
-fn name(run: &ComparedRun) -> String {
+fn default_label(run: &ComparedRun) -> String {
     let mut plugins = crate::registry().reports.iter();
     let label = plugins.find_map(|plugin| plugin.default_label(run));
     label.unwrap_or_else(|| run.report.name.clone())

@@ -1,4 +1,7 @@
 //! Writes a comparison as text, page and JSON.
+//!
+//! An *arm* is one of the variants that are compared. A *gate* is a condition on their difference that decides the
+//! exit code.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -187,22 +190,22 @@ pub fn link(from: &Path, file: &Path) -> Option<String> {
     let shared = shared.take_while(|(one, other)| one == other).count();
     let up = from.components().skip(shared).map(|_| "..".to_owned());
     let down = file.components().skip(shared).map(|part| match part {
-        Component::Normal(name) => escaped(name.as_encoded_bytes()),
+        Component::Normal(name) => percent_encode(name.as_encoded_bytes()),
         other => other.as_os_str().to_string_lossy().into_owned(),
     });
     Some(up.chain(down).collect::<Vec<_>>().join("/"))
 }
 
 /// A name as a part of a URL's path (RFC 3986, section 2.1).
-fn escaped(name: &[u8]) -> String {
-    let one = |byte: &u8| {
+fn percent_encode(name: &[u8]) -> String {
+    let encode = |byte: &u8| {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
             char::from(*byte).to_string()
         } else {
             format!("%{byte:02X}")
         }
     };
-    name.iter().map(one).collect()
+    name.iter().map(encode).collect()
 }
 
 /// Compares the trials of one comparison and writes the result into its directory.

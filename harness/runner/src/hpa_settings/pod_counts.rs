@@ -1,4 +1,8 @@
-//! The number of pods over time, recorded or simulated.
+//! The number of pods over time: as recorded in a trial, or as another autoscaler would have set it under the same
+//! load.
+//!
+//! A *reconcile*, or *sync*, is one decision of a HorizontalPodAutoscaler (HPA). The *live* autoscaler is the one
+//! that ran in the trial. An `AverageObject` holds the settings of an HPA. Times are in nanoseconds.
 
 use std::time::Duration;
 
@@ -7,7 +11,7 @@ use tally_scaling::hpa::{AverageObject, State, reconcile, written};
 use tally_scaling::{Bounds, Interval, LoadForecast, Reading, Rules, Scaler, Signal, policy};
 
 use super::record::{FIRST_SAMPLE_DELAY, Record, RecordedSync, Size};
-use super::{Row, metrics, pressure, scale};
+use super::{Row, load_over_target, metrics, scale};
 
 /// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
 const RECONCILE_PERIOD: u64 = 15_000_000_000;
@@ -45,7 +49,7 @@ impl PodCounts {
         period: Option<u64>,
     ) -> Result<Self, String> {
         let mut state = State::default();
-        Self::follow(object, record, period, |now, sync, pods| {
+        Self::simulate_with(object, record, period, |now, sync, pods| {
             let read = metrics(object, sync, pods);
             let scale = scale(pods.wanted, pods.serving);
             let Some(outcome) = reconcile(&object.spec, &mut state, now, Some(&scale), &read) else {
@@ -59,8 +63,9 @@ impl PodCounts {
         })
     }
 
-    /// Starts and ends pods as `decide` wants them, from a number within the bounds of `object`.
-    pub(super) fn follow(
+    /// Simulates pods that start and stop. At each reconcile, `decide` returns the desired number of pods. The
+    /// initial number is the recorded one, clamped to the bounds of `object`.
+    pub(super) fn simulate_with(
         object: &AverageObject,
         record: &Record,
         period: Option<u64>,
@@ -100,6 +105,7 @@ impl PodCounts {
                 });
             }
 
+            // Only pods that have been ready for long enough have a metric sample.
             let measured = counts
                 .0
                 .iter()
@@ -117,7 +123,7 @@ impl PodCounts {
             if desired != wanted {
                 wanted = desired;
                 let existing = ready + ready_times.len() as u32;
-                ready_times.extend((existing..wanted).map(|_| at + record.start));
+                ready_times.extend((existing..wanted).map(|_| at + record.pod_start_time));
                 // Pods that are not ready are removed first, as a ReplicaSet does.
                 let mut surplus = existing.saturating_sub(wanted);
                 while surplus > 0 && ready_times.pop().is_some() {
@@ -150,11 +156,10 @@ impl PodCounts {
                 if grows {
                     row.grew.get_or_insert(step.at as f64 / 1e9);
                 }
-                row.flaps += usize::from(
-                    last_change_grew
-                        .replace(grows)
-                        .is_some_and(|was_up| was_up != grows),
-                );
+                if last_change_grew == Some(!grows) {
+                    row.flaps += 1;
+                }
+                last_change_grew = Some(grows);
             }
             let until = self.0.get(index + 1).map_or(record.end, |next| next.at);
             row.pod_seconds += f64::from(step.wanted.max(step.ready)) * seconds(step.at, until);
@@ -190,16 +195,16 @@ fn seconds_above_target(record: &Record, recorded: &AverageObject, from: u64, un
     let each = starts.map(|(index, sync)| {
         let next = record.syncs.get(index + 1).map_or(u64::MAX, |next| next.at);
         let begin = if index == 0 { 0 } else { sync.at };
-        let is_above = pressure(recorded, sync, ready) > 1.0;
+        let is_above = load_over_target(recorded, sync, ready) > 1.0;
         f64::from(u8::from(is_above)) * seconds(from.max(begin), until.min(next))
     });
     each.sum()
 }
 
 /// How often a policy other than the HPA decides.
-const STEP: Duration = Duration::from_secs(1);
-/// Tasks that a pod at its target does in a step.
-const TASKS_PER_STEP: u32 = 100;
+const POLICY_INTERVAL: Duration = Duration::from_secs(1);
+/// The tasks that a pod at its target load completes between two decisions.
+const TASKS_PER_INTERVAL: u32 = 100;
 
 /// The pod counts that `scaler` would produce, within the bounds of the recorded autoscaler.
 ///
@@ -213,20 +218,25 @@ pub(super) fn with_policy(
         min: recorded.spec.min.max(1) as u32,
         max: recorded.spec.max as u32,
     };
-    let mut rules = Rules::new(bounds, TASKS_PER_STEP, Rules::SCALE_DOWN_AFTER, STEP);
-    (rules.interval, rules.objective) = (STEP, STEP);
+    let mut rules = Rules::new(
+        bounds,
+        TASKS_PER_INTERVAL,
+        Rules::SCALE_DOWN_AFTER,
+        POLICY_INTERVAL,
+    );
+    (rules.interval, rules.objective) = (POLICY_INTERVAL, POLICY_INTERVAL);
     let mut policy = policy(scaler, rules, &LoadForecast::default());
     policy.start(Some(record.syncs[0].pods.wanted));
-    PodCounts::follow(
+    PodCounts::simulate_with(
         recorded,
         record,
-        Some(STEP.as_nanos() as u64),
+        Some(POLICY_INTERVAL.as_nanos() as u64),
         |now, sync, pods| {
-            let pods_needed = pressure(recorded, sync, 1);
-            let tasks = (pods_needed * f64::from(TASKS_PER_STEP)).round() as u32;
-            let (time_per_task, count) = (STEP / TASKS_PER_STEP, u64::from(tasks));
+            let pods_needed = load_over_target(recorded, sync, 1);
+            let tasks = (pods_needed * f64::from(TASKS_PER_INTERVAL)).round() as u32;
+            let (time_per_task, count) = (POLICY_INTERVAL / TASKS_PER_INTERVAL, u64::from(tasks));
             let interval = Interval {
-                length: STEP,
+                length: POLICY_INTERVAL,
                 arrivals: count,
                 completions: count,
                 busy: time_per_task * tasks,
@@ -245,12 +255,11 @@ pub(super) fn with_policy(
                 arrivals: count,
                 reading: Some(Reading {
                     at: now,
-
                     visible: 0,
                     in_flight,
                 }),
                 interval: Some(Ok(interval)),
-                start_delay: Some(Duration::from_nanos(record.start)),
+                start_delay: Some(Duration::from_nanos(record.pod_start_time)),
                 ready: pods.serving,
                 starting: pods.starting,
             };

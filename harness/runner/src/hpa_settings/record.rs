@@ -1,4 +1,7 @@
-//! The parts of an autoscaler's record that are needed to try other settings.
+//! Extracts from a trial's record what its Kubernetes autoscaler saw and decided, so that other settings can be
+//! replayed.
+//!
+//! A *reconcile*, or *sync*, is one decision of the autoscaler. Times are nanoseconds since the trial began.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +9,7 @@ use serde_json::Value;
 use tally_history::{PodState, WorkloadFact, WorkloadLine};
 use tally_scaling::hpa::{PodTarget, averages};
 
-use super::REQUEST;
+use super::POD_RESOURCE_REQUEST;
 
 /// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler updates its status.
 const MAX_DECISION_SPREAD: u64 = 1_000_000_000;
@@ -27,15 +30,39 @@ pub(super) struct RecordedSync {
     /// Pods it wanted then.
     pub(super) desired: u32,
     /// By metric: the average use of a pod, in percent of its resource request and in thousandths of the metric's unit.
-    read: BTreeMap<String, (Option<i32>, Option<i64>)>,
+    readings: BTreeMap<String, (Option<i32>, Option<i64>)>,
+}
+
+/// The numbers of pods `gap` nanoseconds before `at`, or the first of `sizes` if the record does not go back so far.
+fn size_before(sizes: &[(u64, Size)], at: u64, gap: u64) -> Size {
+    let earlier_changes = sizes.partition_point(|(changed_at, _)| *changed_at + gap <= at);
+    let (_, size) = sizes[earlier_changes.saturating_sub(1)];
+    size
 }
 
 impl RecordedSync {
+    /// Combines a status that the autoscaler reported with the pods that existed when it decided.
+    fn new(at: u64, desired: u32, metrics: &Value, sizes: &[(u64, Size)]) -> Self {
+        let mut pods = size_before(sizes, at, MAX_DECISION_SPREAD);
+        let pods_with_sample = size_before(sizes, at, FIRST_SAMPLE_DELAY).serving;
+        pods.unmeasured = pods.serving.saturating_sub(pods_with_sample);
+        let readings = averages(metrics)
+            .into_iter()
+            .map(|(name, percent, value)| (name, (percent, value)))
+            .collect();
+        Self {
+            at,
+            pods,
+            desired,
+            readings,
+        }
+    }
+
     /// What all pods together used, in thousandths of a request or of a unit; none if that metric was not read.
-    pub(super) fn used(&self, metric: &str, target: PodTarget) -> Option<i64> {
-        let (percent, value) = self.read.get(metric)?;
+    pub(super) fn total_usage(&self, metric: &str, target: PodTarget) -> Option<i64> {
+        let (percent, value) = self.readings.get(metric)?;
         let per_pod = match target {
-            PodTarget::Utilization(_) => i64::from((*percent)?) * REQUEST / 100,
+            PodTarget::Utilization(_) => i64::from((*percent)?) * POD_RESOURCE_REQUEST / 100,
             PodTarget::AverageValue(_) => (*value)?,
         };
         per_pod.checked_mul(i64::from(self.pods.ready().max(1)))
@@ -56,7 +83,7 @@ struct Pod {
 
 impl<'l> Pods<'l> {
     /// Takes the state of a pod, and returns how long it took to start if it is ready for the first time.
-    fn see(&mut self, state: &'l PodState, at: i64) -> Option<u64> {
+    fn update(&mut self, state: &'l PodState, at: i64) -> Option<u64> {
         if state.leaving {
             self.0.remove(state.uid.as_str());
             return None;
@@ -119,7 +146,7 @@ pub(super) struct Record {
     /// In the order of time; at least one.
     pub(super) syncs: Vec<RecordedSync>,
     /// The median time from a new pod to a ready one, in nanoseconds.
-    pub(super) start: u64,
+    pub(super) pod_start_time: u64,
     /// When the record ends.
     pub(super) end: u64,
     /// The numbers of pods at each change.
@@ -130,19 +157,19 @@ impl Record {
     /// Reads the lines of a trial.
     pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
         let mut version = String::new();
-        let mut rule = None;
+        let mut autoscaler = None;
         let mut syncs = Vec::new();
-        let mut steps = vec![(0, Size::default())];
+        let mut sizes = vec![(0, Size::default())];
         let mut pods = Pods::default();
         let mut startup_times = Vec::new();
 
         for line in lines {
             let at = line.at.max(0).unsigned_abs();
-            let mut wanted = steps[steps.len() - 1].1.wanted;
+            let mut wanted = sizes[sizes.len() - 1].1.wanted;
             match &line.fact {
                 WorkloadFact::Tested { server, .. } => version.clone_from(server),
                 WorkloadFact::Rule { name, spec } => {
-                    if rule
+                    if autoscaler
                         .replace((name.clone(), spec.clone()))
                         .is_some_and(|(_, before)| before != *spec)
                     {
@@ -151,45 +178,23 @@ impl Record {
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
                 WorkloadFact::Status { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
-                WorkloadFact::Pod(pod) => startup_times.extend(pods.see(pod, line.at)),
+                WorkloadFact::Pod(pod) => startup_times.extend(pods.update(pod, line.at)),
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
             }
 
             let now = (at, pods.size(wanted));
-            match steps.last_mut().filter(|last| last.0 == at) {
+            match sizes.last_mut().filter(|last| last.0 == at) {
                 Some(last) => *last = now,
-                None => steps.push(now),
+                None => sizes.push(now),
             }
         }
 
-        let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
-        let sync = |(at, desired, metrics): (u64, u32, &Value)| {
-            let size_before = |gap: u64| {
-                steps[steps
-                    .partition_point(|(step, _)| *step + gap <= at)
-                    .saturating_sub(1)]
-                .1
-            };
-            let mut pods = size_before(MAX_DECISION_SPREAD);
-            pods.unmeasured = pods
-                .serving
-                .saturating_sub(size_before(FIRST_SAMPLE_DELAY).serving);
-            let read = averages(metrics).into_iter();
-            RecordedSync {
-                at,
-                pods,
-                desired,
-                read: read
-                    .map(|(name, percent, value)| (name, (percent, value)))
-                    .collect(),
-            }
-        };
-
+        let (name, spec) = autoscaler.ok_or("the workload had no HorizontalPodAutoscaler")?;
         let syncs: Vec<RecordedSync> = syncs
             .into_iter()
-            .map(sync)
-            .filter(|sync| !sync.read.is_empty())
+            .map(|(at, desired, metrics)| RecordedSync::new(at, desired, metrics, &sizes))
+            .filter(|sync| !sync.readings.is_empty())
             .collect();
         if syncs.is_empty() {
             return Err("its autoscaler read no metric during the trial".into());
@@ -201,7 +206,7 @@ impl Record {
             version,
             spec,
             syncs,
-            start: startup_times
+            pod_start_time: startup_times
                 .get(startup_times.len() / 2)
                 .copied()
                 .unwrap_or(DEFAULT_POD_START_TIME),
@@ -210,7 +215,7 @@ impl Record {
                 .map(|line| line.at.max(0).unsigned_abs())
                 .max()
                 .unwrap_or(0),
-            sizes: steps,
+            sizes,
         })
     }
 

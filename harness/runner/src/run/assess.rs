@@ -1,4 +1,8 @@
-//! Reads a finished trial, checks and judges it.
+//! Judges a finished trial from its files: runs the checkers over its history of requests, evaluates the
+//! expectations, and builds the trial's report.
+//!
+//! Every finding becomes a *claim*: a statement that held, was violated, or is unknown. The worst claim decides the
+//! verdict. A *disturbance*, such as a busy machine, can turn a violation into unknown.
 
 use std::path::Path;
 
@@ -41,7 +45,9 @@ impl Judgement {
     }
 }
 
-/// The result of trial `number`, from its files. Writes its promises and interval logs beside them, unless it was killed.
+/// The result of trial `number`, from its files. Unless Tally was killed in it, this also stores the latency interval
+/// logs and the *promises*: what the service was held to, for a later check. `stop` is set if an expectation ended the
+/// trial early, and `interrupted` if the user did.
 ///
 /// # Errors
 /// If its files cannot be read or written.
@@ -163,7 +169,7 @@ pub(super) fn judge(
     Ok((judgement, analysis))
 }
 
-/// The one pass over the history.
+/// Reads the history once, for both the statistics and the checkers.
 fn read_history(
     checkers: &Registry,
     reader: &TrialReader,
@@ -263,6 +269,20 @@ impl Measured<'_> {
             claims.push(Claim::new(ClaimSubject::Trial, state, stop.sentence()).with_remedy(stop.remedy()));
         }
 
+        claims.extend(self.invalidity_claims());
+        if let Some(measured) = self.evaluator.summary.window("always")
+            && measured.counts.answered == 0
+            && expectations.is_empty()
+            && !self.ended_early
+        {
+            claims.push(claims::nothing_measured(measured.counts.offered));
+        }
+        claims
+    }
+
+    /// An unknown claim for each reason why the trial does not represent the planned load.
+    fn invalidity_claims(&self) -> Vec<Claim> {
+        let mut claims = Vec::new();
         for reason in self.evaluator.validity.reasons() {
             // A mere delay gets no claim of its own, since it matters only to the expectations that it can change.
             let is_delay = match reason {
@@ -276,13 +296,6 @@ impl Measured<'_> {
                     reason.reason(),
                 ));
             }
-        }
-        if let Some(measured) = self.evaluator.summary.window("always")
-            && measured.counts.answered == 0
-            && expectations.is_empty()
-            && !self.ended_early
-        {
-            claims.push(claims::nothing_measured(measured.counts.offered));
         }
         claims
     }
@@ -300,8 +313,13 @@ impl Measured<'_> {
         let Some(overrun) = claims::sole_stall(self.check) else {
             return false;
         };
-        let explains_stall = |disturbance: &Disturbance| matches!(disturbance, Disturbance::Busy { nanos, may_time_out: true } if *nanos >= overrun);
-        self.evaluator.disturbances.iter().any(explains_stall)
+        self.evaluator
+            .disturbances
+            .iter()
+            .any(|disturbance| match *disturbance {
+                Disturbance::Busy { nanos, may_time_out } => may_time_out && nanos >= overrun,
+                _ => false,
+            })
     }
 
     fn extent(&self) -> Extent {

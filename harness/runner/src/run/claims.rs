@@ -1,4 +1,8 @@
-//! States what a trial has shown as claims, each held, violated or unknown.
+//! Turns the findings of a trial into *claims*: statements that held, were violated, or are unknown. The worst claim
+//! decides the verdict.
+//!
+//! Each `of_…` function makes the claims for one source: the checkers that examine the history of requests, an
+//! expectation, the faults, or a program that crashed. A checker's *doubt* says why it could not decide.
 
 use tally_checkers::{AVAILABILITY, CheckReport, Safety};
 use tally_history::{FaultRecord, Validity};
@@ -20,7 +24,8 @@ pub enum Extent {
     Cut,
 }
 
-/// The claims of the checkers. `slow_excuse` is what may explain responses that were too slow for a check, or overdue.
+/// The claims of the checkers. `slow_excuse` is a cause outside the service, such as a busy machine, that may explain
+/// responses that were overdue or too slow for a check.
 pub fn of_checkers(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason>) -> Vec<Claim> {
     let mut claims = Vec::from_iter(of_violations(check, extent, slow_excuse));
     if check.has_recovered {
@@ -69,16 +74,18 @@ pub fn of_checkers(check: &CheckReport, extent: Extent, slow_excuse: Option<Reas
     claims
 }
 
+/// One claim for all violations; none if there are none. `Unsafe` means lost or corrupt data, and `Broken` any other
+/// broken promise. The claim is unknown if missing lines of the record, or `slow_excuse`, can explain the violations.
 fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason>) -> Option<Claim> {
     // No disturbance explains a result that nobody asked for, or one that vanished.
-    let is_untimed = check.unexpected.count + check.non_monotonic.count > 0;
+    let is_independent_of_timing = check.unexpected.count + check.non_monotonic.count > 0;
     let state = match (check.safety, extent) {
         (Safety::Clean | Safety::Incomplete, _) => return None,
         (Safety::Unsafe, Extent::Cut) if !check.is_unsafe_in_part() => Unknown(Reason::RecordIncomplete),
         (Safety::Unsafe, _) => Violated(Reason::Unsafe),
         (Safety::Broken, _) if check.has_proven_violation() => Violated(Reason::Broken),
         (Safety::Broken, Extent::Cut) => Unknown(Reason::RecordIncomplete),
-        (Safety::Broken, _) if is_untimed => Violated(Reason::Broken),
+        (Safety::Broken, _) if is_independent_of_timing => Violated(Reason::Broken),
         (Safety::Broken, _) => slow_excuse.map_or(Violated(Reason::Broken), Unknown),
     };
     Some(Claim::new(Checker, state, violation_counts([check])))
@@ -95,7 +102,7 @@ pub(super) fn sole_stall(check: &CheckReport) -> Option<u64> {
     }
 }
 
-/// Withdraws the accusation of a [`sole_stall`] that a busy machine explains.
+/// Changes the violated claim of a [`sole_stall`] to unknown, because a busy machine explains it.
 pub(super) fn excuse_stall(claims: &mut [Claim]) {
     for claim in claims {
         if claim.state == Violated(Reason::Broken) {

@@ -20,7 +20,7 @@ use tally_output::{Exit, Output};
 pub(super) struct Trials {
     /// The trials that finished.
     pub(super) judgements: Vec<Judgement>,
-    /// The numbers of the others, and why they did not.
+    /// The number of each trial that did not finish, with the reason.
     pub(super) problems: Vec<(u32, String)>,
     /// The data directories that were kept.
     pub(super) data: Vec<String>,
@@ -88,9 +88,11 @@ pub(super) fn conclude(
 
 /// The report without secrets. Masking its text and page afterwards would miss those that were wrapped, cut or escaped.
 fn masked(report: RunReport) -> RunReport {
-    let json = tally_secrets::any_registered().then(|| serde_json::to_vec(&report).ok());
-    let masked = json
-        .flatten()
+    if !tally_secrets::any_registered() {
+        return report;
+    }
+    let masked = serde_json::to_vec(&report)
+        .ok()
         .and_then(|json| serde_json::from_slice(&Content::Json.mask(&json)).ok());
     let Some(mut masked): Option<RunReport> = masked else {
         return report;
@@ -114,13 +116,7 @@ pub(super) fn assemble(
 ) -> RunReport {
     let exit = results.exit;
 
-    let problem = |(number, problem): &(u32, String)| Warning {
-        code: WarningCode::NotPlayed,
-        kind: Reason::Stopped,
-        text: format!("trial {number} has no result: {problem}"),
-        remedy: String::new(),
-    };
-    let mut warnings: Vec<Warning> = results.problems.iter().map(problem).collect();
+    let warnings = run_warnings(&results);
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
     let mut claims = Vec::new();
 
@@ -130,13 +126,6 @@ pub(super) fn assemble(
             trial,
             ..claim.clone()
         }));
-        for warning in &judgement.warnings {
-            let text = format!("trial {trial}: {}", warning.text);
-            warnings.push(Warning {
-                text,
-                ..warning.clone()
-            });
-        }
         for (index, judged) in judgement.expectations.iter().enumerate() {
             match expectations.get_mut(index) {
                 Some(line) => merge(line, judged),
@@ -148,12 +137,6 @@ pub(super) fn assemble(
         expectations = experiment.expectations.iter().map(not_run).collect();
     }
 
-    // Added last, because this warning never explains the verdict.
-    let mut synchronous = results
-        .judgements
-        .iter()
-        .filter(|judgement| !judgement.check.is_asynchronous);
-    warnings.extend(synchronous.find_map(|judgement| held_back(judgement.report.summary.window("steady")?)));
     let problem = results.problems.first().map(|(_, problem)| problem.as_str());
     let sentence = sentence(exit, &results.judgements, problem);
     let trials: Vec<TrialReport> = results
@@ -193,6 +176,36 @@ pub(super) fn assemble(
         next,
         repro: repro::command(place),
     }
+}
+
+/// The warnings of all trials, beginning with the trials that have no result.
+fn run_warnings(results: &Trials) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for (number, problem) in &results.problems {
+        warnings.push(Warning {
+            code: WarningCode::NotPlayed,
+            kind: Reason::Stopped,
+            text: format!("trial {number} has no result: {problem}"),
+            remedy: String::new(),
+        });
+    }
+    for judgement in &results.judgements {
+        for warning in &judgement.warnings {
+            let text = format!("trial {}: {}", judgement.report.number, warning.text);
+            warnings.push(Warning {
+                text,
+                ..warning.clone()
+            });
+        }
+    }
+
+    // Added last, because the warning about Nagle's algorithm never explains the verdict.
+    let mut synchronous = results
+        .judgements
+        .iter()
+        .filter(|judgement| !judgement.check.is_asynchronous);
+    warnings.extend(synchronous.find_map(|judgement| held_back(judgement.report.summary.window("steady")?)));
+    warnings
 }
 
 /// A finished experiment.

@@ -1,22 +1,29 @@
-//! Says when a model has not tested a deposed leader, because its clients had followed the new one.
+//! Warns that a consistency test did not cover a *deposed* leader: a node that still claims to lead after another has
+//! taken over.
+//!
+//! Such a node may serve stale reads. Clients that follow the leader's role move to its newest holder, so they do not
+//! see those reads unless `follow_deposed` is set.
 
 use tally_config::Experiment;
 use tally_history::{RolePeriod, Summary};
 
 /// The warning and its remedy.
 pub(super) fn warning(experiment: &Experiment, summary: &Summary) -> Option<(String, String)> {
-    let service = experiment
-        .service()
-        .filter(|service| !service.client.follow_deposed)
-        .filter(|service| service.loads.iter().any(|load| load.model.is_some()))?;
-    let text = rivalry(service.client.follow.as_ref()?, &summary.cluster.as_ref()?.roles)?;
+    let service = experiment.service()?;
+    let checks_consistency = service.loads.iter().any(|load| load.model.is_some());
+    if service.client.follow_deposed || !checks_consistency {
+        return None;
+    }
+
+    let text = describe_rival_leaders(service.client.follow.as_ref()?, &summary.cluster.as_ref()?.roles)?;
     Some((
         text,
         "to test for stale reads from a deposed leader, set `follow_deposed = true`".to_owned(),
     ))
 }
 
-fn rivalry(role: &str, periods: &[RolePeriod]) -> Option<String> {
+/// Names the first nodes that claimed the leader role `role` at the same time; none if that never happened.
+fn describe_rival_leaders(role: &str, periods: &[RolePeriod]) -> Option<String> {
     let mut leaders = periods
         .iter()
         .filter(|period| period.is_leader && period.seen.role == role);
@@ -45,11 +52,11 @@ mod tests {
             is_leader: true,
         });
         assert!(
-            rivalry("primary", &periods)
+            describe_rival_leaders("primary", &periods)
                 .unwrap()
                 .starts_with("`a` and `b` claimed")
         );
-        assert_eq!(rivalry("primary", &periods[..1]), None);
-        assert_eq!(rivalry("leader", &periods), None);
+        assert_eq!(describe_rival_leaders("primary", &periods[..1]), None);
+        assert_eq!(describe_rival_leaders("leader", &periods), None);
     }
 }

@@ -1,4 +1,8 @@
-//! The measured values for expectations, from the record of a finished or running trial.
+//! Measures the metrics that expectations name, from the record of a finished or running trial.
+//!
+//! An *expectation* is a condition in the experiment file, such as a limit on p99 latency. It applies to a *window*:
+//! the requests that were due in some spans of time, such as during a fault. This file finds the window and the
+//! values, and `decide` turns them into a result. A value is none if the trial gives no evidence for it.
 
 mod decide;
 mod disturbance;
@@ -22,7 +26,7 @@ pub(super) struct Evaluator<'a> {
     /// True while the trial is running: metrics that are known only at its end have no data.
     pub(super) so_far: bool,
     pub(super) validity: &'a TrialValidity,
-    /// What may explain a miss.
+    /// Causes outside the service, such as a busy machine, that may explain a failed expectation.
     pub(super) disturbances: &'a [Disturbance],
 }
 
@@ -49,7 +53,7 @@ impl Evaluator<'_> {
 
     /// Judges one expectation.
     pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
-        let window = &self.selected(expectation, plan);
+        let window = &self.selected_requests(expectation, plan);
         Case {
             trial: self,
             expectation,
@@ -60,7 +64,8 @@ impl Evaluator<'_> {
         .judge()
     }
 
-    /// What may explain all the responses that were too slow for a check, or overdue.
+    /// The cause outside the service, if any, that can explain all responses that were overdue or too slow for a
+    /// check.
     pub(super) fn slow_excuse(&self) -> Option<Reason> {
         let check = self.check?;
         let measured = self.summary.window("always")?;
@@ -69,7 +74,7 @@ impl Evaluator<'_> {
             slow_responses > 0.0 && slow_responses <= disturbance.share(measured) * check.requests as f64
         });
 
-        let invalid = if self.knows(Metric::Goodput) {
+        let invalid = if self.can_measure(Metric::Goodput) {
             None
         } else {
             self.validity.reasons().last()
@@ -80,7 +85,7 @@ impl Evaluator<'_> {
     }
 
     /// Whether the trial ran well enough for a metric to say something about the planned load.
-    fn knows(&self, metric: Metric) -> bool {
+    fn can_measure(&self, metric: Metric) -> bool {
         let is_harmless_lag = |disturbance: &Disturbance| match disturbance {
             // A generator that fell far behind did not offer the planned rate. Latency includes its lag even then.
             Disturbance::Late { kept_up, .. } => *kept_up || metric == Metric::Latency,
@@ -94,12 +99,13 @@ impl Evaluator<'_> {
         })
     }
 
-    /// See [`Analysis::at_least`]; in seconds.
-    fn at_least(&self, metric: &MetricRef, expectation: &Expectation) -> Option<f64> {
+    /// A lower bound in seconds on a fault metric, such as the time to recover. It exists even if the outage never
+    /// ended.
+    fn proven_lower_bound(&self, metric: &MetricRef, expectation: &Expectation) -> Option<f64> {
         let Sample::One(base_metric) = metric.sample else {
             return None;
         };
-        if self.so_far || !self.knows(base_metric) {
+        if self.so_far || !self.can_measure(base_metric) {
             return None;
         }
         let fault = faults_in(&expectation.when)?;
@@ -110,7 +116,7 @@ impl Evaluator<'_> {
     }
 
     /// The number of requests for an expectation over `window`; correctness counters use the whole measure phase.
-    fn due(&self, window: &WindowSummary) -> u64 {
+    fn requests_due(&self, window: &WindowSummary) -> u64 {
         let measured = self.summary.window("always");
         measured
             .map_or(0, |measured| measured.counts.offered)
@@ -118,16 +124,16 @@ impl Evaluator<'_> {
     }
 
     /// The requests that an expectation applies to.
-    fn selected(&self, expectation: &Expectation, plan: &Plan) -> WindowSummary {
+    fn selected_requests(&self, expectation: &Expectation, plan: &Plan) -> WindowSummary {
         let window = self.window(&expectation.when, plan);
         if expectation.selection.is_all() {
             return without_exempt(expectation, window);
         }
-        self.narrowed(expectation, window.spans)
+        self.selected_in_spans(expectation, window.spans)
     }
 
     /// The requests that an expectation selects, among those that were due in `spans`.
-    fn narrowed(&self, expectation: &Expectation, spans: Vec<Window>) -> WindowSummary {
+    fn selected_in_spans(&self, expectation: &Expectation, spans: Vec<Window>) -> WindowSummary {
         // The steps of a group may have names of their own.
         let selection = if expectation.times_groups() {
             &expectation.selection.whole_load()
@@ -140,6 +146,7 @@ impl Evaluator<'_> {
         without_exempt(expectation, window)
     }
 
+    /// All requests that were due in the period `when`.
     fn window(&self, when: &When, plan: &Plan) -> WindowSummary {
         if *when == When::Always {
             return self.analysis.window("whole".into(), vec![Window::ALWAYS]);
@@ -159,9 +166,9 @@ impl Evaluator<'_> {
                 let spans = plan.windows(when);
                 let spans = spans
                     .into_iter()
-                    .map(|w| Window {
-                        from: w.start,
-                        to: w.end,
+                    .map(|span| Window {
+                        from: span.start,
+                        to: span.end,
                     })
                     .collect();
                 self.analysis.window(name, spans)
@@ -175,11 +182,12 @@ impl Evaluator<'_> {
         let base_metric = match metric.sample {
             Sample::One(base_metric) => base_metric,
             Sample::Ratio(numerator, denominator) => {
-                let ratio = || {
-                    self.analysis
-                        .ratio(function, numerator, denominator, &window.spans)
-                };
-                return self.validity.counts().then(ratio).flatten();
+                if !self.validity.counts() {
+                    return None;
+                }
+                return self
+                    .analysis
+                    .ratio(function, numerator, denominator, &window.spans);
             }
         };
 
@@ -193,27 +201,12 @@ impl Evaluator<'_> {
         }
 
         if base_metric.is_safety() {
-            let count = self.check?.count(base_metric)?;
-            // A count of zero proves nothing if no requests were due, or its checker could not test them.
-            let vacuous =
-                count == 0 && (self.due(window) == 0 || self.check?.doubt_about(base_metric).is_some());
-            // An incomplete record lacks some requests, so their responses would look unexpected.
-            let lacks_requests = base_metric.name() == "unexpected"
-                && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
-            if vacuous || lacks_requests {
-                return None;
-            }
-            let offered = if expectation.selection.is_all() {
-                window.counts.offered
-            } else {
-                self.due(window)
-            };
-            return share_or_count(function, count, offered);
+            return self.safety_value(function, base_metric, expectation, window);
         }
 
         let vacuous =
             window.counts.offered == 0 && base_metric.is_of_requests() && base_metric != Metric::Offered;
-        if vacuous || !self.knows(base_metric) {
+        if vacuous || !self.can_measure(base_metric) {
             return None;
         }
         let value = self.analysis.number_of(
@@ -228,9 +221,36 @@ impl Evaluator<'_> {
             _ => value,
         })
     }
+
+    /// The count or rate of a kind of violation that the checkers report, such as lost writes.
+    fn safety_value(
+        &self,
+        function: Function,
+        base_metric: Metric,
+        expectation: &Expectation,
+        window: &WindowSummary,
+    ) -> Option<f64> {
+        let count = self.check?.count(base_metric)?;
+        // A count of zero proves nothing if no requests were due, or its checker could not test them.
+        let vacuous =
+            count == 0 && (self.requests_due(window) == 0 || self.check?.doubt_about(base_metric).is_some());
+        // An incomplete record lacks some requests, so their responses would look unexpected.
+        let lacks_requests = base_metric.name() == "unexpected"
+            && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
+        if vacuous || lacks_requests {
+            return None;
+        }
+        let offered = if expectation.selection.is_all() {
+            window.counts.offered
+        } else {
+            self.requests_due(window)
+        };
+        share_or_count(function, count, offered)
+    }
 }
 
-/// Sessions of a correct service expire, and `tolerate` has a limit of its own, so the default expectation counts neither.
+/// For a default expectation, removes two kinds of failure from the requests sent: expired sessions, which a correct
+/// service has too, and failed checks under `tolerate`, which have their own limit.
 const fn without_exempt(expectation: &Expectation, mut window: WindowSummary) -> WindowSummary {
     if expectation.is_default {
         window.counts.sent -= window.counts.session_expired + window.counts.tolerated;
@@ -238,7 +258,8 @@ const fn without_exempt(expectation: &Expectation, mut window: WindowSummary) ->
     window
 }
 
-/// The faults whose times count: one by name, all (empty), or none.
+/// The name of the fault that `when` refers to. An empty name means all faults, and none means a period without
+/// faults.
 fn faults_in(when: &When) -> Option<&str> {
     match when {
         When::During(name) | When::After(name) => Some(name.as_deref().unwrap_or_default()),

@@ -29,11 +29,11 @@ pub fn execute(
         return Finished::nothing(Exit::BadInput);
     }
 
-    let typed = launcher.register_secrets(experiment, &settings.runs_dir);
-    if !typed.is_empty() {
+    let credential_variables = launcher.register_secrets(experiment, &settings.runs_dir);
+    if !credential_variables.is_empty() {
         output.note_once(&format!(
             "credentials are not stored with the run: to repeat it with repro.sh, set {}",
-            typed.join(" and ")
+            credential_variables.join(" and ")
         ));
     }
 
@@ -55,7 +55,7 @@ pub fn execute(
         describe_load_size(experiment, &plan),
         plan.faults.len()
     ));
-    let run = match create(source, experiment, &plan, settings) {
+    let run = match create_run_directory(source, experiment, &plan, settings) {
         Ok(run) => run,
         Err(problem) => {
             output.error(&problem, Some("choose another place with --runs-dir"));
@@ -87,9 +87,9 @@ pub fn execute(
                 exit = exit.worse(judgement.exit());
                 judgements.push(judgement);
             }
-            Err((worse, problem)) => {
+            Err((trial_exit, problem)) => {
                 output.error(&problem, None);
-                exit = exit.worse(worse);
+                exit = exit.worse(trial_exit);
                 problems.push((number, problem));
             }
         }
@@ -114,7 +114,9 @@ pub fn execute(
     conclude(experiment, &plan, run, results, settings, output)
 }
 
-fn create(
+/// Creates the directory with all that is needed to repeat the run: the experiment, `repro.sh` and copies of input
+/// files.
+fn create_run_directory(
     source: &str,
     experiment: &Experiment,
     plan: &Plan,

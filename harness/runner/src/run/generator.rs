@@ -1,6 +1,9 @@
 //! How well the load generator kept its schedule.
 //!
 //! The *lag* of a request is the time from when it was due until it was sent.
+//!
+//! A *lane* is one run of the generator: one for all open loads, and one for each closed load. An *agent* is another
+//! process that sends part of the load.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +18,7 @@ use tally_trial::LaneReport;
 pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
     reports
         .iter()
-        .any(|sent| !sent.open && !sent.report.scripted && sent.report.dropped == 0 && sent.report.sent > 0)
+        .any(|lane| !lane.open && !lane.report.scripted && lane.report.dropped == 0 && lane.report.sent > 0)
 }
 
 /// How well the generator kept its schedule.
@@ -23,7 +26,8 @@ pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
 pub(super) struct Generator {
     pub(super) facts: GeneratorFacts,
     /// Requests that were sent later than the bound allows, or never.
-    pub(super) beyond: u64,
+    pub(super) late_requests: u64,
+    /// Requests of open loads that were due but never sent.
     pub(super) dropped: u64,
 }
 
@@ -69,7 +73,7 @@ impl Generator {
         };
         Self {
             facts,
-            beyond: sent_beyond(lag, bound) + dropped,
+            late_requests: sent_beyond(lag, bound) + dropped,
             dropped,
         }
     }
@@ -82,13 +86,13 @@ impl Generator {
 
 /// The lags of every agent, in their order.
 fn agent_facts(reports: &[LaneReport]) -> Vec<AgentFacts> {
-    let numbers: BTreeSet<u32> = reports.iter().filter_map(|sent| sent.agent).collect();
+    let numbers: BTreeSet<u32> = reports.iter().filter_map(|lane| lane.agent).collect();
     let facts = |agent: u32| {
-        let own = || reports.iter().filter(move |sent| sent.agent == Some(agent));
-        let lag = merged_lags(own());
+        let agent_lanes = || reports.iter().filter(move |lane| lane.agent == Some(agent));
+        let lag = merged_lags(agent_lanes());
         AgentFacts {
             agent,
-            sent: own().map(|sent| sent.report.sent).sum(),
+            sent: agent_lanes().map(|lane| lane.report.sent).sum(),
             lag_p50: lag.value_at_quantile(0.5),
             lag_p99: lag.value_at_quantile(0.99),
             lag_p999: lag.value_at_quantile(0.999),

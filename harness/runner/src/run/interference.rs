@@ -1,10 +1,14 @@
-//! A trial accuses nobody if Tally's own disk may have made a program fail.
+//! Keeps a trial from blaming the service for a failure that Tally's own file system may have caused.
+//!
+//! For disk faults, a program keeps its data on a file system that Tally provides. If that gets in the program's way,
+//! the program's supervisor records the *interference* among the trial's logs.
 
 use tally_history::{Doubt, INTERFERENCE, Result, TrialReader};
 use tally_reports::ClaimState::{Unknown, Violated};
 use tally_reports::{Claim, ClaimSubject, ExpectationLine, Reason};
 
-/// Turns the accusations among `claims` and `expectations` into *cannot tell* if the disk has interfered, and returns how it did.
+/// If interference was recorded, turns violated `claims` and failed `expectations` into *cannot tell*, and returns its
+/// cause and remedy. Claims about the trial itself are left as they are.
 ///
 /// # Errors
 /// If the trial's record of that cannot be read.

@@ -18,17 +18,17 @@ struct Shared {
     code: AtomicU8,
     /// Whether the run has been asked to stop. Once this is set, the next signal ends the process at once.
     stop: AtomicBool,
-    /// The platform is being ended, and this process after it.
-    leaving: AtomicBool,
+    /// Set while child processes are being killed, just before this process exits.
+    is_exiting: AtomicBool,
     /// Paths to remove if this process exits at once.
-    owned: Mutex<Vec<PathBuf>>,
+    paths_to_remove: Mutex<Vec<PathBuf>>,
 }
 
 static SHARED: Shared = Shared {
     code: AtomicU8::new(0),
     stop: AtomicBool::new(false),
-    leaving: AtomicBool::new(false),
-    owned: Mutex::new(Vec::new()),
+    is_exiting: AtomicBool::new(false),
+    paths_to_remove: Mutex::new(Vec::new()),
 };
 /// Time limit for ending processes and removing files.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -50,39 +50,7 @@ impl Interrupt {
             let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
                 return;
             };
-            runtime.block_on(async {
-                let (Ok(mut interrupt), Ok(mut terminate)) =
-                    (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
-                else {
-                    return;
-                };
-                // Under `nohup` a hangup stays ignored.
-                let mut hangup = (!ignores_hangup())
-                    .then(|| signal(SignalKind::hangup()).ok())
-                    .flatten();
-
-                let mut first = None;
-                loop {
-                    let code = tokio::select! {
-                                            _ = interrupt.recv() => Exit::Interrupted.code(),
-                                            _ = terminate.recv() => Exit::Terminated.code(),
-                                            Some(()) = async { hangup.as_mut()?.recv().await } => {
-                    // A closing terminal sends two hangups, from the shell and the kernel. Neither forces an exit.
-                                                if SHARED.code.load(Ordering::Acquire) != 0 {
-                                                    continue;
-                                                }
-                                                Exit::Terminated.code()
-                                            }
-                                        };
-                    if is_duplicate(&mut first, Instant::now()) {
-                        continue;
-                    }
-                    if SHARED.stop.swap(true, Ordering::AcqRel) {
-                        clean_up_and_exit(code);
-                    }
-                    SHARED.code.store(code, Ordering::Release);
-                }
-            });
+            runtime.block_on(handle_signals());
         });
         Self { shared: &SHARED }
     }
@@ -94,7 +62,7 @@ impl Interrupt {
 
     /// True once the process is about to end, so that nothing more may be started.
     pub fn is_leaving(self) -> bool {
-        self.shared.leaving.load(Ordering::Acquire)
+        self.shared.is_exiting.load(Ordering::Acquire)
     }
 
     /// The exit code after an interruption; none if there was none.
@@ -115,10 +83,48 @@ impl Interrupt {
     /// Registers a file or folder that is removed if the process ends at once.
     pub fn owns(self, path: &Path) {
         self.shared
-            .owned
+            .paths_to_remove
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .push(path.to_owned());
+    }
+}
+
+/// Asks the run to stop at the first signal, and exits at the second. Returns only if signals cannot be received.
+async fn handle_signals() {
+    let (Ok(mut interrupt), Ok(mut terminate)) =
+        (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
+    else {
+        return;
+    };
+    // Under `nohup` a hangup stays ignored.
+    let mut hangup = if ignores_hangup() {
+        None
+    } else {
+        signal(SignalKind::hangup()).ok()
+    };
+
+    let mut first_signal_at = None;
+    loop {
+        let code = tokio::select! {
+            _ = interrupt.recv() => Exit::Interrupted.code(),
+            _ = terminate.recv() => Exit::Terminated.code(),
+            Some(()) = async { hangup.as_mut()?.recv().await } => {
+                // A closing terminal sends two hangups, from the shell and the kernel. Neither forces an exit.
+                if SHARED.code.load(Ordering::Acquire) != 0 {
+                    continue;
+                }
+                Exit::Terminated.code()
+            }
+        };
+        if is_duplicate(&mut first_signal_at, Instant::now()) {
+            continue;
+        }
+        let was_already_stopping = SHARED.stop.swap(true, Ordering::AcqRel);
+        if was_already_stopping {
+            clean_up_and_exit(code);
+        }
+        SHARED.code.store(code, Ordering::Release);
     }
 }
 
@@ -137,7 +143,8 @@ fn ignores_hangup() -> bool {
         .is_some_and(|mask| mask & 1 == 1)
 }
 
-/// The platform is ended before its folder is removed: a process that is still starting would create it again.
+/// Kills the child processes, removes the registered paths and exits. The processes go first, because one that is
+/// still starting would create its folder again.
 fn clean_up_and_exit(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
         let message = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
@@ -146,24 +153,25 @@ fn clean_up_and_exit(code: u8) -> ! {
         let _ = writeln!(std::io::stderr(), "{message}");
     }
 
-    SHARED.leaving.store(true, Ordering::Release);
+    SHARED.is_exiting.store(true, Ordering::Release);
     let deadline = Instant::now() + CLEANUP_TIMEOUT;
     // The supervisors of programs go on: once this process is gone, each unmounts its disk, leaves the data in place and exits.
     let is_supervisor =
         |process: &Pid| tally_supervisor::is_supervisor(process.as_raw_nonzero().get() as u32);
-    let (supervisors, family): (Vec<Pid>, Vec<Pid>) = stopped_family().into_iter().partition(is_supervisor);
-    for &process in &family {
+    let (supervisors, descendants): (Vec<Pid>, Vec<Pid>) =
+        suspend_descendants().into_iter().partition(is_supervisor);
+    for &process in &descendants {
         let _ = kill_process(process, Signal::KILL);
     }
     for supervisor in supervisors {
         let _ = kill_process(supervisor, Signal::CONT);
     }
-    while family.iter().any(|process| is_alive(*process)) && Instant::now() < deadline {
+    while descendants.iter().any(|process| is_alive(*process)) && Instant::now() < deadline {
         std::thread::sleep(POLL_INTERVAL);
     }
 
     for path in SHARED
-        .owned
+        .paths_to_remove
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .drain(..)
@@ -189,19 +197,19 @@ fn remove(path: &Path) -> std::io::Result<()> {
 
 /// Stops (SIGSTOP) the supervisors that the main thread started, and all their descendants, so that they start
 /// nothing more. Processes that other threads started end by themselves when this process is gone.
-fn stopped_family() -> Vec<Pid> {
-    let own = rustix::process::getpid();
-    let mut family = children(own, own);
+fn suspend_descendants() -> Vec<Pid> {
+    let own_pid = rustix::process::getpid();
+    let mut descendants = children(own_pid, own_pid);
     let mut next = 0;
-    while let Some(&member) = family.get(next) {
+    while let Some(&member) = descendants.get(next) {
         let _ = kill_process(member, Signal::STOP);
         let threads = std::fs::read_dir(format!("/proc/{}/task", member.as_raw_nonzero()));
         let numbers = threads.into_iter().flatten().flatten();
         let threads = numbers.filter_map(|thread| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?));
-        family.extend(threads.flat_map(|thread| children(member, thread)));
+        descendants.extend(threads.flat_map(|thread| children(member, thread)));
         next += 1;
     }
-    family
+    descendants
 }
 
 /// The child processes of a thread. Some kernels do not list them; those processes end with this one all the same.

@@ -1,4 +1,5 @@
-//! What the runner needs from targets, none of which it knows.
+//! The interface through which the runner starts a system under test (a *target*), so that it depends on no
+//! particular kind of target.
 
 use std::fmt::Debug;
 use std::path::Path;

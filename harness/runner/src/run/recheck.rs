@@ -1,4 +1,9 @@
-//! The claims of a stored trial that is checked again. Its results say what its history cannot: what else happened on the machine.
+//! Derives the claims of a stored trial when its history is checked again.
+//!
+//! A *claim* is a statement about a trial that held, was violated, or is unknown; the worst claim decides the
+//! verdict. The history does not show that the machine was busy or that the trial was stopped early. Those facts are
+//! taken from the run's stored report, so that a second check does not blame the service for what the first one
+//! excused.
 
 use tally_checkers::{AVAILABILITY, CheckReport};
 use tally_history::Validity;
@@ -6,55 +11,70 @@ use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
 
 use super::claims::{Extent, excuse_stall, of_checkers, sole_stall};
 
-/// The claims of `check`, which is of trial `number` of the run with the `stored` results. Removes a doubt from `check` that the
-/// trial had no chance to settle.
+/// The claims that follow from `check`, the new findings for trial `number`. `stored` is the original report of the
+/// run, if there is one. Also removes the findings from `check` that the trial had no chance to settle.
 pub fn recheck(
     check: &mut CheckReport,
     extent: Extent,
     stored: Option<&RunReport>,
     number: u32,
 ) -> Vec<Claim> {
-    // Older versions sent no requests after the load to confirm a recovery. If the stored results have no availability
-    // result, a new doubt about availability is dropped, so that the trial keeps its verdict.
-    let mut trials = stored.iter().flat_map(|stored| &stored.trials);
-    let stored_findings = trials
-        .find(|trial| trial.number == number)
-        .and_then(|trial| trial.correctness.as_ref());
-    if stored_findings.is_some_and(|stored_findings| {
-        stored_findings
-            .checkers
-            .iter()
-            .all(|result| result.checker != AVAILABILITY)
-    }) {
+    // Older versions sent no requests after the load to confirm a recovery, so availability may now come out as
+    // "cannot tell". That result is dropped, so that the trial keeps its verdict.
+    if stored.is_some_and(|report| was_checked_without_availability(report, number)) {
         check
             .checkers
             .retain(|result| result.checker != AVAILABILITY || result.validity != Validity::CannotTell);
         check.safety = check.judge();
     }
 
-    if was_stopped(extent, stored, number) {
+    let stored_claims: Vec<&Claim> = stored
+        .iter()
+        .flat_map(|report| &report.claims)
+        .filter(|claim| claim.trial == number)
+        .collect();
+    if was_stopped(extent, &stored_claims) {
+        // Tally did not wait for the requests in flight, so they are neither lost nor overdue.
         check.excuse_outstanding();
     }
 
-    let mut claims = stored.iter().flat_map(|stored| &stored.claims);
-    let excuse = claims.find_map(|claim| match claim.state {
-        ClaimState::Unknown(
-            reason @ (Reason::BusyMachine | Reason::GeneratorLate | Reason::Crowded | Reason::Tunnel),
-        ) if claim.trial == number && claim.subject == ClaimSubject::Checker => Some(reason),
-        _ => None,
-    });
-    let mut claims = of_checkers(check, extent, excuse);
-    if excuse == Some(Reason::BusyMachine) && sole_stall(check).is_some() {
+    let disturbance = recorded_disturbance(&stored_claims);
+    let mut claims = of_checkers(check, extent, disturbance);
+    // A busy machine also explains an outage of nothing but timeouts, if that is the only violation.
+    if disturbance == Some(Reason::BusyMachine) && sole_stall(check).is_some() {
         excuse_stall(&mut claims);
     }
     claims
 }
 
-/// Whether trial `number` was stopped early. `extent` is that of the whole run, and an interrupt does not excuse what the
-/// checkers found in a trial that had already finished.
-fn was_stopped(extent: Extent, stored: Option<&RunReport>, number: u32) -> bool {
-    let all = stored.iter().flat_map(|stored| &stored.claims);
-    let claims: Vec<&Claim> = all.filter(|claim| claim.trial == number).collect();
+/// Whether `report` has checker results for trial `number`, but none about availability.
+fn was_checked_without_availability(report: &RunReport, number: u32) -> bool {
+    let trial = report.trials.iter().find(|trial| trial.number == number);
+    let Some(findings) = trial.and_then(|trial| trial.correctness.as_ref()) else {
+        return false;
+    };
+    findings
+        .checkers
+        .iter()
+        .all(|result| result.checker != AVAILABILITY)
+}
+
+/// The cause outside the service, such as a busy machine, for which the original run excused a checker's finding.
+fn recorded_disturbance(claims: &[&Claim]) -> Option<Reason> {
+    claims
+        .iter()
+        .filter(|claim| claim.subject == ClaimSubject::Checker)
+        .find_map(|claim| match claim.state {
+            ClaimState::Unknown(
+                reason @ (Reason::BusyMachine | Reason::GeneratorLate | Reason::Crowded | Reason::Tunnel),
+            ) => Some(reason),
+            _ => None,
+        })
+}
+
+/// Whether the trial with these stored `claims` was stopped early. `extent` describes the whole run, which may have been
+/// interrupted after this trial had finished, so it does not excuse a violation that the checkers reported.
+fn was_stopped(extent: Extent, claims: &[&Claim]) -> bool {
     let has_stop = claims
         .iter()
         .any(|claim| claim.state == ClaimState::Unknown(Reason::Stopped));

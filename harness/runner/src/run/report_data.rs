@@ -1,4 +1,5 @@
-//! Converts results into the data of reports.
+//! Converts the checkers' findings, the expectations and the environment of a run into the lines and tables of its
+//! report.
 
 use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Limit, Metric, Sample};
@@ -26,8 +27,39 @@ pub fn check_line(report: &CheckReport) -> String {
 
 /// The count of every kind of violation that occurred; if none was counted, the checkers whose result is "violated".
 pub(super) fn violation_counts<'a>(checks: impl IntoIterator<Item = &'a CheckReport> + Clone) -> String {
+    let counts = count_by_phrase(checks.clone());
+    let mut found: Vec<String> = counts
+        .iter()
+        .map(|(phrase, count)| format!("{count} {phrase}"))
+        .collect();
+    if found.is_empty() {
+        let results = checks.clone().into_iter().flat_map(|check| &check.checkers);
+        let mut violated = results.filter(|result| result.validity == Validity::Violated);
+        if let Some(result) = violated.next() {
+            found.push(format!("`{}` does not hold", result.checker));
+        }
+    }
+
+    // Anomalies that the counts do not name follow in parentheses.
+    let results = checks.into_iter().flat_map(|check| &check.checkers);
+    let mut kinds: Vec<_> = results
+        .flat_map(|result| result.anomalies.keys())
+        .map(String::as_str)
+        .collect();
+    kinds.retain(|kind| counts.iter().all(|(phrase, _)| phrase != kind));
+    kinds.sort_unstable();
+    kinds.dedup();
+    if kinds.is_empty() {
+        found.join(", ")
+    } else {
+        format!("{} ({})", found.join(", "), kinds.join(", "))
+    }
+}
+
+/// The total of each kind of violation that occurred, with the phrase that follows the number in a sentence.
+fn count_by_phrase<'a>(checks: impl IntoIterator<Item = &'a CheckReport>) -> Vec<(&'a str, u64)> {
     let mut counts: Vec<(&str, u64)> = Vec::new();
-    for check in checks.clone() {
+    for check in checks {
         let common = [
             ("lost", &check.lost),
             ("wrong", &check.wrong),
@@ -61,36 +93,12 @@ pub(super) fn violation_counts<'a>(checks: impl IntoIterator<Item = &'a CheckRep
     }
 
     counts.retain(|(_, count)| *count > 0);
-    let mut found: Vec<String> = counts
-        .iter()
-        .map(|(phrase, count)| format!("{count} {phrase}"))
-        .collect();
-    if found.is_empty() {
-        let results = checks.clone().into_iter().flat_map(|check| &check.checkers);
-        let mut violated = results.filter(|result| result.validity == Validity::Violated);
-        if let Some(result) = violated.next() {
-            found.push(format!("`{}` does not hold", result.checker));
-        }
-    }
-
-    let results = checks.into_iter().flat_map(|check| &check.checkers);
-    let mut kinds: Vec<_> = results
-        .flat_map(|result| result.anomalies.keys())
-        .map(String::as_str)
-        .collect();
-    kinds.retain(|kind| counts.iter().all(|(phrase, _)| phrase != kind));
-    kinds.sort_unstable();
-    kinds.dedup();
-    if kinds.is_empty() {
-        found.join(", ")
-    } else {
-        format!("{} ({})", found.join(", "), kinds.join(", "))
-    }
+    counts
 }
 
 /// Some of the violations that the checkers found, each with what is wrong; those with evidence come first.
 pub fn violations(check: &CheckReport) -> Vec<Violation> {
-    const SHOWN: usize = 20;
+    const MAX_EXAMPLES: usize = 20;
     let label = |name| match name {
         "non_monotonic" if check.is_asynchronous => "non-monotonic",
         "non_monotonic" => "not read-your-writes",
@@ -98,20 +106,20 @@ pub fn violations(check: &CheckReport) -> Vec<Violation> {
         name => name,
     };
     let common = check.violations().map(|(name, finding)| (label(name), finding));
-    let own = check.anomalies.iter().flat_map(|anomaly| &anomaly.findings);
+    let checker_specific = check.anomalies.iter().flat_map(|anomaly| &anomaly.findings);
     let kinds: Vec<_> = common
         .into_iter()
-        .chain(own.map(|(name, finding)| (name.as_str(), finding)))
+        .chain(checker_specific.map(|(name, finding)| (name.as_str(), finding)))
         .collect();
 
     // Round-robin over the kinds, so that the first few examples show every kind.
-    let turns = (0..SHOWN).flat_map(|turn| {
+    let examples = (0..MAX_EXAMPLES).flat_map(|round| {
         kinds
             .iter()
-            .filter_map(move |(name, finding)| Some((name, finding.examples.get(turn)?)))
+            .filter_map(move |(name, finding)| Some((name, finding.examples.get(round)?)))
     });
-    let mut violations: Vec<_> = turns
-        .take(SHOWN)
+    let mut violations: Vec<_> = examples
+        .take(MAX_EXAMPLES)
         .map(|(name, example)| Violation {
             kind: (*name).to_owned(),
             // A response to an unknown request has no request number.
@@ -175,10 +183,10 @@ pub(super) fn expected_latency(
     analysis: &Analysis,
 ) -> Vec<ExpectedLatency> {
     let mut expectations = Vec::from_iter(&experiment.expectations);
-    expectations.sort_by_key(|one| {
+    expectations.sort_by_key(|expectation| {
         !judged
             .iter()
-            .any(|line| line.held == Some(false) && line.text == one.text())
+            .any(|line| line.held == Some(false) && line.text == expectation.text())
     });
 
     let mut all: Vec<ExpectedLatency> = Vec::new();
@@ -221,6 +229,7 @@ fn latency_limit(expectation: &Expectation, function: Function) -> Option<u64> {
         function.share()?
     };
     expectation.condition.limits().find_map(|limit| match limit {
+        // The limit on p99 (a share of 0.99) is the one that lets 0.01 of the requests take longer.
         Limit::Latency { nanos, beyond } if (share + beyond - 1.0).abs() < 1e-9 => Some(nanos),
         _ => None,
     })

@@ -52,9 +52,10 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
     )
 }
 
-/// The programs' working directories and the files that are not copied, which the file gives relative to its own folder.
+/// Keys and values for `--set` that make paths absolute: the programs' working directories, and the files that a run
+/// does not copy. They are relative to the original experiment file, and would not resolve from the stored copy.
 fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
-    let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
+    let experiment_folder = std::env::current_dir().unwrap_or_default().join(&service.folder);
     let groups = service.programs.chunk_by(|one, next| one.group() == next.group());
     let programs = groups
         .map(|nodes| &nodes[0])
@@ -66,15 +67,17 @@ fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
                 name => format!("program.{name}.working_dir"),
             };
             let folder = program.folder.as_ref();
-            (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))
+            (
+                key,
+                folder.map_or_else(|| experiment_folder.clone(), |own| experiment_folder.join(own)),
+            )
         });
 
     let files = service
         .files_in_place()
-        .map(|(key, file)| (format!("target.{key}"), here.join(file)));
+        .map(|(key, file)| (format!("target.{key}"), experiment_folder.join(file)));
     let all = programs.chain(files);
-    all.map(|(key, place)| (key, place.display().to_string()))
-        .collect()
+    all.map(|(key, path)| (key, path.display().to_string())).collect()
 }
 
 /// The command that runs the script of a run.

@@ -19,6 +19,7 @@ const NOTICEABLE_GAP: u64 = 1_000_000_000;
 pub(super) fn sentence(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> String {
     let parts = [
         why_not_passed(exit, trials, problem),
+        // If nothing succeeded at all, the next sentence says so.
         if sum(trials, |check| check.accepted) > 0 {
             failed_endpoints(trials)
         } else {
@@ -28,9 +29,9 @@ pub(super) fn sentence(exit: Exit, trials: &[Judgement], problem: Option<&str>) 
         describe_redirects(trials),
         describe_faults(trials),
         describe_unrecovered_fault(exit, trials),
-        error_budget(trials),
+        describe_error_budget(trials),
         describe_failover(trials),
-        split_brain(trials),
+        describe_split_brain(trials),
         describe_latency(trials),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -91,9 +92,10 @@ fn explanation<'a>(claim: &'a Claim, trials: &'a [Judgement]) -> &'a str {
     warning.map_or(&claim.text, |warning| &warning.text)
 }
 
-/// The standard for recovery, where it was measured and not stated.
-fn error_budget(trials: &[Judgement]) -> Option<String> {
+/// States the error rate that still counted as recovered, if it was derived from errors before the first fault.
+fn describe_error_budget(trials: &[Judgement]) -> Option<String> {
     let budgets = trials.iter().flat_map(|trial| trial.check.error_budgets.values());
+    // Budgets are in millionths of the requests.
     let percent = f64::from(*budgets.max()?) / 1e4;
     Some(format!(
         "Requests failed before the first fault too, so up to {percent:.1} % of errors counted as recovered."
@@ -110,7 +112,7 @@ fn sum(trials: &[Judgement], of: impl Fn(&CheckReport) -> u64) -> u64 {
     trials.iter().map(|trial| of(&trial.check)).sum()
 }
 
-/// The window `name` of every trial.
+/// The window `name` of every trial: `always` is the measure phase, and `during` the time that faults affected.
 fn windows<'a>(trials: &'a [Judgement], name: &'a str) -> impl Iterator<Item = &'a WindowSummary> {
     trials
         .iter()
@@ -122,46 +124,15 @@ fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     let is_asynchronous = trials.first()?.check.is_asynchronous;
     let accepted = sum(trials, |check| check.accepted);
     if accepted == 0 {
-        let none = if is_asynchronous {
+        let outcome = if is_asynchronous {
             "was accepted"
         } else {
             "succeeded"
         };
-        let found = trials
-            .iter()
-            .filter_map(|trial| trial.report.correctness.as_ref());
-        let example = found.flat_map(|found| &found.examples).next();
-        let example = example.map_or(String::new(), |example| format!(" ({example})"));
-        let causes = frequent_causes(trials);
-        let why = if causes.is_empty() { example } else { causes };
-        return Some(format!("No request {none}{why}."));
+        return Some(format!("No request {outcome}{}.", causes_or_example(trials)));
     }
-    let mut results = trials.iter().flat_map(|trial| &trial.check.checkers);
-    // An acknowledgement alone shows nothing about losses; only reading back does.
-    let is_tested = (is_asynchronous || sum(trials, |check| check.reads) > 0)
-        && results.all(|result| result.validity != Validity::CannotTell);
-    let mut found = String::new();
-    if is_tested && exit != Exit::Unsafe {
-        found = format!(
-            "; {} lost, {} wrong",
-            sum(trials, |check| check.lost.count),
-            sum(trials, |check| check.wrong.count)
-        );
-        let results = trials.iter().flat_map(|trial| &trial.check.checkers);
-        let durability = results.filter(|result| result.checker == "durability");
-        if is_asynchronous {
-            found += &format!(", {} conflicting", sum(trials, |check| check.conflicting.count));
-        } else if let read_back @ 1.. = durability.map(|result| result.examined).sum::<u64>() {
-            found += &format!(" among {read_back} writes that were read back");
-            if read_back
-                > windows(trials, "always")
-                    .map(|window| window.counts.answered)
-                    .sum::<u64>()
-            {
-                found += ", also from outside the measure phase";
-            }
-        }
-    }
+
+    let mut found = describe_losses(exit, trials, is_asynchronous);
     if is_asynchronous {
         let answered = sum(trials, |check| check.answered);
         return Some(format!(
@@ -175,15 +146,8 @@ fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
         found += &format!("; {late} appeared late");
     }
     // Like the tables, this counts the measure phase.
-    let measured = |of: fn(&Counts) -> u64| {
-        windows(trials, "always")
-            .map(|window| of(&window.counts))
-            .sum::<u64>()
-    };
-    let (offered, answered) = (
-        measured(|counts| counts.offered),
-        measured(|counts| counts.answered),
-    );
+    let offered = measured_count(trials, |counts| counts.offered);
+    let answered = measured_count(trials, |counts| counts.answered);
     let errors = match offered.saturating_sub(answered) {
         0 => String::new(),
         count => format!(", {count} did not{}", frequent_causes(trials)),
@@ -201,6 +165,56 @@ fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     Some(format!(
         "{answered} of {offered} requests succeeded{errors}{found}.{outside}"
     ))
+}
+
+/// A count of requests in the measure phase, summed over all trials.
+fn measured_count(trials: &[Judgement], count: fn(&Counts) -> u64) -> u64 {
+    windows(trials, "always")
+        .map(|window| count(&window.counts))
+        .sum()
+}
+
+/// Why requests failed, in parentheses: the most frequent causes, or else the checkers' first example.
+fn causes_or_example(trials: &[Judgement]) -> String {
+    let causes = frequent_causes(trials);
+    if !causes.is_empty() {
+        return causes;
+    }
+    let findings = trials
+        .iter()
+        .filter_map(|trial| trial.report.correctness.as_ref());
+    let example = findings.flat_map(|found| &found.examples).next();
+    example.map_or(String::new(), |example| format!(" ({example})"))
+}
+
+/// A clause such as `; 0 lost, 0 wrong`. Empty if losses were not tested, or if safety was violated, which the first
+/// sentence reports.
+fn describe_losses(exit: Exit, trials: &[Judgement], is_asynchronous: bool) -> String {
+    let results = trials.iter().flat_map(|trial| &trial.check.checkers);
+    // An acknowledgement alone shows nothing about losses; only reading back does.
+    let is_tested = (is_asynchronous || sum(trials, |check| check.reads) > 0)
+        && results
+            .clone()
+            .all(|result| result.validity != Validity::CannotTell);
+    if !is_tested || exit == Exit::Unsafe {
+        return String::new();
+    }
+
+    let mut clause = format!(
+        "; {} lost, {} wrong",
+        sum(trials, |check| check.lost.count),
+        sum(trials, |check| check.wrong.count)
+    );
+    let durability = results.filter(|result| result.checker == "durability");
+    if is_asynchronous {
+        clause += &format!(", {} conflicting", sum(trials, |check| check.conflicting.count));
+    } else if let read_back @ 1.. = durability.map(|result| result.examined).sum::<u64>() {
+        clause += &format!(" among {read_back} writes that were read back");
+        if read_back > measured_count(trials, |counts| counts.answered) {
+            clause += ", also from outside the measure phase";
+        }
+    }
+    clause
 }
 
 /// The most frequent causes of failure, to follow a number of failures: ` (timeout: 12, status 503: 3)`.
@@ -310,7 +324,7 @@ fn describe_failover(trials: &[Judgement]) -> Option<String> {
 }
 
 /// Names the nodes that still shared a leader's role at the end, which a quick failover would hide.
-fn split_brain(trials: &[Judgement]) -> Option<String> {
+fn describe_split_brain(trials: &[Judgement]) -> Option<String> {
     let clusters = trials.iter().flat_map(|trial| &trial.report.summary.cluster);
     let period = clusters
         .filter(|cluster| !cluster.failovers.is_empty())
@@ -326,15 +340,16 @@ fn split_brain(trials: &[Judgement]) -> Option<String> {
 /// How many faults there were, and what became of the requests that were due while one was in effect.
 fn describe_faults(trials: &[Judgement]) -> Option<String> {
     let count: usize = trials.iter().map(|trial| trial.report.faults.len()).sum();
-    let unproven = trials
+    let unconfirmed = trials
         .iter()
         .flat_map(|trial| &trial.report.faults)
         .filter(|fault| fault.effective.is_none());
     let all = trials.iter().flat_map(|trial| &trial.report.faults);
+    // A step is a fault that runs a command. Without `proof`, nothing shows what the command changed.
     let steps_without_proof = all
         .filter(|fault| fault.effective.is_some() && fault.aftermath.unproven)
         .count();
-    let injected = match (count, unproven.count()) {
+    let injected = match (count, unconfirmed.count()) {
         (0, _) => return None,
         (1, 0) if steps_without_proof > 0 => "One step ran, without proof of its effect".to_owned(),
         (more, 0) if steps_without_proof > 0 => {
@@ -342,13 +357,13 @@ fn describe_faults(trials: &[Judgement]) -> Option<String> {
         }
         (1, 0) => "One fault was injected".to_owned(),
         (more, 0) => format!("{more} faults were injected"),
-        (all, unproven) if all == unproven + steps_without_proof => {
+        (all, unconfirmed) if all == unconfirmed + steps_without_proof => {
             return Some("No fault had a confirmed effect.".to_owned());
         }
-        (all, unproven) => {
+        (all, unconfirmed) => {
             return Some(format!(
                 "Only {} of {all} faults had a confirmed effect.",
-                all - unproven - steps_without_proof
+                all - unconfirmed - steps_without_proof
             ));
         }
     };
@@ -413,6 +428,7 @@ fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String
         .filter(|trial| !trial.report.summary.recovery.is_empty());
     let mut faults = of_services.flat_map(|trial| &trial.report.faults);
     let fault = faults.find(|fault| fault.effective.is_some() && fault.recovered.is_none())?;
+    // Some whole load did recover. Keys with a dot are single steps (`LOAD.STEP`).
     let is_partial = fault.recovered_by_load.keys().any(|load| !load.contains('.'));
     let name = &fault.name;
     let who = match fault.failing_by_load.keys().next() {

@@ -16,6 +16,7 @@ pub(super) fn warning(kind: Reason, text: impl Into<String>, remedy: impl Into<S
     }
 }
 
+/// A warning that only informs, and explains no verdict.
 pub(super) fn note((text, remedy): (String, String)) -> Warning {
     warning(Reason::Note, text, remedy)
 }
@@ -41,13 +42,13 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
         ));
     }
 
-    let matters = |reason| {
+    let left_claim_unknown = |reason| {
         claims
             .iter()
             .any(|claim| claim.state == ClaimState::Unknown(reason))
     };
     if let Some(tunnel) = result.tunnel
-        && matters(Reason::Tunnel)
+        && left_claim_unknown(Reason::Tunnel)
     {
         warnings.push(warning(
             Reason::Tunnel,
@@ -59,7 +60,7 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
         ));
     }
     if let Some(host) = result.host
-        && matters(Reason::BusyMachine)
+        && left_claim_unknown(Reason::BusyMachine)
     {
         warnings.push(warning(
             Reason::BusyMachine,
@@ -76,7 +77,8 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
     warnings
 }
 
-/// For a missed timing on a full machine, if the service may be what filled it.
+/// The warning for a timing expectation that failed on a busy machine, when the service itself may have used the
+/// CPUs.
 pub(super) fn of_shared_host(host: HostLoad) -> Warning {
     warning(
         Reason::Note,
@@ -112,7 +114,7 @@ pub(super) fn of_invalidity(reason: InvalidReason, generator: &Generator) -> Opt
         InvalidReason::GeneratorLate => (
             format!(
                 "the generator was late: {} request(s) sent more than {:.2} ms after they were due, or never; the timings of this trial include that lag",
-                generator.beyond,
+                generator.late_requests,
                 generator.facts.bound as f64 / 1e6
             ),
             "close other programs, lower the rate, or allow real-time scheduling; a slow service may need more `connections`",

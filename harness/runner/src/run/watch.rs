@@ -1,8 +1,8 @@
-//! Judges a trial while it runs: whether the service is healthy enough for faults, and whether the trial has to be
-//! stopped.
+//! Judges a trial while it runs, and stops it in two cases: an expectation for the time before the faults fails, or
+//! an expectation with `abort` keeps failing for its `grace` period.
 //!
-//! It judges the record so far as at the end. Requests count once they are finished. Faults are recorded when they end;
-//! until then, one that has begun counts as having an effect.
+//! Each check reads the record so far, in which only finished requests count. Faults are recorded when they end;
+//! until then, a fault that has begun is assumed to have an effect.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -34,7 +34,7 @@ pub struct Stop {
     pub at: u64,
     /// Which expectation of the experiment.
     pub(super) index: usize,
-    that: String,
+    condition: String,
     when: String,
     /// The expectation's measured values at that moment.
     pub(super) shown: String,
@@ -50,16 +50,16 @@ impl Stop {
 
     /// Says when the trial was stopped, by which expectation, and by how much that was missed.
     pub(super) fn sentence(&self) -> String {
-        let that = &self.that;
+        let condition = &self.condition;
         let when = &self.when;
         let shown = &self.shown;
         let at = self.at as f64 / 1e9;
         match self.failed_for {
             None => format!(
-                "stopped at {at:.1} s, nothing was injected: `{that}` ({when}) does not hold before the first fault: {shown}"
+                "stopped at {at:.1} s, nothing was injected: `{condition}` ({when}) does not hold before the first fault: {shown}"
             ),
             Some(duration) => format!(
-                "stopped at {at:.1} s: `{that}` ({when}) did not hold for {:.1} s: {shown}",
+                "stopped at {at:.1} s: `{condition}` ({when}) did not hold for {:.1} s: {shown}",
                 duration.as_secs_f64()
             ),
         }
@@ -84,7 +84,7 @@ struct Failing {
 impl Failing {
     /// Adds the result of a check at `now`. Returns how long the expectation has failed, if that is `grace` or more.
     /// Missing data is no failure, and one success resets the time.
-    fn see(&mut self, held: Option<bool>, now: u64, grace: Duration) -> Option<Duration> {
+    fn record_check(&mut self, held: Option<bool>, now: u64, grace: Duration) -> Option<Duration> {
         if held != Some(false) {
             self.since = None;
             return None;
@@ -135,7 +135,10 @@ impl<'a> Watch<'a> {
 
     /// Whether any expectation can stop the trial.
     pub fn may_abort(&self) -> bool {
-        self.experiment.expectations.iter().any(|one| one.abort)
+        self.experiment
+            .expectations
+            .iter()
+            .any(|expectation| expectation.abort)
     }
 
     /// When the first fault is due, if the service's health is checked before it; nanoseconds since the start of the
@@ -153,8 +156,8 @@ impl<'a> Watch<'a> {
     /// If the record cannot be read.
     pub fn before_faults(&self, now: u64) -> Result<()> {
         let judged = self.judge(now, is_before)?;
-        if let Some((index, one)) = judged.into_iter().find(|(_, one)| one.held == Some(false)) {
-            self.stop_by(index, one, now, None);
+        if let Some((index, line)) = judged.into_iter().find(|(_, line)| line.held == Some(false)) {
+            self.stop_by(index, line, now, None);
         }
         Ok(())
     }
@@ -164,20 +167,20 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// If the record cannot be read.
     pub fn check(&self, now: u64) -> Result<()> {
-        for (index, one) in self.judge(now, |one| one.abort)? {
+        for (index, line) in self.judge(now, |expectation| expectation.abort)? {
             let grace = self.experiment.expectations[index].grace;
             let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(failed_for) = failing[index].see(one.held, now, grace) {
-                self.stop_by(index, one, now, Some(failed_for));
+            if let Some(failed_for) = failing[index].record_check(line.held, now, grace) {
+                self.stop_by(index, line, now, Some(failed_for));
             }
         }
         Ok(())
     }
 
-    /// The first reason counts.
+    /// Stops the trial because of expectation `index`, unless it has been stopped already.
     fn stop_by(&self, index: usize, judged: ExpectationLine, at: u64, failed_for: Option<Duration>) {
         let ExpectationLine {
-            text: that,
+            text: condition,
             when,
             shown,
             ..
@@ -185,7 +188,7 @@ impl<'a> Watch<'a> {
         self.stop.get_or_init(|| Stop {
             at,
             index,
-            that,
+            condition,
             when,
             shown,
             failed_for,
@@ -247,11 +250,11 @@ impl<'a> Watch<'a> {
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         let begun = self.plan.faults.iter().filter(|fault| fault.start <= now);
-        let going_on: Vec<_> = begun
+        let ongoing: Vec<_> = begun
             .filter(|fault| fault_log.iter().all(|record| record.name != fault.name))
             .map(in_effect_since_due)
             .collect();
-        fault_log.extend(going_on);
+        fault_log.extend(ongoing);
         fault_log
     }
 
@@ -267,7 +270,7 @@ impl<'a> Watch<'a> {
             std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(now()))));
         }
         flush();
-        report(self.before_faults(now()));
+        warn_if_unreadable(self.before_faults(now()));
     }
 
     /// Repeats the checks until the other end of `load` is closed or the trial is stopped.
@@ -279,7 +282,7 @@ impl<'a> Watch<'a> {
         while self.stop().is_none() && load.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let began = Instant::now();
             flush();
-            report(self.check(now()));
+            warn_if_unreadable(self.check(now()));
             pause = CHECK_INTERVAL.max(began.elapsed() * PAUSE_FACTOR);
         }
     }
@@ -290,7 +293,7 @@ fn is_before(expectation: &Expectation) -> bool {
 }
 
 /// An unreadable record fails the trial at its end, when everything is read again.
-fn report(checked: Result<()>) {
+fn warn_if_unreadable(checked: Result<()>) {
     if let Err(error) = checked {
         tracing::warn!(%error, "the record so far could not be judged");
     }

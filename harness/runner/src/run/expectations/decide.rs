@@ -3,6 +3,9 @@
 //! A metric is an interval rather than one number if responses could not be evaluated, or if a disturbance may have
 //! changed it. For example, a maximum latency of 120 ms does not fail a limit of 100 ms if a busy machine can have
 //! added 50 ms.
+//!
+//! A *disturbance* is a cause outside the service, like that busy machine. After a fault, the service has until a
+//! *deadline* to recover, and errors before then are *excused*. In a result, `held` is none for *cannot tell*.
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
@@ -24,7 +27,8 @@ pub(super) struct Case<'a> {
 }
 
 impl Case<'_> {
-    /// A miss outside the faults counts only if it remains without the time in which the service could still recover.
+    /// Decides the expectation, allowing for faults that had no effect and for the time that the service has to
+    /// recover.
     pub(super) fn judge(self) -> ExpectationLine {
         let whole_window = self.decide();
         if whole_window.held == Some(false) && self.is_about_ineffective_fault() {
@@ -40,6 +44,12 @@ impl Case<'_> {
         if whole_window.held == Some(true) {
             return whole_window;
         }
+        self.judge_without_recovery_time(whole_window)
+    }
+
+    /// Decides again without the time in which the service was still allowed to recover. `whole_window` is the result
+    /// with that time, and is not a pass. A failure counts only if it remains.
+    fn judge_without_recovery_time(self, whole_window: ExpectationLine) -> ExpectationLine {
         let faults = self
             .trial
             .analysis
@@ -64,7 +74,7 @@ impl Case<'_> {
         // Once the service has recovered, only its stray errors are still excused.
         let has_recovered = faults.clone().all(|fault| fault.recovered.is_some());
         let decide_within = |spans: Vec<Window>| {
-            let errors = &self.trial.narrowed(self.expectation, spans);
+            let errors = &self.trial.selected_in_spans(self.expectation, spans);
             Case {
                 errors,
                 window: if has_recovered { self.window } else { errors },
@@ -90,6 +100,7 @@ impl Case<'_> {
                 line
             }
             Some(false) if whole_window.held.is_none() => line,
+            // The failure remains, or the whole window was undecided anyway.
             _ if line.held == Some(false) || whole_window.held.is_none() => whole_window,
             _ => self.unknown(
                 Reason::NoRecovery,
@@ -101,27 +112,30 @@ impl Case<'_> {
         }
     }
 
-    /// Whether it describes the time during faults of which none took effect. It may well ask for the errors or the latency
-    /// that they should have caused. A fault that cannot be proved may have had its effect all the same.
+    /// Whether the expectation covers the time during faults of which none took effect. It may expect the errors or
+    /// the latency that they should have caused. False for a kind of fault that can never be confirmed, since that
+    /// may have had its effect.
     fn is_about_ineffective_fault(self) -> bool {
-        let When::During(meant) = &self.expectation.when else {
+        let When::During(wanted_name) = &self.expectation.when else {
             return false;
         };
-        let is_meant = |name: &str| {
-            let meant = meant.as_deref();
-            meant.is_none_or(|meant| meant == name || name.split('#').next() == Some(meant))
+        let is_wanted = |name: &str| {
+            let wanted_name = wanted_name.as_deref();
+            wanted_name
+                .is_none_or(|wanted_name| wanted_name == name || name.split('#').next() == Some(wanted_name))
         };
 
-        let mut planned = self.plan.faults.iter().filter(|fault| is_meant(&fault.name));
+        let mut planned = self.plan.faults.iter().filter(|fault| is_wanted(&fault.name));
         let recorded = self.trial.analysis.faults().iter();
-        let mut recorded = recorded.filter(|fault| is_meant(&fault.name)).peekable();
+        let mut recorded = recorded.filter(|fault| is_wanted(&fault.name)).peekable();
         recorded.peek().is_some()
             && recorded.all(|fault| fault.effective.is_none() && fault.problem.is_some())
             && planned.all(|fault| fault.kind.unprovable().is_none())
     }
 
-    /// If the overtime has proven an outage beyond its deadline, the end of the load shows the service's lasting state, however
-    /// short that time is. None if there is no such outage, or if the expectation holds in that time too.
+    /// Decides on the time from a fault's end to the load's end, if requests sent after the load proved that the
+    /// outage outlasted its deadline. However short that time is, it then shows the service's lasting state. None if
+    /// there is no such outage, or if the expectation holds in that time too.
     fn judge_lasting_outage(self) -> Option<ExpectationLine> {
         let load_end = self.plan.measure_end();
         let fault = self.trial.analysis.faults().iter().rfind(|fault| {
@@ -141,11 +155,12 @@ impl Case<'_> {
         let has_failed =
             results.any(|result| result.checker == AVAILABILITY && result.validity == Validity::Violated);
         let mut limits = self.expectation.condition.limits();
-        if !limits.any(|limit| match limit {
+        let has_affected_limit = limits.any(|limit| match limit {
             Limit::Latency { .. } => true,
             Limit::Errors(_) => has_failed,
             Limit::Recovery(_) => false,
-        }) {
+        });
+        if !has_affected_limit {
             return None;
         }
 
@@ -153,7 +168,7 @@ impl Case<'_> {
             from: fault.end()?.min(load_end),
             to: load_end,
         };
-        let window = &self.trial.narrowed(self.expectation, vec![tail]);
+        let window = &self.trial.selected_in_spans(self.expectation, vec![tail]);
         if window.counts.offered == 0 {
             let shown = format!(
                 "the service did not recover from `{}`, which outlasted the load",
@@ -174,6 +189,7 @@ impl Case<'_> {
         (line.held != Some(true)).then_some(line)
     }
 
+    /// Decides on the windows as they are. A failure that disturbances can explain becomes *cannot tell*.
     fn decide(self) -> ExpectationLine {
         let held = self.holds(&[]);
         if held.is_none() {
@@ -186,11 +202,14 @@ impl Case<'_> {
                 .iter()
                 .find(|disturbance| self.holds(&[**disturbance]) != Some(false));
             let (reason, words) = sufficient_alone.unwrap_or(&all_disturbances[0]).reason();
-            return self.unknown(reason, format!("cannot tell: {}, but {words}", self.shown(held)));
+            return self.unknown(
+                reason,
+                format!("cannot tell: {}, but {words}", self.describe_values(held)),
+            );
         }
         ExpectationLine {
             held,
-            ..self.unknown(Reason::Missed, self.shown(held))
+            ..self.unknown(Reason::Missed, self.describe_values(held))
         }
     }
 
@@ -217,9 +236,10 @@ impl Case<'_> {
             .lookup(metric, self.expectation, self.window_of(metric))
     }
 
+    /// The range of values that `metric` may have had without `disturbances`; none if there is no data.
     fn interval(self, metric: &MetricRef, disturbances: &[Disturbance]) -> Option<Interval> {
         let mut interval = match (
-            self.trial.at_least(metric, self.expectation),
+            self.trial.proven_lower_bound(metric, self.expectation),
             self.measured(metric),
         ) {
             (Some(least), value) => Interval::exactly(least).including(value.unwrap_or(f64::INFINITY)),
@@ -237,7 +257,7 @@ impl Case<'_> {
         best.counts.completed = best.counts.completed.map(|completed| completed + undecided);
 
         for disturbance in disturbances {
-            disturbance.mend(&mut best);
+            disturbance.excuse_failures(&mut best);
             interval = disturbance.widen(interval, metric, &best, &|other| self.measured(other));
         }
         let others = [best, worst]
@@ -252,67 +272,69 @@ impl Case<'_> {
     /// share.
     fn overlong_wait(self, disturbances: &[Disturbance]) -> Option<(Limit, f64)> {
         let selection = &self.expectation.selection;
-        if self.trial.so_far || selection.status.is_some() || !self.trial.knows(Metric::SuccessRate) {
+        if self.trial.so_far || selection.status.is_some() || !self.trial.can_measure(Metric::SuccessRate) {
             return None;
         }
 
         self.expectation.condition.limits().find_map(|limit| {
-            let (window, latency_limit, allowed_share) = match limit {
-                Limit::Errors(share) => (self.errors, None, share),
-                Limit::Latency { nanos, beyond } => (self.window, Some(nanos), beyond),
-                Limit::Recovery(_) => return None,
-            };
-            let waiting = |latency_limit| -> f64 {
-                let loads = self.plan.closed.iter();
-                loads
-                    .map(|load| {
-                        self.trial.analysis.waiting_share(
-                            selection,
-                            &window.spans,
-                            load.load as u16,
-                            load.users,
-                            latency_limit,
-                        )
-                    })
-                    .sum()
-            };
-
-            // Disturbances explain a wait only if they can have hit so many requests, for so long.
-            let share = waiting(latency_limit);
-            let disturbed_share: f64 = disturbances
-                .iter()
-                .map(|disturbance| disturbance.share(window))
-                .sum();
-            let delay: f64 = disturbances
-                .iter()
-                .map(|disturbance| disturbance.delay(Function::Max, true))
-                .sum();
-            let is_too_long = || match latency_limit {
-                Some(latency_limit) => {
-                    waiting(Some(latency_limit.saturating_add((delay * 1e9) as u64))) > allowed_share
-                }
-                None => !disturbances.iter().any(|disturbance| {
-                    matches!(
-                        disturbance,
-                        Disturbance::Driver
-                            | Disturbance::Busy {
-                                may_time_out: true,
-                                ..
-                            }
-                    )
-                }),
-            };
-            (share > allowed_share && (share - disturbed_share > allowed_share || is_too_long()))
-                .then_some((limit, share))
+            let share = self.excessive_waiting_share(limit, disturbances)?;
+            Some((limit, share))
         })
+    }
+
+    /// The share of their time that users waited, if it exceeds what `limit` allows and `disturbances` cannot explain it.
+    fn excessive_waiting_share(self, limit: Limit, disturbances: &[Disturbance]) -> Option<f64> {
+        let (window, latency_limit, allowed_share) = match limit {
+            Limit::Errors(share) => (self.errors, None, share),
+            Limit::Latency { nanos, beyond } => (self.window, Some(nanos), beyond),
+            Limit::Recovery(_) => return None,
+        };
+        let share = self.waiting_share(window, latency_limit);
+
+        // Disturbances explain a wait only if they can have hit so many requests, for so long.
+        let disturbed_share: f64 = disturbances
+            .iter()
+            .map(|disturbance| disturbance.share(window))
+            .sum();
+        let is_too_widespread = share - disturbed_share > allowed_share;
+        let is_too_long = || match latency_limit {
+            Some(latency_limit) => {
+                let delay: f64 = disturbances
+                    .iter()
+                    .map(|disturbance| disturbance.delay(Function::Max, true))
+                    .sum();
+                let relaxed_limit = latency_limit.saturating_add((delay * 1e9) as u64);
+                self.waiting_share(window, Some(relaxed_limit)) > allowed_share
+            }
+            None => !disturbances
+                .iter()
+                .any(|disturbance| disturbance.may_cause_timeouts()),
+        };
+        let is_excessive = share > allowed_share && (is_too_widespread || is_too_long());
+        is_excessive.then_some(share)
+    }
+
+    /// The share of `window` in which users waited for responses slower than `latency_limit` nanoseconds, or without a
+    /// limit for requests that failed. It is summed over the closed loads.
+    fn waiting_share(self, window: &WindowSummary, latency_limit: Option<u64>) -> f64 {
+        let shares = self.plan.closed.iter().map(|load| {
+            self.trial.analysis.waiting_share(
+                &self.expectation.selection,
+                &window.spans,
+                load.load as u16,
+                load.users,
+                latency_limit,
+            )
+        });
+        shares.sum()
     }
 
     /// Says why the metrics decide nothing.
     fn undecided(self) -> ExpectationLine {
         let trial = self.trial;
         let metrics = self.expectation.metrics();
-        let mut counted = metrics.iter().flat_map(|metric| metric.metrics());
-        let lacks = |wanted: [Metric; 2]| {
+        let mut base_metrics = metrics.iter().flat_map(|metric| metric.metrics());
+        let lacks_exact_value = |wanted: [Metric; 2]| {
             let mut named = metrics
                 .iter()
                 .filter(|metric| wanted.map(Sample::One).contains(&metric.sample));
@@ -322,34 +344,35 @@ impl Case<'_> {
             })
         };
 
-        let (reason, shown) = if !trial.so_far && trial.due(self.window) == 0 && trial.validity.counts() {
-            (Reason::NoData, "no request was due".to_owned())
-        } else if let Some(doubt) = counted
-            .clone()
-            .find_map(|metric| trial.check?.doubt_about(metric))
-        {
-            let reason = if doubt.is_untested {
-                Reason::Untested
+        let (reason, shown) =
+            if !trial.so_far && trial.requests_due(self.window) == 0 && trial.validity.counts() {
+                (Reason::NoData, "no request was due".to_owned())
+            } else if let Some(doubt) = base_metrics
+                .clone()
+                .find_map(|metric| trial.check?.doubt_about(metric))
+            {
+                let reason = if doubt.is_untested {
+                    Reason::Untested
+                } else {
+                    Reason::Unchecked
+                };
+                (reason, "cannot tell: not tested, see the warnings".to_owned())
+            } else if let Some(invalid) = trial.validity.reasons().last()
+                && base_metrics.any(|metric| !trial.can_measure(metric))
+            {
+                ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
+            } else if let undecided @ 1.. = self.window.counts.undecided {
+                (
+                    Reason::Unchecked,
+                    format!("cannot tell: {undecided} response(s) could not be evaluated"),
+                )
+            } else if lacks_exact_value([Metric::TimeToNewLeader, Metric::TimeToFirstWrite]) {
+                (Reason::NoFailover, self.describe_values(None))
+            } else if lacks_exact_value([Metric::TimeToRecover, Metric::AnswerGap]) {
+                (Reason::NoRecovery, self.describe_values(None))
             } else {
-                Reason::Unchecked
+                (Reason::NoData, self.describe_values(None))
             };
-            (reason, "cannot tell: not tested, see the warnings".to_owned())
-        } else if let Some(invalid) = trial.validity.reasons().last()
-            && counted.any(|metric| !trial.knows(metric))
-        {
-            ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
-        } else if let undecided @ 1.. = self.window.counts.undecided {
-            (
-                Reason::Unchecked,
-                format!("cannot tell: {undecided} response(s) could not be evaluated"),
-            )
-        } else if lacks([Metric::TimeToNewLeader, Metric::TimeToFirstWrite]) {
-            (Reason::NoFailover, self.shown(None))
-        } else if lacks([Metric::TimeToRecover, Metric::AnswerGap]) {
-            (Reason::NoRecovery, self.shown(None))
-        } else {
-            (Reason::NoData, self.shown(None))
-        };
         self.unknown(reason, shown)
     }
 
@@ -364,11 +387,12 @@ impl Case<'_> {
     }
 
     /// The measured values, with what a reader needs to know about them.
-    fn shown(self, held: Option<bool>) -> String {
+    fn describe_values(self, held: Option<bool>) -> String {
         let expectation = self.expectation;
         let measured = expectation.evaluate(&|metric| self.measured(metric));
         let shown = measured.shown;
 
+        // The plain values suggest another result than the one reached, so say what decided.
         if measured.held != held {
             if let Some((limit, share)) = self.overlong_wait(&[]) {
                 let requests = if matches!(limit, Limit::Errors(_)) {

@@ -1,4 +1,8 @@
-//! Widens a metric to the values that it can have had without a busy machine, a late generator or a tunnel.
+//! Estimates how much a *disturbance* can have changed a metric. A disturbance is a cause of slowness or errors
+//! outside the service, such as a busy machine or a late load generator.
+//!
+//! The measured value is widened to an interval that includes the best value that the service may have had otherwise.
+//! An expectation fails only if it fails for that whole interval.
 
 use tally_config::{Experiment, Function, Interval, Metric, MetricRef, Plan, Sample, Unit};
 use tally_history::{Custom, DurationOf, Form, WindowSummary};
@@ -13,7 +17,7 @@ const BACKLOG_FACTOR: f64 = 4.0;
 /// What happened to a trial that was not the service's doing.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::run) enum Disturbance {
-    /// The driver had stopped working by the end.
+    /// The driver, the client program through which requests are sent, had stopped working by the end.
     Driver,
     /// Every request was sent, but `count` of them late, by at most `lag` nanoseconds.
     Late { count: u64, lag: u64, kept_up: bool },
@@ -26,6 +30,7 @@ pub(in crate::run) enum Disturbance {
 }
 
 impl Disturbance {
+    /// The disturbances that a trial had.
     pub(in crate::run) fn all(
         experiment: &Experiment,
         plan: &Plan,
@@ -34,7 +39,7 @@ impl Disturbance {
     ) -> Vec<Self> {
         let facts = &generator.facts;
         let late = Self::Late {
-            count: generator.beyond,
+            count: generator.late_requests,
             lag: facts.lag_max,
             kept_up: generator.kept_up(plan.measure_end()),
         };
@@ -51,6 +56,7 @@ impl Disturbance {
         all.into_iter().flatten().collect()
     }
 
+    /// A CPU shortage of `nanos`. From half the request timeout on, it may have caused timeouts.
     pub(in crate::run) fn busy(nanos: u64, experiment: &Experiment, plan: &Plan) -> Self {
         let timeout = experiment
             .service()
@@ -61,7 +67,19 @@ impl Disturbance {
         }
     }
 
-    /// Its reason, and words that follow "but".
+    /// Whether it can have kept users waiting until their requests failed.
+    pub(super) const fn may_cause_timeouts(self) -> bool {
+        matches!(
+            self,
+            Self::Driver
+                | Self::Busy {
+                    may_time_out: true,
+                    ..
+                }
+        )
+    }
+
+    /// The reason for *cannot tell*, and the clause that explains it after "but" in a message.
     pub(super) const fn reason(self) -> (Reason, &'static str) {
         match self {
             Self::Driver => (Reason::Driver, "the driver may explain that"),
@@ -84,7 +102,8 @@ impl Disturbance {
         (BACKLOG_FACTOR * stalled).min(1.0)
     }
 
-    /// The most seconds that it can have added to a time.
+    /// The most seconds that it can have added to the statistic `function` of a duration. `is_of_requests` is true
+    /// for durations of requests, and false for others, such as the time to recover.
     pub(super) fn delay(self, function: Function, is_of_requests: bool) -> f64 {
         match (self, function) {
             (Self::Crowded, _) if !is_of_requests => 0.0,
@@ -92,6 +111,7 @@ impl Disturbance {
             // A late request waits for the generator, and then for the others that were sent with it.
             (Self::Late { lag, .. }, _) => 2.0 * lag as f64 / 1e9,
             (Self::Busy { nanos, .. }, _) => nanos as f64 / 1e9,
+            // Percentiles are in hundredths of a percent, so these are the ones above the median.
             (Self::Tunnel { delay, .. }, Function::Max | Function::Percentile(5_001..)) => {
                 delay.longest.as_secs_f64()
             }
@@ -100,7 +120,7 @@ impl Disturbance {
     }
 
     /// Counts the requests whose failure it may have caused as successes.
-    pub(super) fn mend(self, window: &mut WindowSummary) {
+    pub(super) fn excuse_failures(self, window: &mut WindowSummary) {
         let delayed = (window.counts.offered as f64 * self.share(window)) as u64;
         let counts = &mut window.counts;
         let (mut excused, failure_counts) = match self {
@@ -171,30 +191,42 @@ impl Disturbance {
             }
             // A custom metric of a condition on `duration` can change in either direction.
             _ if matches!(base_metric.as_custom(), Some((_, Custom::Timed))) => {
-                let leeway = share
-                    * if metric.function == Function::Sum {
-                        window.counts.offered as f64
-                    } else {
-                        1.0
-                    };
+                let leeway = if metric.function == Function::Sum {
+                    share * window.counts.offered as f64
+                } else {
+                    share
+                };
                 return known.including(known.low - leeway).including(known.high + leeway);
             }
             _ if metric.unit() != Unit::Time => return known,
             _ if !is_of_requests => known.low - delay,
             _ if metric.function == Function::Avg => known.low - delay * share,
-            _ => {
-                // If only some requests were delayed, the others still show how slow the service is.
-                let rank = metric
-                    .function
-                    .share()
-                    .unwrap_or(f64::from(metric.function == Function::Max));
-                let function = Function::Percentile((((rank - share) * 1e4) as u16).max(1));
-                let undelayed = (rank > share).then(|| measured(&MetricRef { function, ..*metric }));
-                undelayed.flatten().unwrap_or(0.0).max(known.low - delay)
-            }
+            _ => undelayed_percentile(metric, share, measured)
+                .unwrap_or(0.0)
+                .max(known.low - delay),
         };
         known.including(best_case.max(0.0))
     }
+}
+
+/// A lower bound on a percentile or maximum, from the requests that were not delayed. If 4 % were delayed, p99 would
+/// have been at least the measured p95. None if too many were delayed.
+fn undelayed_percentile(
+    metric: &MetricRef,
+    delayed_share: f64,
+    measured: &dyn Fn(&MetricRef) -> Option<f64>,
+) -> Option<f64> {
+    let rank = match metric.function.share() {
+        Some(rank) => rank,
+        None if metric.function == Function::Max => 1.0,
+        None => 0.0,
+    };
+    if rank <= delayed_share {
+        return None;
+    }
+    let hundredths_of_percent = ((rank - delayed_share) * 1e4) as u16;
+    let function = Function::Percentile(hundredths_of_percent.max(1));
+    measured(&MetricRef { function, ..*metric })
 }
 
 #[cfg(test)]
@@ -214,7 +246,7 @@ mod tests {
                 lag: 1,
                 kept_up: true,
             }
-            .mend(&mut window);
+            .excuse_failures(&mut window);
             assert_eq!(
                 window.counts.answered, at_best,
                 "{answered}, {failed}, {count} late"

@@ -1,4 +1,7 @@
-//! Expectations on a step or a group of a scenario.
+//! Adjusts the result of an expectation that selects part of a scenario as `LOAD.NAME`.
+//!
+//! A *scenario* is the sequence of requests (*steps*) that a user goes through in each iteration. `NAME` is a step or
+//! a group of steps.
 
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Step};
 use tally_history::Selection;

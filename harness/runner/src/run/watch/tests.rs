@@ -22,7 +22,7 @@ fn a_grace_is_one_stretch() {
     ] {
         let mut failing = Failing::default();
         let mut seen = checks.iter().enumerate().filter_map(|(at, held)| {
-            let long = failing.see(*held, at as u64 * SECOND, Duration::from_secs(grace))?;
+            let long = failing.record_check(*held, at as u64 * SECOND, Duration::from_secs(grace))?;
             Some((at, long.as_secs()))
         });
         assert_eq!(seen.next(), stopped, "{grace} s of {checks:?}");
@@ -34,8 +34,8 @@ fn a_grace_is_one_stretch() {
 fn a_grace_is_time() {
     let mut failing = Failing::default();
     let grace = Duration::from_secs(10);
-    assert_eq!(failing.see(Some(false), 3 * SECOND, grace), None);
-    let long = failing.see(Some(false), 17 * SECOND, grace);
+    assert_eq!(failing.record_check(Some(false), 3 * SECOND, grace), None);
+    let long = failing.record_check(Some(false), 17 * SECOND, grace);
     assert_eq!(long, Some(Duration::from_secs(14)));
 }
 
