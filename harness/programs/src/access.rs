@@ -1,4 +1,8 @@
 //! Makes a run directory private again even if Tally is killed while its programs run.
+//!
+//! During a run, a [`DataAccess`] lets other users traverse the run directory, so that a server that switches to
+//! another user can reach its data. A guard process waits for its standard input to close, which also happens when
+//! Tally dies, and then revokes that access.
 
 use std::ffi::OsString;
 use std::io;
@@ -26,7 +30,7 @@ impl GuardedAccess {
     /// If it cannot be started.
     pub fn new(access: DataAccess) -> io::Result<Self> {
         if let Some(runs) = access.folders().first().and_then(|run| run.parent()) {
-            close_crashed(runs);
+            make_crashed_runs_private(runs);
         }
         let assignment = Assignment::Access(access.folders().iter().map(OsString::from).collect());
         Ok(Self {
@@ -54,14 +58,14 @@ pub(crate) fn guard(folders: &[OsString]) {
     }
 }
 
-fn close_crashed(runs: &Path) {
-    let all = std::fs::read_dir(runs).into_iter().flatten().flatten();
-    for run in all
+fn make_crashed_runs_private(runs: &Path) {
+    let entries = std::fs::read_dir(runs).into_iter().flatten().flatten();
+    for run in entries
         .map(|entry| entry.path())
         .filter(|run| DataAccess::is_open(run))
     {
-        let read = RunReader::open(runs, &run.to_string_lossy());
-        if read.is_ok_and(|read| read.record().status == RunStatus::Crashed) {
+        let reader = RunReader::open(runs, &run.to_string_lossy());
+        if reader.is_ok_and(|reader| reader.record().status == RunStatus::Crashed) {
             DataAccess::close(&run);
         }
     }

@@ -117,7 +117,7 @@ impl<'a> CommandFault<'a> {
     }
 
     /// Receives the supervisor's next message.
-    fn next(&mut self) -> Result<FaultNotice, FaultError> {
+    fn next_notice(&mut self) -> Result<FaultNotice, FaultError> {
         let supervisor = self.supervisor.as_mut().ok_or("it was not set up")?;
         loop {
             match supervisor.notices.recv_timeout(POLL_INTERVAL) {
@@ -128,6 +128,7 @@ impl<'a> CommandFault<'a> {
                 }
                 Ok(notice) => return Ok(notice),
                 Err(RecvTimeoutError::Timeout) if self.injection.cx.is_cancelled() => {
+                    // Closing its input makes the supervisor undo the fault now.
                     drop(supervisor.input.take());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -143,7 +144,7 @@ impl<'a> CommandFault<'a> {
 
     /// Waits until the supervisor reports that the fault is over, and returns its evidence.
     fn await_end(&mut self) -> Result<String, FaultError> {
-        match self.next()? {
+        match self.next_notice()? {
             FaultNotice::Over(evidence) => Ok(evidence),
             _ => Err(FaultError::from("its supervisor speaks out of turn")),
         }
@@ -187,7 +188,7 @@ impl Fault for CommandFault<'_> {
         let job = self.commands.job(&self.log, self.injection.duration);
         let job = job.map_err(FaultError::of)?;
         self.supervisor = Some(Supervisor::start(job, &self.log)?);
-        match self.next()? {
+        match self.next_notice()? {
             FaultNotice::Before(Some(true)) => Err(FaultError::from(
                 "`proof` holds before anything was done, so it proves nothing",
             )),
@@ -204,7 +205,7 @@ impl Fault for CommandFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        match self.next()? {
+        match self.next_notice()? {
             FaultNotice::Began(Some(evidence)) => Ok(self.injection.effect(evidence)),
             // The trial was cancelled while `do` ran or `proof` was polled, and the supervisor has already undone the fault.
             FaultNotice::Over(_) => Err(FaultError::from("it was called off before its effect was seen")),
@@ -218,6 +219,7 @@ impl Fault for CommandFault<'_> {
         }
     }
 
+    /// The supervisor runs `undo` by itself when the duration is over.
     fn recover(&mut self) -> Result<(), FaultError> {
         Ok(())
     }

@@ -1,4 +1,8 @@
 //! Kills and pauses the user's programs, or makes their disks fail, with proof that it happened and that it is over.
+//!
+//! Each program instance has a supervisor process, which injects a fault and also ends it on time. This module picks
+//! the *victims*, instructs their supervisors, and watches each victim's [`View`], which counts the events that its
+//! supervisor has reported. For example, a kill has happened once `kills` is higher than before the fault.
 
 mod power;
 mod stop;
@@ -85,12 +89,12 @@ pub struct ProgramFault<'a> {
     injection: Injection<'a>,
     kind: Action,
     ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
-    ready_limit: Duration,
+    ready_timeout: Duration,
     /// The current victims.
-    hit: Vec<Victim>,
+    victims: Vec<Victim>,
     /// The victims of a rolling restart whose turn has not come.
     waiting: Vec<Victim>,
-    /// When the victims in `hit` were last instructed, in nanoseconds since the start of the trial.
+    /// When the current victims were last instructed, in nanoseconds since the start of the trial.
     instructed_at: u64,
     /// Evidence of what happened between the effect and the recovery.
     interim_evidence: Vec<String>,
@@ -118,8 +122,8 @@ impl<'a> ProgramFault<'a> {
             injection,
             kind: kind.into(),
             ready,
-            ready_limit: DEFAULT_READY_TIMEOUT,
-            hit: Vec::new(),
+            ready_timeout: DEFAULT_READY_TIMEOUT,
+            victims: Vec::new(),
             waiting: Vec::new(),
             instructed_at: 0,
             interim_evidence: Vec::new(),
@@ -129,11 +133,52 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// Sets how long a victim may take to be ready again.
-    pub fn ready_within(self, ready_limit: Duration) -> Self {
-        Self { ready_limit, ..self }
+    pub fn ready_within(self, ready_timeout: Duration) -> Self {
+        Self {
+            ready_timeout,
+            ..self
+        }
     }
 
-    /// Records which victims had to read their data directory again, and which outlived its errors.
+    /// Picks the victims at random among the live instances of the selected programs.
+    fn pick_victims(&self) -> Result<Vec<Victim>, FaultError> {
+        let names = &self.injection.selector.among;
+        let states = self.programs.states().into_iter().enumerate();
+        let (mut alive, others): (Vec<_>, Vec<_>) = states
+            .filter(|(_, state)| names.contains(&state.program))
+            .partition(|(_, state)| matches!(state.phase, Phase::Running | Phase::Paused));
+        if alive.is_empty() {
+            return Err(FaultError(match others.first() {
+                Some((
+                    _,
+                    State {
+                        label, phase, ended, ..
+                    },
+                )) => {
+                    let ended = ended.as_deref().unwrap_or("no end is known");
+                    format!("`{label}` cannot be hit, it is {}: {ended}", phase.name())
+                }
+                None => format!("there is no program `{}`", self.injection.selector.name()),
+            }));
+        }
+
+        alive.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
+        // Paused instances come last: killing one would end its pause early.
+        alive.sort_by_key(|(_, state)| state.phase == Phase::Paused);
+        let candidates = alive.len() + others.len();
+        alive.truncate(self.injection.selector.pick.of(candidates).max(1));
+        alive.sort_by_key(|(index, _)| *index);
+
+        let victim = |(index, state): (usize, State)| Victim {
+            index,
+            label: state.label,
+            before: self.programs.view(index),
+            tree: self.programs.tree(index),
+        };
+        Ok(alive.into_iter().map(victim).collect())
+    }
+
+    /// Records which victims were restarted, and which kept running despite disk errors.
     fn note_restarts(&mut self) {
         let had_errors = matches!(
             self.kind,
@@ -142,7 +187,7 @@ impl<'a> ProgramFault<'a> {
             )
         );
 
-        for victim in &self.hit {
+        for victim in &self.victims {
             if self.programs.view(victim.index).starts > victim.before.starts {
                 self.aftermath.restarted.push(victim.label.clone());
             } else if had_errors {
@@ -151,7 +196,7 @@ impl<'a> ProgramFault<'a> {
         }
     }
 
-    /// Waits until `seen(before, now)` is true for every victim.
+    /// Waits until `is_reached(before, now)` is true for every victim. Ends the fault early if the trial is cancelled.
     fn await_victims(
         &self,
         awaited_state: &str,
@@ -163,7 +208,7 @@ impl<'a> ProgramFault<'a> {
         let mut wait_for = |victim: &Victim| {
             loop {
                 let is_reached = |now: &View| is_reached(&victim.before, now);
-                match self.programs.until(victim.index, POLL_INTERVAL, &is_reached) {
+                match self.programs.await_view(victim.index, POLL_INTERVAL, &is_reached) {
                     Some(Ok(view)) => return Ok(view),
                     Some(Err(crash)) => return Err(FaultError(crash.to_string())),
                     None if begun.elapsed() >= limit => {
@@ -180,11 +225,11 @@ impl<'a> ProgramFault<'a> {
                 }
             }
         };
-        self.hit.iter().map(&mut wait_for).collect()
+        self.victims.iter().map(&mut wait_for).collect()
     }
 
     /// How to tell that a victim runs as it did before.
-    fn is_back(&self) -> fn(&View, &View) -> bool {
+    fn recovery_condition(&self) -> fn(&View, &View) -> bool {
         match self.kind {
             // These faults do not necessarily end the program.
             Action::Memory(_) | Action::Disk(_) => |_, now| now.phase == Phase::Running,
@@ -198,7 +243,7 @@ impl<'a> ProgramFault<'a> {
         let millis = duration.as_millis() as u64;
         self.is_active = true;
         self.instructed_at = self.injection.cx.now();
-        for victim in &self.hit {
+        for victim in &self.victims {
             let instruction = match self.kind.clone() {
                 Action::Kill => Instruction::Kill(millis),
                 Action::Pause => Instruction::Pause(millis),
@@ -216,11 +261,11 @@ impl<'a> ProgramFault<'a> {
         Ok(())
     }
 
-    fn until_back(&self) -> Result<(), FaultError> {
+    fn await_running_again(&self) -> Result<(), FaultError> {
         self.await_victims(
             "brought back",
             self.injection.duration + EFFECT_TIMEOUT,
-            self.is_back(),
+            self.recovery_condition(),
         )
         .map(drop)
     }
@@ -232,22 +277,23 @@ impl<'a> ProgramFault<'a> {
 
     /// Restarts or resumes the victims at once.
     fn heal(&self) -> Result<(), FaultError> {
-        let mut results = self
-            .hit
-            .iter()
-            .map(|victim| self.programs.send(victim.index, Instruction::Heal));
-        results.try_for_each(|results| results.map_err(FaultError))
+        for victim in &self.victims {
+            self.programs
+                .send(victim.index, Instruction::Heal)
+                .map_err(FaultError)?;
+        }
+        Ok(())
     }
 
     /// How much memory each victim used when it was killed for exceeding the limit.
-    fn exceeded(&self, max_bytes: u64) -> Result<Vec<String>, FaultError> {
+    fn await_memory_kills(&self, max_bytes: u64) -> Result<Vec<String>, FaultError> {
         let limit = self.injection.duration + EFFECT_TIMEOUT;
         let seen = self.await_victims("killed for its memory", limit, |before, now| {
-            now.exceeded == before.limits + 1 && now.kills > before.kills
+            now.exceeded_limit_number == before.memory_limits_set + 1 && now.kills > before.kills
         });
         let views = seen.map_err(|problem| {
             let states = self.programs.states();
-            let holds = self.hit.iter().filter_map(|victim| {
+            let holds = self.victims.iter().filter_map(|victim| {
                 let held = states.get(victim.index)?.resident;
                 Some(format!("`{}` holds {}", victim.label, mebibytes(held)))
             });
@@ -258,9 +304,9 @@ impl<'a> ProgramFault<'a> {
                 mebibytes(max_bytes)
             ))
         })?;
-        let results = self.hit.iter().zip(&views).map(|(victim, view)| {
+        let results = self.victims.iter().zip(&views).map(|(victim, view)| {
             let label = &victim.label;
-            let held = mebibytes(view.held);
+            let held = mebibytes(view.bytes_when_exceeded);
             format!(
                 "`{label}` held {held}, more than {}, and was killed",
                 mebibytes(max_bytes)
@@ -270,7 +316,7 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// Evidence that a killed victim is gone: the kernel shows none of its processes alive, and nothing listens on its port.
-    fn gone(victim: &Victim, now: &View) -> Result<String, FaultError> {
+    fn prove_gone(victim: &Victim, now: &View) -> Result<String, FaultError> {
         let label = &victim.label;
         if let Some(alive) = victim.tree.iter().find(|process| process.is_still_running()) {
             return Err(FaultError(format!(
@@ -278,7 +324,7 @@ impl<'a> ProgramFault<'a> {
                 alive.id
             )));
         }
-        if now.is_open {
+        if now.is_port_open {
             return Err(FaultError(format!(
                 "all of `{label}` is gone, and somebody still answers on its port: a container, or a service that it only called"
             )));
@@ -291,7 +337,7 @@ impl<'a> ProgramFault<'a> {
     }
 }
 
-/// What a disk counted while it failed.
+/// Evidence that a disk fault affected calls of the program, or an error if it affected none.
 fn disk_hits(fault: &tally_disk::DiskFault, label: &str, now: &View) -> Result<String, FaultError> {
     let (call, fate) = match fault {
         tally_disk::DiskFault::Full => ("write", "refused for lack of space"),
@@ -328,41 +374,8 @@ impl Fault for ProgramFault<'_> {
             return Ok(self.set_up_startup());
         }
 
-        let names = &self.injection.selector.among;
-        let states = self.programs.states().into_iter().enumerate();
-        let (mut alive, others): (Vec<_>, Vec<_>) = states
-            .filter(|(_, state)| names.contains(&state.program))
-            .partition(|(_, state)| matches!(state.phase, Phase::Running | Phase::Paused));
-        if alive.is_empty() {
-            return Err(FaultError(match others.first() {
-                Some((
-                    _,
-                    State {
-                        label, phase, ended, ..
-                    },
-                )) => {
-                    let ended = ended.as_deref().unwrap_or("no end is known");
-                    format!("`{label}` cannot be hit, it is {}: {ended}", phase.name())
-                }
-                None => format!("there is no program `{}`", self.injection.selector.name()),
-            }));
-        }
-
-        alive.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
-        // Paused instances come last: killing one would end its pause early.
-        alive.sort_by_key(|(_, state)| state.phase == Phase::Paused);
-        let candidates = alive.len() + others.len();
-        alive.truncate(self.injection.selector.pick.of(candidates).max(1));
-        alive.sort_by_key(|(index, _)| *index);
-
-        let victim = |(index, state): (usize, State)| Victim {
-            index,
-            label: state.label,
-            before: self.programs.view(index),
-            tree: self.programs.tree(index),
-        };
-        self.hit = alive.into_iter().map(victim).collect();
-        let labels: Vec<&str> = self.hit.iter().map(|victim| victim.label.as_str()).collect();
+        self.victims = self.pick_victims()?;
+        let labels: Vec<&str> = self.victims.iter().map(|victim| victim.label.as_str()).collect();
         Ok(labels.join(", "))
     }
 
@@ -372,7 +385,7 @@ impl Fault for ProgramFault<'_> {
             return Ok(());
         }
         if let Action::Stop(Stop { rolling: Some(_), .. }) = self.kind {
-            self.waiting = self.hit.split_off(1);
+            self.waiting = self.victims.split_off(1);
         }
         self.instruct()
     }
@@ -384,34 +397,38 @@ impl Fault for ProgramFault<'_> {
                 let limit = self.injection.duration + EFFECT_TIMEOUT;
                 let views =
                     self.await_victims("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
-                let hit = self.hit.iter().zip(&views);
-                hit.map(|(victim, view)| disk_hits(&fault, &victim.label, view))
+                let victims = self.victims.iter().zip(&views);
+                victims
+                    .map(|(victim, view)| disk_hits(&fault, &victim.label, view))
                     .collect::<Result<_, _>>()?
             }
             Action::PowerLoss(power) => return self.confirm_power_loss(&power),
-            Action::Stop(stop) => self.until_stopped(stop)?,
+            Action::Stop(stop) => self.await_shutdown(stop)?,
             Action::Kill => {
                 let views =
                     self.await_victims("killed", EFFECT_TIMEOUT, |before, now| now.kills > before.kills)?;
                 let gone = self
-                    .hit
+                    .victims
                     .iter()
                     .zip(&views)
-                    .map(|(victim, view)| Self::gone(victim, view));
+                    .map(|(victim, view)| Self::prove_gone(victim, view));
                 gone.collect::<Result<_, _>>()?
             }
             Action::Pause => {
                 let views = self.await_victims("stopped", EFFECT_TIMEOUT, |before, now| {
                     now.pauses > before.pauses
                 })?;
-                let stopped = self.hit.iter().zip(&views).map(|(victim, view)| {
-                    format!("{} process(es) of `{}` stopped", view.stopped, victim.label)
+                let stopped = self.victims.iter().zip(&views).map(|(victim, view)| {
+                    format!(
+                        "{} process(es) of `{}` stopped",
+                        view.paused_processes, victim.label
+                    )
                 });
                 stopped.collect()
             }
             Action::Memory(max_bytes) => {
                 // The limit does nothing until it is reached, so the effect dates from now.
-                let evidence = self.exceeded(max_bytes);
+                let evidence = self.await_memory_kills(max_bytes);
                 // A limit that was not reached has expired, and healing now could end a later fault.
                 self.is_active = evidence.is_ok();
                 let evidence = evidence?.join("; ");
@@ -430,22 +447,22 @@ impl Fault for ProgramFault<'_> {
                 self.heal()?;
             }
             Action::PowerLoss(power) if power.strikes_during(Moment::Recovery) => {
-                self.interim_evidence = vec![self.until_struck(&power)?.evidence];
+                self.interim_evidence = vec![self.await_trigger(&power)?.evidence];
             }
-            Action::Stop(stop) => self.roll(stop)?,
+            Action::Stop(stop) => self.continue_rolling_restart(stop)?,
             _ => {}
         }
-        self.until_back()
+        self.await_running_again()
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         // From here on there is nothing to undo: the program runs, ready or not.
         self.is_active = false;
-        let deadline = Instant::now() + self.ready_limit;
-        for victim in &self.hit {
+        let deadline = Instant::now() + self.ready_timeout;
+        for victim in &self.victims {
             let ready = |state: &State| (self.ready)(state);
             self.programs
-                .one_ready(
+                .await_instance_ready(
                     victim.index,
                     deadline,
                     &|| self.injection.cx.is_cancelled(),
@@ -462,7 +479,7 @@ impl Fault for ProgramFault<'_> {
 
         let at = self.injection.cx.now();
         self.note_restarts();
-        let recoveries = self.hit.iter().map(|victim| {
+        let recoveries = self.victims.iter().map(|victim| {
             let now = self.programs.view(victim.index);
             let process = now.process.unwrap_or(0);
             let how = match self.kind {
@@ -492,13 +509,13 @@ impl Fault for ProgramFault<'_> {
         }
         self.heal()?;
         // A power loss whose call never came has not ended the program.
-        let is_back: fn(&View, &View) -> bool = match self.kind {
+        let is_running_again: fn(&View, &View) -> bool = match self.kind {
             Action::PowerLoss(PowerLoss { trigger: Some(_), .. }) => {
                 |_, now| matches!(now.phase, Phase::Running | Phase::Ended)
             }
-            _ => self.is_back(),
+            _ => self.recovery_condition(),
         };
-        self.await_victims("brought back", EFFECT_TIMEOUT, is_back)
+        self.await_victims("brought back", EFFECT_TIMEOUT, is_running_again)
             .map(|_| ())
     }
 }

@@ -1,4 +1,5 @@
-//! The messages to and from a supervisor, each a line of JSON.
+//! The messages between Tally and a *supervisor*, the helper process that runs one program or command. Each is a line
+//! of JSON. In the instructions and events, "it" is the supervised program.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;

@@ -1,4 +1,7 @@
 //! What the supervisor of a program is told about power losses.
+//!
+//! A simulated power loss kills the program and puts its disk into a *crash state*, which decides what becomes of the
+//! writes that were not synced.
 
 use std::time::Duration;
 
@@ -44,10 +47,8 @@ impl PowerPlan {
             if let DiskFault::Crash(power) = disk_fault {
                 plan.states.push(power.state);
                 if power.strikes_during(Moment::Startup) {
-                    let (seed, down) = (
-                        fault.seed ^ position as u64,
-                        Duration::from_nanos(fault.end - fault.start),
-                    );
+                    let seed = fault.seed ^ position as u64;
+                    let down = Duration::from_nanos(fault.end - fault.start);
                     plan.startup = Some(Outage { power, seed, down });
                 }
             }

@@ -130,11 +130,11 @@ impl Program {
             place,
         };
 
-        let here = std::env::current_dir().unwrap_or_default();
+        let current_folder = std::env::current_dir().unwrap_or_default();
         let folder = self
             .folder
             .as_ref()
-            .map_or(here.clone(), |folder| here.join(folder));
+            .map_or(current_folder.clone(), |folder| current_folder.join(folder));
         if !folder.is_dir() {
             return Err(missing(format!("{}, which is not a directory", folder.display())));
         }
@@ -144,7 +144,7 @@ impl Program {
             if !file.exists() {
                 return Err(missing(folder.display().to_string()));
             }
-            return self.usable(file);
+            return self.require_executable(file);
         }
 
         let configured = self.environment.iter().rev().find(|(name, _)| name == "PATH");
@@ -157,6 +157,7 @@ impl Program {
             return Ok(file);
         }
 
+        // No candidate is executable. For the error message, look for a file that only lacks the permission.
         let found = candidates().find(|file| file.is_file());
         let hint = if folder.join(command).is_file() {
             format!(
@@ -166,10 +167,10 @@ impl Program {
         } else {
             "the folders of PATH".to_owned()
         };
-        found.map_or_else(|| Err(missing(hint)), |file| self.usable(file))
+        found.map_or_else(|| Err(missing(hint)), |file| self.require_executable(file))
     }
 
-    fn usable(&self, file: PathBuf) -> Result<PathBuf, StartError> {
+    fn require_executable(&self, file: PathBuf) -> Result<PathBuf, StartError> {
         match why_not_executable(&file) {
             None => Ok(file),
             Some(reason) => Err(StartError::NotExecutable {

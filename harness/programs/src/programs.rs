@@ -1,4 +1,8 @@
 //! All programs of a trial: starts a supervisor for each, and receives what the supervisors report.
+//!
+//! An *instance* is one running copy of a program, and its *supervisor* is a helper process that starts, signals and
+//! restarts it. One thread per instance applies the supervisor's events to a [`View`], which other threads read or wait
+//! on.
 
 mod state;
 
@@ -19,7 +23,7 @@ use crate::driver::{DRIVER_COMMAND, DriverExits};
 use crate::message::{Assignment, Config, Event, Instruction};
 use crate::program::{Program, StartError};
 use crate::supervisor;
-pub(crate) use state::View;
+pub(crate) use state::{ShutdownView, View};
 
 /// Interval for polling whether a program is ready.
 const READY_INTERVAL: Duration = Duration::from_millis(20);
@@ -53,7 +57,7 @@ struct Shared {
     ending: AtomicBool,
 }
 
-/// See [`Programs::phases`].
+/// A handle through which other threads see which instances are running; see [`Programs::phases`].
 #[derive(Clone, Debug)]
 pub struct Phases(Arc<Shared>);
 
@@ -149,9 +153,9 @@ impl Programs {
                 data: program.data.clone().map(Into::into),
                 breakable_disk: program.breakable_disk,
                 // The port of a program in a namespace is always open on the host, where Tally relays it.
-                port: program
-                    .port
-                    .filter(|port| is_alone(programs, *port) && program.sandbox.namespace.is_none()),
+                port: program.port.filter(|port| {
+                    has_single_listener(programs, *port) && program.sandbox.namespace.is_none()
+                }),
                 power: program.power.clone(),
                 hosts_driver: hosts_driver(program),
                 log: log.clone().into(),
@@ -171,12 +175,12 @@ impl Programs {
                 label,
             };
             self.instances.push(instance);
-            self.has_started(self.instances.len() - 1)?;
+            self.await_start(self.instances.len() - 1)?;
         }
         Ok(())
     }
 
-    fn has_started(&self, index: usize) -> Result<(), StartError> {
+    fn await_start(&self, index: usize) -> Result<(), StartError> {
         let program = self.instances[index].label.clone();
         // A supervisor that exits without a message also changes the phase.
         let begun = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
@@ -199,7 +203,7 @@ impl Programs {
         let instance = &self.instances[index];
         let view = self.shared.views()[index].clone();
         let tree = Process::descendants(instance.supervisor, all);
-        let reaped = all
+        let reaped_children_cpu = all
             .iter()
             .find(|process| process.id == instance.supervisor)
             .map(|supervisor| supervisor.cpu_times()[1]);
@@ -212,7 +216,11 @@ impl Programs {
             ended: view.ended,
             restarts: view.starts.saturating_sub(1),
             resident: tree.iter().map(Process::resident_bytes).sum(),
-            cpu: tree.iter().flat_map(Process::cpu_times).chain(reaped).sum(),
+            cpu: tree
+                .iter()
+                .flat_map(Process::cpu_times)
+                .chain(reaped_children_cpu)
+                .sum(),
         }
     }
 
@@ -256,17 +264,17 @@ impl Programs {
     /// Polls every instance until it is ready. `ready` returns why an instance is not; it may block, but not forever.
     ///
     /// # Errors
-    /// If an instance is not ready within `limit` or before `called_off` returns true, or if it exits, which is reported at once.
+    /// If an instance is not ready within `limit` or before `is_cancelled` returns true, or if it exits, which is reported at once.
     pub fn until_ready(
         &self,
         limit: Duration,
         ready: &dyn Fn(&State) -> Result<(), String>,
-        called_off: &dyn Fn() -> bool,
+        is_cancelled: &dyn Fn() -> bool,
     ) -> Result<(), NotReady> {
-        let until = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         (0..self.instances.len())
             .filter(|index| !self.view(*index).is_retired)
-            .try_for_each(|index| self.one_ready(index, until, called_off, ready))
+            .try_for_each(|index| self.await_instance_ready(index, deadline, is_cancelled, ready))
     }
 
     /// Notes that the load begins, so that disks can tell its calls from those of the start.
@@ -301,16 +309,16 @@ impl Programs {
         self.shared.views()[index].clone()
     }
 
-    /// Waits until `seen` holds of an instance, or it has ended by itself; none if neither comes within `limit`.
-    pub(crate) fn until(
+    /// Waits until `condition` holds of an instance, or it has ended by itself; none if neither comes within `limit`.
+    pub(crate) fn await_view(
         &self,
         index: usize,
         limit: Duration,
-        seen: &dyn Fn(&View) -> bool,
+        condition: &dyn Fn(&View) -> bool,
     ) -> Option<Result<View, Crash>> {
         let instance = &self.instances[index];
         self.shared.wait(index, limit, |view| {
-            if seen(view) {
+            if condition(view) {
                 return Some(Ok(view.clone()));
             }
             instance.crash(view).map(Err)
@@ -324,7 +332,7 @@ impl Programs {
 
     /// Polls one instance until it is ready. Fails if it ends, its driver keeps exiting, the `deadline` passes or the
     /// trial is cancelled.
-    pub(crate) fn one_ready(
+    pub(crate) fn await_instance_ready(
         &self,
         index: usize,
         deadline: Instant,
@@ -333,10 +341,8 @@ impl Programs {
     ) -> Result<(), NotReady> {
         let instance = &self.instances[index];
         let crashed = |view: &View| instance.crash(view);
-        // The key `false` selects the driver's exits that no disk fault explains.
-        let exits = |view: &View| view.driver_exits.get(&false).map_or(0, |(_, _, count)| *count);
         let mut tries = 0;
-        let max_exits = exits(&self.view(index)) + MAX_DRIVER_EXITS;
+        let max_exits = self.view(index).unexplained_driver_exits() + MAX_DRIVER_EXITS;
         loop {
             // Checked first: if the program is gone, any answer comes from another process.
             if let Some(crash) = self.shared.wait(index, Duration::ZERO, crashed) {
@@ -345,19 +351,7 @@ impl Programs {
 
             tries += 1;
             let view = self.view(index);
-            // While a power loss at startup has neither struck nor timed out, the instance does not count as ready.
-            let answer = if instance.program.power.hits_startup() && view.kills + view.power.misses == 0 {
-                if hosts_driver(&instance.program) {
-                    // A driver starts only with its first operation.
-                    let _too_early = ready(&self.state(index, &[]));
-                }
-                Err(
-                    "its fault still waits for its call; `ready_timeout` must be longer than `within`"
-                        .to_owned(),
-                )
-            } else {
-                ready(&self.state(index, &[]))
-            };
+            let answer = self.probe_readiness(index, &view, ready);
 
             let pause = if answer.is_ok() {
                 Duration::ZERO
@@ -372,7 +366,9 @@ impl Programs {
                     return Ok(());
                 }
                 (Err(reason), None)
-                    if Instant::now() >= deadline || exits(&view) >= max_exits || is_cancelled() =>
+                    if Instant::now() >= deadline
+                        || view.unexplained_driver_exits() >= max_exits
+                        || is_cancelled() =>
                 {
                     return Err(NotReady::Silent {
                         program: instance.label.clone(),
@@ -386,6 +382,26 @@ impl Programs {
         }
     }
 
+    /// Probes an instance once. It does not count as ready while a power loss that is planned for its startup has neither
+    /// happened nor timed out.
+    fn probe_readiness(
+        &self,
+        index: usize,
+        view: &View,
+        ready: &dyn Fn(&State) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let program = &self.instances[index].program;
+        let awaits_power_loss = program.power.hits_startup() && view.kills + view.power.misses == 0;
+        if !awaits_power_loss {
+            return ready(&self.state(index, &[]));
+        }
+        if hosts_driver(program) {
+            // A driver starts only with its first operation.
+            let _too_early = ready(&self.state(index, &[]));
+        }
+        Err("its fault still waits for its call; `ready_timeout` must be longer than `within`".to_owned())
+    }
+
     /// Ends all of them: SIGTERM to all that each started, and after [`GRACE`](crate::GRACE) SIGKILL.
     ///
     /// # Errors
@@ -393,7 +409,10 @@ impl Programs {
     pub fn stop(mut self) -> Result<(), Left> {
         self.stop_from(0);
         let views = self.shared.views();
-        let left: Vec<(u32, String)> = views.iter().flat_map(|view| view.left.clone()).collect();
+        let left: Vec<(u32, String)> = views
+            .iter()
+            .flat_map(|view| view.leftover_processes.clone())
+            .collect();
         if left.is_empty() { Ok(()) } else { Err(Left(left)) }
     }
 
@@ -441,7 +460,7 @@ fn hosts_driver(program: &Program) -> bool {
 }
 
 /// Whether only one program listens on `port`; several may share a port.
-fn is_alone(programs: &[Program], port: u16) -> bool {
+fn has_single_listener(programs: &[Program], port: u16) -> bool {
     programs
         .iter()
         .filter(|program| program.port == Some(port))
@@ -500,7 +519,7 @@ fn receive_events(mut child: Child, program: &Program, index: usize, shared: &Ar
         }
         if !exited_cleanly || !shared.ending.load(Ordering::Acquire) {
             let text = ended.map_or_else(|error| error.to_string(), |status| status.to_string());
-            shared.views()[index].lose(&text);
+            shared.views()[index].on_supervisor_lost(&text);
         }
         shared.changed.notify_all();
     })

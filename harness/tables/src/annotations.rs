@@ -86,6 +86,7 @@ impl Annotations {
             .iter()
             .zip(record)
             .filter(|(_, field)| !field.trim_ascii().is_empty());
+        // The first filled cell is the label, such as `Total`.
         filled.skip(1).any(|(sum, field)| {
             sum.zip(plain_number(field))
                 .is_none_or(|(sum, number)| (sum - number).abs() <= sum.abs() / 100.0)

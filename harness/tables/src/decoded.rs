@@ -4,14 +4,14 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding};
 
-use crate::encoding::{Coding, detect, malformed, newlines};
+use crate::encoding::{Coding, count_newlines, detect, malformed};
 use crate::error::TableError;
 
 /// A stream of text.
 pub(crate) type Source = Box<dyn BufRead + Send>;
 
 /// Bytes used to detect the encoding, and the size of each read.
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// The bytes of a file as UTF-8, and the declared code page for any bytes that are not UTF-8.
 pub(crate) fn decoded(
@@ -19,25 +19,25 @@ pub(crate) fn decoded(
 ) -> Result<(Source, Option<&'static Encoding>), TableError> {
     let mut start = Vec::new();
     file.by_ref()
-        .take(CHUNK as u64)
+        .take(CHUNK_BYTES as u64)
         .read_to_end(&mut start)
         .map_err(unreadable)?;
     let coding = detect(&start)?;
-    let after_mark = |start: Vec<u8>, mark: usize| {
+    let skip_bom = |start: Vec<u8>, bom_length: usize| {
         let mut start = Cursor::new(start);
-        start.set_position(mark as u64);
-        BufReader::with_capacity(CHUNK, start.chain(file))
+        start.set_position(bom_length as u64);
+        BufReader::with_capacity(CHUNK_BYTES, start.chain(file))
     };
     Ok(match coding {
-        Coding::Bytes { mark, declared } => (Box::new(after_mark(start, mark)), declared),
-        Coding::Wide { mark, encoding } => {
-            let utf_8 = Utf8 {
-                source: after_mark(start, mark),
+        Coding::Bytes { bom_length, declared } => (Box::new(skip_bom(start, bom_length)), declared),
+        Coding::Utf16 { bom_length, encoding } => {
+            let utf_8 = Utf8Transcoder {
+                source: skip_bom(start, bom_length),
                 decoder: encoding.new_decoder_without_bom_handling(),
                 line: 1,
                 ended: false,
             };
-            (Box::new(BufReader::with_capacity(CHUNK, utf_8)), None)
+            (Box::new(BufReader::with_capacity(CHUNK_BYTES, utf_8)), None)
         }
     })
 }
@@ -51,21 +51,21 @@ pub(crate) fn unreadable(error: io::Error) -> TableError {
 }
 
 /// Turns another encoding into UTF-8 on the way.
-struct Utf8<R> {
+struct Utf8Transcoder<R> {
     source: R,
     decoder: Decoder,
     line: u64,
     ended: bool,
 }
 
-impl<R: BufRead> Read for Utf8<R> {
+impl<R: BufRead> Read for Utf8Transcoder<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while !self.ended {
             let input = self.source.fill_buf()?;
             let last = input.is_empty();
             let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, out, last);
             self.source.consume(read);
-            self.line += newlines(&out[..written]);
+            self.line += count_newlines(&out[..written]);
             match result {
                 DecoderResult::Malformed(..) => {
                     self.ended = true;

@@ -9,14 +9,14 @@ use crate::error::{TableError, quoted};
 /// How the bytes of a file become text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coding {
-    /// UTF-8 after a byte order mark of `mark` bytes. Invalid bytes are read in the code page `declared`, if the file names one.
+    /// UTF-8 after a byte order mark of `bom_length` bytes. Invalid bytes are read in the code page `declared`, if the file names one.
     Bytes {
-        mark: usize,
+        bom_length: usize,
         declared: Option<&'static Encoding>,
     },
-    /// Another encoding, after a mark of `mark` bytes.
-    Wide {
-        mark: usize,
+    /// UTF-16, after a byte order mark of `bom_length` bytes.
+    Utf16 {
+        bom_length: usize,
         encoding: &'static Encoding,
     },
 }
@@ -25,7 +25,7 @@ pub(crate) enum Coding {
 const SAVE_AS_UTF_8: &str =
     "save the file as UTF-8 (in Excel `CSV UTF-8`, in an editor `Save with encoding`)";
 
-/// Magic numbers of binary formats that are often mistaken for text.
+/// Magic numbers of binary formats that are often mistaken for text: `(magic, description, remedy)`.
 const NOT_TEXT: [(&[u8], &str, &str); 8] = [
     (
         b"PK\x03\x04",
@@ -68,7 +68,7 @@ pub fn text(bytes: &[u8]) -> Result<String, TableError> {
 
 /// Like [`text`], without a copy of plain UTF-8.
 pub(crate) fn into_text(bytes: Vec<u8>) -> Result<String, TableError> {
-    if !matches!(detect(&bytes)?, Coding::Bytes { mark: 0, .. }) {
+    if !matches!(detect(&bytes)?, Coding::Bytes { bom_length: 0, .. }) {
         return text(&bytes);
     }
     String::from_utf8(bytes).map_or_else(|error| text(error.as_bytes()), |text| Ok(with_line_feeds(text)))
@@ -83,19 +83,22 @@ fn with_line_feeds(text: String) -> String {
 /// The text that a file begins with, as far as it can be decoded from its first bytes; what cannot be read is replaced.
 pub fn beginning(bytes: &[u8]) -> String {
     match detect(bytes) {
-        Ok(Coding::Wide { mark, encoding }) => encoding.decode_without_bom_handling(&bytes[mark..]).0.into(),
-        Ok(Coding::Bytes { mark, .. }) => String::from_utf8_lossy(&bytes[mark..]).into(),
+        Ok(Coding::Utf16 { bom_length, encoding }) => encoding
+            .decode_without_bom_handling(&bytes[bom_length..])
+            .0
+            .into(),
+        Ok(Coding::Bytes { bom_length, .. }) => String::from_utf8_lossy(&bytes[bom_length..]).into(),
         Err(_) => String::new(),
     }
 }
 
 fn decode(bytes: &[u8]) -> Result<String, TableError> {
     match detect(bytes)? {
-        Coding::Wide { mark, encoding } => decode_wide(&bytes[mark..], encoding),
-        Coding::Bytes { mark, declared } => {
-            let bytes = &bytes[mark..];
-            let read = narrow(bytes, declared).map(Cow::into_owned);
-            read.map_err(|problem| problem.at(newlines(&bytes[..first_invalid_offset(bytes)]) + 1))
+        Coding::Utf16 { bom_length, encoding } => decode_utf16(&bytes[bom_length..], encoding),
+        Coding::Bytes { bom_length, declared } => {
+            let bytes = &bytes[bom_length..];
+            let read = decode_utf8_or_code_page(bytes, declared).map(Cow::into_owned);
+            read.map_err(|problem| problem.at(count_newlines(&bytes[..first_invalid_offset(bytes)]) + 1))
         }
     }
 }
@@ -111,15 +114,21 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
             SAVE_AS_UTF_8,
         ));
     }
-    if let Some((encoding, mark)) = Encoding::for_bom(start) {
+    if let Some((encoding, bom_length)) = Encoding::for_bom(start) {
         return Ok(if encoding == UTF_8 {
-            Coding::Bytes { mark, declared: None }
+            Coding::Bytes {
+                bom_length,
+                declared: None,
+            }
         } else {
-            Coding::Wide { mark, encoding }
+            Coding::Utf16 { bom_length, encoding }
         });
     }
-    if let Some(encoding) = unmarked_wide(start) {
-        return Ok(Coding::Wide { mark: 0, encoding });
+    if let Some(encoding) = detect_utf16_without_bom(start) {
+        return Ok(Coding::Utf16 {
+            bom_length: 0,
+            encoding,
+        });
     }
     if start.contains(&0) {
         return Err(TableError::new(
@@ -128,12 +137,15 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
         ));
     }
     let declared = declared_code_page(start)?;
-    Ok(Coding::Bytes { mark: 0, declared })
+    Ok(Coding::Bytes {
+        bom_length: 0,
+        declared,
+    })
 }
 
 /// UTF-16 without a mark: at least a quarter of all bytes are 0, and all of them in the same half of their pairs. No other
 /// text has a byte of 0.
-fn unmarked_wide(start: &[u8]) -> Option<&'static Encoding> {
+fn detect_utf16_without_bom(start: &[u8]) -> Option<&'static Encoding> {
     let zeros = |half: usize| {
         start
             .iter()
@@ -191,7 +203,7 @@ const CODE_PAGES: [&Encoding; 14] = [
 ];
 
 /// Decodes bytes that are UTF-8, in the declared code page, or the same in every code page.
-pub(crate) fn narrow<'b>(
+pub(crate) fn decode_utf8_or_code_page<'b>(
     bytes: &'b [u8],
     declared: Option<&'static Encoding>,
 ) -> Result<Cow<'b, str>, TableError> {
@@ -202,7 +214,11 @@ pub(crate) fn narrow<'b>(
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes)?;
         // A control character stands for a byte that the code page does not have.
         let is_unmapped = |c: char| c.is_control() && !c.is_ascii();
-        (!text.contains(is_unmapped)).then(|| (encoding.name(), text))
+        if text.contains(is_unmapped) {
+            None
+        } else {
+            Some(text)
+        }
     };
     if let Some(encoding) = declared {
         let unreadable = || {
@@ -212,9 +228,9 @@ pub(crate) fn narrow<'b>(
             );
             TableError::new(message, SAVE_AS_UTF_8)
         };
-        return read(encoding).map(|(_, text)| text).ok_or_else(unreadable);
+        return read(encoding).ok_or_else(unreadable);
     }
-    let mut readings = CODE_PAGES.into_iter().filter_map(read).map(|(_, text)| text);
+    let mut readings = CODE_PAGES.into_iter().filter_map(read);
     match readings.next() {
         Some(first) if readings.all(|text| text == first) => Ok(first),
         _ => Err(ambiguous_encoding_error(first_invalid_word(bytes))),
@@ -263,7 +279,7 @@ fn first_invalid_word(bytes: &[u8]) -> &[u8] {
     &bytes[start..end]
 }
 
-fn decode_wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, TableError> {
+fn decode_utf16(bytes: &[u8], encoding: &'static Encoding) -> Result<String, TableError> {
     let mut decoder = encoding.new_decoder_without_bom_handling();
     let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
     let mut text = String::with_capacity(room.unwrap_or(bytes.len()));
@@ -272,7 +288,7 @@ fn decode_wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, Tabl
         .0
     {
         DecoderResult::InputEmpty => Ok(text),
-        _ => Err(malformed(encoding).at(newlines(text.as_bytes()) + 1)),
+        _ => Err(malformed(encoding).at(count_newlines(text.as_bytes()) + 1)),
     }
 }
 
@@ -284,6 +300,6 @@ pub(crate) fn malformed(encoding: &'static Encoding) -> TableError {
     TableError::new(message, SAVE_AS_UTF_8)
 }
 
-pub(crate) fn newlines(bytes: &[u8]) -> u64 {
+pub(crate) fn count_newlines(bytes: &[u8]) -> u64 {
     memchr::memchr_iter(b'\n', bytes).count() as u64
 }

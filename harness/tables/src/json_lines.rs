@@ -54,7 +54,7 @@ fn to_field(value: &str) -> Field {
 }
 
 /// Whether a line is blank, a comment, or a fence of Markdown.
-fn is_filler(line: &[u8]) -> bool {
+fn is_ignored_line(line: &[u8]) -> bool {
     matches!(
         line.trim_ascii(),
         [] | [b'#', ..] | [b'/', b'/', ..] | [b'`', b'`', b'`', ..]
@@ -64,7 +64,10 @@ fn is_filler(line: &[u8]) -> bool {
 /// Whether a file whose first bytes are `start` is JSON or JSON Lines.
 pub(crate) fn is_json(start: &[u8]) -> bool {
     let lines = start.split_inclusive(|byte| *byte == b'\n');
-    let skipped: usize = lines.take_while(|line| is_filler(line)).map(<[u8]>::len).sum();
+    let skipped: usize = lines
+        .take_while(|line| is_ignored_line(line))
+        .map(<[u8]>::len)
+        .sum();
     let start = start[skipped..].trim_ascii_start();
     match start.strip_prefix(b"[").map(<[u8]>::trim_ascii_start) {
         None => start.starts_with(b"{"),
@@ -80,7 +83,7 @@ pub(crate) fn is_json(start: &[u8]) -> bool {
     }
 }
 
-/// Reads objects, one a line.
+/// Reads the objects of a JSON array or of JSON Lines, one at a time.
 pub(crate) struct Objects<R> {
     source: R,
     line: u64,
@@ -97,16 +100,9 @@ impl<R: BufRead> Objects<R> {
         }
     }
 
-    /// The entries of the next line that has any, and its number.
+    /// The line number and the entries of the next object; none at the end of the file.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, Vec<(String, Field)>)>, TableError> {
-        if self.line == 0
-            && self
-                .source
-                .fill_buf()
-                .map_err(unreadable)?
-                .trim_ascii_start()
-                .starts_with(b"[")
-        {
+        if self.line == 0 && self.starts_with_array()? {
             self.line = 1;
             self.array = Some(array::Place::Start);
         }
@@ -121,6 +117,16 @@ impl<R: BufRead> Objects<R> {
             return Ok(Some((line, entries)));
         }
 
+        self.next_line_object()
+    }
+
+    fn starts_with_array(&mut self) -> Result<bool, TableError> {
+        let start = self.source.fill_buf().map_err(unreadable)?;
+        Ok(start.trim_ascii_start().starts_with(b"["))
+    }
+
+    /// Like [`Self::next`], for JSON Lines.
+    fn next_line_object(&mut self) -> Result<Option<(u64, Vec<(String, Field)>)>, TableError> {
         let mut line = Vec::new();
         loop {
             line.clear();
@@ -135,7 +141,7 @@ impl<R: BufRead> Objects<R> {
                         .at(self.line),
                 );
             }
-            if !is_filler(&line) {
+            if !is_ignored_line(&line) {
                 break;
             }
         }
@@ -173,7 +179,9 @@ impl Columns {
     /// The keys of the objects in `start`, in order of first appearance, and their columns. `is_truncated` says that
     /// the file is longer than `start`.
     pub(crate) fn of(start: &[u8], is_truncated: bool) -> Result<(Vec<String>, Self), TableError> {
-        let (mut objects, mut names, mut columns) = (Objects::new(start), Vec::new(), Self::default());
+        let mut objects = Objects::new(start);
+        let mut names = Vec::new();
+        let mut columns = Self::default();
         loop {
             match objects.next() {
                 Ok(Some((_, entries))) => {

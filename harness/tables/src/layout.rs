@@ -1,4 +1,7 @@
 //! Finds out from the beginning of a file what separates its fields and in which line its columns are named.
+//!
+//! Spreadsheets often have *title* rows, such as `Sales 2024,,,`, above the *header*, the row of column names. Titles
+//! are skipped, and so is the code fence of a table that was copied from Markdown.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +40,7 @@ struct SampledRow {
 }
 
 impl SampledRow {
-    fn filled(&self) -> usize {
+    fn filled_cell_count(&self) -> usize {
         self.cells.iter().filter(|cell| !cell.is_empty()).count()
     }
 
@@ -69,41 +72,56 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
     };
 
     if let Some(width) = width {
-        let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
-        if let Some(first) = rows
-            .get(usize::from(fence.is_some()))
-            .filter(|row| row.cells.len() < width)
-        {
-            let message = format!(
-                "this row has {} field(s), and `columns` has {width} names",
-                first.cells.len()
-            );
-            return Err(TableError::new(
-                message,
-                "name each column once, and remove any title above the rows",
-            )
-            .at(first.line));
-        }
+        return layout_without_header(start, &rows, separator, width);
+    }
+    layout_with_header(&rows, separator)
+}
 
-        let cells = rows.iter().flat_map(|row| row.cells.iter().map(String::as_str));
-        // In a list of single values, a comma is text unless every row has one.
-        let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
-        return Ok(Layout {
-            separator: if is_list { NO_SEPARATOR } else { separator },
-            line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
-            decimals: Decimals::of(cells, separator),
-            doubtful_title: None,
-            units_line: None,
-        });
+/// The layout of a file whose `width` columns the user has named.
+fn layout_without_header(
+    start: &[u8],
+    rows: &[SampledRow],
+    separator: u8,
+    width: usize,
+) -> Result<Layout, TableError> {
+    let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
+    if let Some(first) = rows
+        .get(usize::from(fence.is_some()))
+        .filter(|row| row.cells.len() < width)
+    {
+        let message = format!(
+            "this row has {} field(s), and `columns` has {width} names",
+            first.cells.len()
+        );
+        return Err(TableError::new(
+            message,
+            "name each column once, and remove any title above the rows",
+        )
+        .at(first.line));
     }
 
-    let width = rows.iter().map(SampledRow::filled).max().unwrap_or(0);
+    let cells = rows.iter().flat_map(|row| row.cells.iter().map(String::as_str));
+    // In a list of single values, a comma is text unless every row has one.
+    let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
+    Ok(Layout {
+        separator: if is_list { NO_SEPARATOR } else { separator },
+        // The rows begin below a code fence or a `sep=` line, if there is one.
+        line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
+        decimals: Decimals::of(cells, separator),
+        doubtful_title: None,
+        units_line: None,
+    })
+}
+
+/// The layout of a file that names its columns in the first row below any titles.
+fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, TableError> {
+    let width = rows.iter().map(SampledRow::filled_cell_count).max().unwrap_or(0);
     // A title stands in the first cell and leaves most of the others empty.
     let is_title = |row: &&SampledRow| {
         row.cells[0].starts_with("```")
-            || (width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty())
+            || (width > 1 && row.filled_cell_count() * 2 <= width && !row.cells[0].is_empty())
     };
-    let Some(header_at) = rows.iter().position(|row| !is_title(&row)) else {
+    let Some(header_index) = rows.iter().position(|row| !is_title(&row)) else {
         return Err(TableError::new(
             "the file is empty",
             "its first row names the columns",
@@ -112,15 +130,17 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
 
     // A short header above values with unquoted separators looks like a title. Rows of JSON or numbers show that it is
     // a header.
-    let doubtful_title = doubtful_title(&rows[..=header_at]);
+    let doubtful_title = doubtful_title(&rows[..=header_index]);
     let is_word = |title: &String| !title.contains(' ');
-    let first_value = match rows[1..=header_at].iter().position(SampledRow::has_json) {
+    let first_data_index = match rows[1..=header_index].iter().position(SampledRow::has_json) {
         Some(index) => Some(index + 1),
-        None if rows[header_at].has_only_numbers() && doubtful_title.as_ref().is_some_and(is_word) => Some(1),
+        None if rows[header_index].has_only_numbers() && doubtful_title.as_ref().is_some_and(is_word) => {
+            Some(1)
+        }
         None => None,
     };
-    if let Some(first_value) = first_value {
-        let header = &rows[first_value - 1];
+    if let Some(first_data_index) = first_data_index {
+        let header = &rows[first_data_index - 1];
         return Ok(Layout {
             separator: if header.cells.len() == 1 {
                 NO_SEPARATOR
@@ -134,7 +154,7 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
         });
     }
 
-    let header = &rows[header_at];
+    let header = &rows[header_index];
     if header.has_only_numbers() {
         return Err(TableError::new(
             "the first row has numbers where the names of the columns are expected",
@@ -143,15 +163,7 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
         .at(header.line));
     }
 
-    let mut units_line = None;
-    if let [first, below @ ..] = &rows[header_at + 1..] {
-        let below: Vec<&[String]> = below.iter().map(|row| &row.cells[..]).collect();
-        if header.cells.len() > 1 && is_row_of_units(&first.cells, &below) {
-            units_line = Some(first.line);
-        }
-    }
-
-    let cells = rows[header_at + 1..]
+    let cells = rows[header_index + 1..]
         .iter()
         .flat_map(|row| row.cells.iter().map(String::as_str));
     Ok(Layout {
@@ -159,8 +171,16 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
         line: header.line,
         decimals: Decimals::of(cells, separator),
         doubtful_title,
-        units_line,
+        units_line: find_units_line(header, &rows[header_index + 1..]),
     })
+}
+
+/// The line of the first of `data_rows`, if it has units, such as `ms`, instead of values.
+fn find_units_line(header: &SampledRow, data_rows: &[SampledRow]) -> Option<u64> {
+    let (first, below) = data_rows.split_first()?;
+    let below: Vec<&[String]> = below.iter().map(|row| &row.cells[..]).collect();
+    let has_units = header.cells.len() > 1 && is_row_of_units(&first.cells, &below);
+    has_units.then_some(first.line)
 }
 
 /// The first of `rows`, which end with the header, if nothing marks it as a title: neither empty cells beside it, as a spreadsheet
@@ -196,8 +216,9 @@ fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<Sampled
         // A separator that is not in the first row and leaves stray quotes probably occurs inside quoted text.
         let is_plausible = rows.first().is_some_and(|row| row.cells.len() > 1)
             || !rows.iter().any(|row| row.has_stray_quote);
-        let score = (is_plausible, separator_score(&rows));
-        if score.1 > 0 && best.as_ref().is_none_or(|(best_score, ..)| score > *best_score) {
+        let consistency = separator_score(&rows);
+        let score = (is_plausible, consistency);
+        if consistency > 0 && best.as_ref().is_none_or(|(best_score, ..)| score > *best_score) {
             best = Some((score, separator, rows));
         }
     }
@@ -262,5 +283,7 @@ fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<Sa
 }
 
 fn without_empty_rows(rows: Vec<SampledRow>) -> Vec<SampledRow> {
-    rows.into_iter().filter(|row| row.filled() > 0).collect()
+    rows.into_iter()
+        .filter(|row| row.filled_cell_count() > 0)
+        .collect()
 }

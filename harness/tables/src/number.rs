@@ -1,12 +1,15 @@
 //! Numbers as spreadsheets write them: `363.0`, `3.63E+02`, `1 234`, `1,234.5` and `1.234,5`.
+//!
+//! Locales disagree on `.` and `,`, so `1.234` has two *readings*: 1234, or a little more than 1. The other numbers of
+//! the table decide: if it also has `1,5`, the comma is decimal and `1.234` is 1234.
 
 /// What a number can mean.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Reading {
-    /// Unambiguous.
-    One(f64),
+    /// The only possible value.
+    Unambiguous(f64),
     /// `1.234` and `1,234`: the first if the mark is a point of decimals, the second if it divides thousands.
-    Either { decimal: f64, thousands: f64 },
+    Ambiguous { decimal: f64, thousands: f64 },
 }
 
 /// The decimal separator of a table.
@@ -24,22 +27,16 @@ pub(crate) enum Decimals {
 impl Decimals {
     /// Infers the decimal separator from the unambiguous numbers of a table, or else from the field `separator`.
     pub(crate) fn of<'c>(cells: impl Iterator<Item = &'c str>, separator: u8) -> Self {
-        let (mut points, mut commas) = (false, false);
-        for cell in cells.filter(|cell| matches!(reading(cell), Some(Reading::One(_)))) {
-            match cell
-                .rfind(['.', ','])
-                .map(|at| (cell.as_bytes()[at], cell.matches(['.', ',']).count()))
-            {
-                // `1.234.567`: the mark divides thousands.
-                Some((mark, count)) if count > 1 && cell.matches(mark as char).count() == count => {
-                    *(if mark == b'.' { &mut commas } else { &mut points }) = true;
-                }
-                Some((b'.', _)) => points = true,
-                Some((_, _)) => commas = true,
+        let mut has_decimal_point = false;
+        let mut has_decimal_comma = false;
+        for cell in cells.filter(|cell| matches!(reading(cell), Some(Reading::Unambiguous(_)))) {
+            match implied_decimal_separator(cell) {
+                Some('.') => has_decimal_point = true,
+                Some(_) => has_decimal_comma = true,
                 None => {}
             }
         }
-        match (points, commas) {
+        match (has_decimal_point, has_decimal_comma) {
             (true, false) => Self::Point,
             (false, true) => Self::Comma,
             (false, false) if separator == b',' => Self::Point,
@@ -51,14 +48,23 @@ impl Decimals {
     /// The value of a number in such a table, if it is certain.
     pub(crate) fn value(self, text: &str, reading: Reading) -> Option<f64> {
         match reading {
-            Reading::One(value) => Some(value),
-            Reading::Either { decimal, thousands } => match (self, text.contains(',')) {
+            Reading::Unambiguous(value) => Some(value),
+            Reading::Ambiguous { decimal, thousands } => match (self, text.contains(',')) {
                 (Self::Unknown, _) | (Self::Semicolons, false) => None,
                 (Self::Comma | Self::Semicolons, true) | (Self::Point, false) => Some(decimal),
                 (Self::Comma, false) | (Self::Point, true) => Some(thousands),
             },
         }
     }
+}
+
+/// The decimal separator that an unambiguous `number` implies; none if it has neither a point nor a comma.
+fn implied_decimal_separator(number: &str) -> Option<char> {
+    let last = number.chars().rfind(|c| matches!(c, '.' | ','))?;
+    let other = if last == '.' { ',' } else { '.' };
+    // In `1.234.567` the point separates thousands, so the comma is decimal.
+    let separates_thousands = number.matches(last).count() > 1 && !number.contains(other);
+    Some(if separates_thousands { other } else { last })
 }
 
 /// What `text` means as a number, if it is one.
@@ -71,9 +77,9 @@ pub(crate) fn reading(text: &str) -> Option<Reading> {
             } else {
                 (comma, point)
             };
-            Some(Reading::Either { decimal, thousands })
+            Some(Reading::Ambiguous { decimal, thousands })
         }
-        (Some(value), _) | (None, Some(value)) => Some(Reading::One(value)),
+        (Some(value), _) | (None, Some(value)) => Some(Reading::Unambiguous(value)),
         (None, None) => None,
     }
 }
@@ -109,26 +115,27 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
 
 /// Removes thousands separators, which must all be the same character and precede groups of three digits.
 fn without_thousands_separators(whole: &str, decimal: char) -> Option<String> {
-    let is_mark = |c: char| match c {
+    let is_separator = |c: char| match c {
         '.' | ',' => c != decimal,
         '\'' | '\u{2019}' => true,
         _ => c.is_whitespace(),
     };
-    let Some(mark) = whole.chars().find(|c| !c.is_ascii_digit()) else {
+    let Some(separator) = whole.chars().find(|c| !c.is_ascii_digit()) else {
         return Some(whole.to_owned());
     };
-    let groups: Vec<&str> = whole.split(mark).collect();
-    let fits = |(index, group): (usize, &&str)| {
-        let length = if index == 0 {
+    let groups: Vec<&str> = whole.split(separator).collect();
+    let is_valid_group = |(index, group): (usize, &&str)| {
+        let has_valid_length = if index == 0 {
             (1..=3).contains(&group.len())
         } else {
             group.len() == 3
         };
-        length && group.bytes().all(|byte| byte.is_ascii_digit())
+        has_valid_length && group.bytes().all(|byte| byte.is_ascii_digit())
     };
     // The point in `0.234` cannot be a thousands separator.
-    let fits = is_mark(mark) && !whole.starts_with('0') && groups.iter().enumerate().all(fits);
-    fits.then(|| groups.concat())
+    let is_well_formed =
+        is_separator(separator) && !whole.starts_with('0') && groups.iter().enumerate().all(is_valid_group);
+    is_well_formed.then(|| groups.concat())
 }
 
 #[cfg(test)]
@@ -157,7 +164,7 @@ mod tests {
             ("1234.567", 1234.567),
         ];
         for (text, value) in cases {
-            assert_eq!(reading(text), Some(Reading::One(value)), "{text}");
+            assert_eq!(reading(text), Some(Reading::Unambiguous(value)), "{text}");
         }
         for text in [
             "", "-", "x", "1 23", "12 34", "1e", "nan", "inf", "1.2.3", "1e999", "0x10", "1,2,3", ".",
@@ -172,7 +179,7 @@ mod tests {
         let either = reading("1.234").unwrap();
         assert_eq!(
             either,
-            Reading::Either {
+            Reading::Ambiguous {
                 decimal: 1.234,
                 thousands: 1234.0
             }

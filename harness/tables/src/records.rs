@@ -1,4 +1,5 @@
-//! Records of separated fields with the lines they begin in, bounded and with every quote closed.
+//! Wraps the `csv` reader to add what it lacks here: the line on which each record begins, a limit on the size of a
+//! record, and an error for a quote that is never closed.
 
 use std::io::{self, BufRead, Read};
 
@@ -8,7 +9,7 @@ use crate::decoded::unreadable;
 use crate::error::TableError;
 
 /// The longest record, in bytes. Without a limit, an unclosed quote would read the rest of the file into memory.
-const MAX_RECORD: usize = 16 << 20;
+const MAX_RECORD_BYTES: usize = 16 << 20;
 
 /// A sentinel appended to the input. It becomes a record of its own unless a quote is still open.
 const END_SENTINEL: &[u8] = b"\x04";
@@ -52,19 +53,12 @@ impl<R: BufRead> Records<R> {
             .unwrap_or(self.reader.get_ref().line);
         match read {
             Ok(true) if record.len() == 1 && &record[0] == END_SENTINEL => Ok(None),
-            Ok(true)
-                if record
-                    .iter()
-                    .next_back()
-                    .is_some_and(|last| last.ends_with(b"\n\x04\n")) =>
-            {
-                Err(open_quote(line))
-            }
+            Ok(true) if has_swallowed_sentinel(record) => Err(unclosed_quote_error(line)),
             Ok(more) => Ok(more.then_some(line)),
             Err(error) => match error.into_kind() {
                 csv::ErrorKind::Io(error) if error.kind() == io::ErrorKind::FileTooLarge => {
                     Err(if self.reader.get_ref().raw.contains(&b'"') {
-                        let mut problem = open_quote(line);
+                        let mut problem = unclosed_quote_error(line);
                         problem.message += ", or is longer than 16 MiB";
                         problem
                     } else {
@@ -90,6 +84,7 @@ impl<R: BufRead> Records<R> {
         loop {
             let mut length = 0;
             if bytes.next_if_eq(&b'"').is_some() {
+                // Counts up to the closing quote. A doubled quote stands for one byte of the field.
                 while bytes
                     .next()
                     .is_some_and(|byte| byte != b'"' || bytes.next_if_eq(&b'"').is_some())
@@ -113,7 +108,15 @@ pub(crate) fn trimmed(field: &[u8], quoted: usize) -> &[u8] {
     }
 }
 
-fn open_quote(line: u64) -> TableError {
+/// Whether the last field ends with the line of [`END_SENTINEL`], because its quote was still open at the end of the file.
+fn has_swallowed_sentinel(record: &ByteRecord) -> bool {
+    record
+        .iter()
+        .next_back()
+        .is_some_and(|last| last.ends_with(b"\n\x04\n"))
+}
+
+fn unclosed_quote_error(line: u64) -> TableError {
     TableError::new(
         "the row that begins here has a quote that is not closed",
         "close it, and write a quote inside of quotes twice: `\"\"`",
@@ -147,7 +150,7 @@ impl<R: BufRead> Read for Lines<R> {
             self.end.drain(..length);
             return Ok(length);
         }
-        let room = MAX_RECORD - self.raw.len();
+        let room = MAX_RECORD_BYTES - self.raw.len();
         if room == 0 {
             return Err(io::ErrorKind::FileTooLarge.into());
         }

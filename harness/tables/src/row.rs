@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use csv::ByteRecord;
 use encoding_rs::Encoding;
 
-use crate::encoding::narrow;
+use crate::encoding::decode_utf8_or_code_page;
 use crate::error::{TableError, quoted};
 use crate::number::{Decimals, Reading, reading};
 use crate::records::trimmed;
@@ -80,7 +80,8 @@ impl<'t> Record<'t> {
     }
 
     fn decode(&self, column: usize, bytes: &'t [u8]) -> Result<Cow<'t, str>, TableError> {
-        narrow(bytes, self.declared).map_err(|problem| self.problem(column, problem.message, problem.help))
+        decode_utf8_or_code_page(bytes, self.declared)
+            .map_err(|problem| self.problem(column, problem.message, problem.help))
     }
 
     /// The number in a field.
@@ -108,16 +109,18 @@ impl<'t> Record<'t> {
     /// If the field is not such a number.
     pub fn count(&self, column: usize) -> Result<u64, TableError> {
         let bytes = self.bytes(column);
+        // The common case: plain digits, of which 18 cannot overflow.
         if (1..=18).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_digit) {
             return Ok(bytes
                 .iter()
                 .fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')));
         }
         let text = self.decode(column, bytes)?;
+        // From 2^53 on, an `f64` no longer holds every whole number.
         let is_count = |value: &f64| *value >= 0.0 && value.fract() == 0.0 && *value < 2_f64.powi(53);
         // An ambiguous separator is taken to separate thousands, because a count has no decimals.
         let value = reading(&text).and_then(|reading| match (self.decimals.value(&text, reading), reading) {
-            (None, Reading::Either { thousands, .. }) => Some(thousands),
+            (None, Reading::Ambiguous { thousands, .. }) => Some(thousands),
             (value, _) => value,
         });
         match value.filter(is_count) {
@@ -144,7 +147,7 @@ impl<'t> Record<'t> {
 
 fn describe_readings(reading: Reading) -> String {
     match reading {
-        Reading::One(value) => value.to_string(),
-        Reading::Either { decimal, thousands } => format!("{thousands} or {decimal}"),
+        Reading::Unambiguous(value) => value.to_string(),
+        Reading::Ambiguous { decimal, thousands } => format!("{thousands} or {decimal}"),
     }
 }

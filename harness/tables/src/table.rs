@@ -10,7 +10,7 @@ use encoding_rs::Encoding;
 
 use crate::annotations::Annotations;
 use crate::decoded::{Source, decoded, unreadable};
-use crate::encoding::narrow;
+use crate::encoding::decode_utf8_or_code_page;
 use crate::error::{TableError, quoted};
 use crate::json_lines::{Columns, MAX_LINE, Objects, is_json};
 use crate::layout::layout;
@@ -25,7 +25,7 @@ const LAYOUT_SAMPLE_BYTES: u64 = 256 << 10;
 const MAX_COLUMNS: usize = 16_384;
 
 /// The most columns that a message lists.
-const MAX_LISTED: usize = 20;
+const MAX_LISTED_COLUMNS: usize = 20;
 
 /// A table: fields separated by `,`, `;`, tab or `|` below a row of names, or JSON Lines.
 ///
@@ -94,7 +94,7 @@ impl Table {
         name: Option<&str>,
         columns: &[String],
     ) -> Result<Self, TableError> {
-        let table = Self::begin(source, name, columns).map_err(|problem| problem.of(name))?;
+        let table = Self::read_header(source, name, columns).map_err(|problem| problem.of(name))?;
         if table.headers.len() > MAX_COLUMNS {
             let message = format!("the table has more than {MAX_COLUMNS} columns");
             return Err(TableError::new(message, "leave out those that are not used").of(name));
@@ -102,7 +102,8 @@ impl Table {
         Ok(table)
     }
 
-    fn begin(
+    /// Detects the encoding and format from the start of the file, and reads up to the first row of data.
+    fn read_header(
         source: impl Read + Send + 'static,
         name: Option<&str>,
         columns: &[String],
@@ -137,6 +138,7 @@ impl Table {
                     "remove `columns`",
                 ));
             }
+            // Extends the sample to the end of its last line, so that an object on that line is complete.
             let mut last_line = source.by_ref().take(MAX_LINE);
             last_line.read_until(b'\n', &mut start).map_err(unreadable)?;
             let (headers, columns) = Columns::of(&start, is_truncated)?;
@@ -160,7 +162,7 @@ impl Table {
             return Ok(table(columns.to_vec(), layout.decimals, Rows::Separated(records)));
         }
 
-        let name = |cell| match narrow(cell, declared) {
+        let name = |cell| match decode_utf8_or_code_page(cell, declared) {
             Ok(name) => Ok(name.trim().to_owned()),
             Err(problem) => Err(problem.at(layout.line)),
         };
@@ -193,20 +195,20 @@ impl Table {
     /// # Errors
     /// If several columns match the name.
     pub fn optional(&self, name: &str) -> Result<Option<usize>, TableError> {
-        let named = |is_meant: &dyn Fn(&str) -> bool| {
+        let columns_where = |is_match: &dyn Fn(&str) -> bool| {
             let headers = self.headers.iter().enumerate();
-            let meant = headers.filter(|(_, header)| is_meant(header));
-            meant.map(|(column, _)| column).collect::<Vec<_>>()
+            let matching = headers.filter(|(_, header)| is_match(header));
+            matching.map(|(column, _)| column).collect::<Vec<_>>()
         };
-        let letters = |text: &str| text.chars().filter(|c| c.is_alphanumeric()).collect::<String>();
+        let alphanumerics = |text: &str| text.chars().filter(|c| c.is_alphanumeric()).collect::<String>();
         let lower = |text: &str| text.trim().to_lowercase();
-        let (wanted, wanted_letters) = (lower(name), letters(&lower(name)));
-        let mut found = named(&|header| header == name);
+        let (wanted, wanted_letters) = (lower(name), alphanumerics(&lower(name)));
+        let mut found = columns_where(&|header| header == name);
         if found.is_empty() {
-            found = named(&|header| lower(header) == wanted);
+            found = columns_where(&|header| lower(header) == wanted);
         }
         if found.is_empty() && !wanted_letters.is_empty() {
-            found = named(&|header| letters(&lower(header)) == wanted_letters);
+            found = columns_where(&|header| alphanumerics(&lower(header)) == wanted_letters);
         }
         match found.as_slice() {
             [] => Ok(None),
@@ -227,7 +229,7 @@ impl Table {
             let named_headers = self.headers.iter().filter(|header| !header.is_empty());
             let mut listed: Vec<String> = named_headers
                 .clone()
-                .take(MAX_LISTED)
+                .take(MAX_LISTED_COLUMNS)
                 .map(|header| quoted(header))
                 .collect();
             match named_headers.count() - listed.len() {
@@ -242,12 +244,12 @@ impl Table {
     /// Reads the next row; none after the last.
     ///
     /// # Errors
-    /// If the row is not of the form, or the file cannot be read further.
+    /// If the row is malformed, or the file cannot be read further.
     pub fn advance(&mut self) -> Result<Option<Record<'_>>, TableError> {
         if self.ended {
             return Ok(None);
         }
-        let line = self.next_line();
+        let line = self.read_record();
         self.ended = !matches!(line, Ok(Some(_)));
         let line = line.map_err(|problem| problem.of(self.file.as_deref()))?;
         Ok(line.map(|line| Record {
@@ -261,7 +263,8 @@ impl Table {
         }))
     }
 
-    fn next_line(&mut self) -> Result<Option<u64>, TableError> {
+    /// Reads the next row into `self.record`, and returns its line number.
+    fn read_record(&mut self) -> Result<Option<u64>, TableError> {
         match &mut self.rows {
             Rows::Objects(objects, columns) => {
                 let Some((line, entries)) = objects.next()? else {

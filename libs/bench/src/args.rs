@@ -166,8 +166,9 @@ impl Args {
                 args.filters.push(word);
                 continue;
             }
-            let (typed, joined) = match word.split_once('=') {
+            let (typed, inline_value) = match word.split_once('=') {
                 Some((flag, value)) => (flag, Some(value.to_owned())),
+                // An unstable option with its value attached, such as `-Zunstable-options`, is ignored.
                 None if word.len() > 2 && word.starts_with("-Z") => continue,
                 None => (word.as_str(), None),
             };
@@ -175,12 +176,12 @@ impl Args {
             let long = alias.map_or(typed, |(_, long)| long);
             let known = FLAGS.iter().find(|(flag, _)| *flag == long);
             let &(flag, kind) = known.ok_or(format!("unknown flag `{typed}`"))?;
-            if matches!(kind, Value::None) && joined.is_none() {
+            if matches!(kind, Value::None) && inline_value.is_none() {
                 args.flags.push((flag, String::new()));
                 continue;
             }
             // Cargo appends `--bench`, which must not stand in for a missing value.
-            let value = joined.or_else(|| words.next().filter(|next| !next.starts_with("--")));
+            let value = inline_value.or_else(|| words.next().filter(|next| !next.starts_with("--")));
             let value = value.ok_or(format!("{flag} needs a value"))?;
             if let Some(expected) = kind.expected(&value) {
                 return Err(format!("{flag} takes {expected}, not `{value}`"));
@@ -211,7 +212,8 @@ impl Args {
         !self.has("--ignored") && self.matches(name)
     }
 
-    /// Whether they select a slow one. Measuring it takes a filter or a flag; a test or a list always includes it.
+    /// Whether the slow benchmark `name` is selected. It is measured only if a filter or a flag asks for it, but tested
+    /// and listed like any other.
     pub(crate) fn selects_slow(&self, name: &str) -> bool {
         let wanted = !self.filters.is_empty() || self.has("--ignored") || self.has("--include-ignored");
         self.matches(name) && (wanted || !self.measures() || self.has("--list"))

@@ -103,18 +103,25 @@ fn options(args: &Args) -> Vec<String> {
     if !args.measures() {
         return vec!["--test".to_owned()];
     }
-    let valued = |flag: &str, passed: &str| Some(format!("{passed}={}", args.value::<String>(flag)?));
-    let bare = |flag: &str| args.has(flag).then(|| flag.to_owned());
+    let forward_with_value =
+        |flag: &str, new_name: &str| Some(format!("{new_name}={}", args.value::<String>(flag)?));
+    let forward_switch = |flag: &str| args.has(flag).then(|| flag.to_owned());
     let mut options = vec!["--bench".to_owned()];
-    options.extend(FORWARDED_FLAGS.iter().filter_map(|flag| valued(flag, flag)));
-    options.extend(bare("--verbose").or_else(|| bare("--quiet")));
-    options.extend(bare("--quick").filter(|_| !args.has("--sample-size")));
+    options.extend(
+        FORWARDED_FLAGS
+            .iter()
+            .filter_map(|flag| forward_with_value(flag, flag)),
+    );
+    options.extend(forward_switch("--verbose").or_else(|| forward_switch("--quiet")));
+    if !args.has("--sample-size") {
+        options.extend(forward_switch("--quick"));
+    }
     options.extend(
         // With `--baseline`, criterion panics on a benchmark that is newer than the baseline.
-        valued("--baseline", "--baseline-lenient")
-            .or_else(|| valued("--baseline-lenient", "--baseline-lenient"))
-            .or_else(|| valued("--save-baseline", "--save-baseline"))
-            .or_else(|| bare("--discard-baseline")),
+        forward_with_value("--baseline", "--baseline-lenient")
+            .or_else(|| forward_with_value("--baseline-lenient", "--baseline-lenient"))
+            .or_else(|| forward_with_value("--save-baseline", "--save-baseline"))
+            .or_else(|| forward_switch("--discard-baseline")),
     );
     options
 }

@@ -73,11 +73,10 @@ fn covers(entry: &str, host: &str, port: u16) -> bool {
         return ip.is_some_and(|ip| range.contains(&ip));
     }
     // The colons of a bare IPv6 address separate no port.
-    let name = match entry
-        .rsplit_once(':')
-        .filter(|_| entry.parse::<IpAddr>().is_err())
-    {
-        Some((name, only)) if only.parse() == Ok(port) => unbracketed(name),
+    let is_bare_address = entry.parse::<IpAddr>().is_ok();
+    let name = match entry.rsplit_once(':') {
+        Some(_) if is_bare_address => entry,
+        Some((name, entry_port)) if entry_port.parse() == Ok(port) => unbracketed(name),
         Some(_) => return false,
         None => entry,
     };

@@ -2,8 +2,11 @@
 //! overhead.
 //!
 //! It takes its measurements one number at a time. A measurement more than three standard deviations off is used
-//! nevertheless, because the load of a layer does jump: the state's variance is raised until the measurement is plausible.
+//! nevertheless, because the load does jump: the state's variance is raised until the measurement is plausible.
 //! Rejecting it would blind the filter for seconds after a real jump.
+//!
+//! The notation is the usual one: `x` is the state, here `[log rate, trend]`, `p` its covariance, `z` a measurement,
+//! and `h` the row that maps the state to a measurement. The *innovation* is the measurement minus its prediction.
 
 /// Squared standardised innovation above which a measurement is an outlier: three standard deviations.
 const OUTLIER_THRESHOLD: f64 = 9.0;
@@ -103,6 +106,7 @@ impl LoadFilter {
     /// Records the arrivals of one interval. `length` is in seconds and above 0.
     pub fn observe(&mut self, arrivals: u64, length: f64) {
         let count = arrivals as f64;
+        // An empty interval counts as half an arrival, because zero has no logarithm.
         let z = (count.max(0.5) / length).ln();
         let Some(estimate) = &mut self.estimate else {
             // The variance after a single count.
@@ -116,7 +120,8 @@ impl LoadFilter {
         predict(estimate);
         let mean = (estimate.x[0].exp() * length).max(0.5);
         let noise = self.dispersion.max(1.0) / count.max(1.0);
-        if !estimate.update(z, [1.0, 0.0], noise) {
+        let is_outlier = estimate.update(z, [1.0, 0.0], noise);
+        if !is_outlier {
             let scatter = (count - mean) * (count - mean) / mean;
             self.dispersion += Self::DISPERSION_WEIGHT * (scatter.min(10.0) - self.dispersion);
         }
@@ -152,6 +157,7 @@ impl Default for LoadFilter {
     }
 }
 
+/// Advances the estimate by one interval.
 fn predict(estimate: &mut Estimate) {
     let damping = LoadFilter::TREND_DAMPING;
     let [level, trend] = estimate.x;

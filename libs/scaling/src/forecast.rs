@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// Keeps service times above zero, because policies divide by them.
+const MIN_SERVICE_SECONDS: f64 = 1e-5;
+
 /// How long a task takes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ServiceTime {
@@ -29,12 +32,15 @@ impl LoadForecast {
     /// hundredth of a millisecond.
     pub(crate) fn service(&self, at: Duration) -> (f64, f64) {
         let Some(service) = self.service else {
-            return (1e-5, 0.0);
+            return (MIN_SERVICE_SECONDS, 0.0);
         };
         let factor = self
             .drift
             .filter(|(from, _)| at >= *from)
             .map_or(1.0, |(_, factor)| factor);
-        ((service.mean.as_secs_f64() * factor).max(1e-5), service.variation)
+        (
+            (service.mean.as_secs_f64() * factor).max(MIN_SERVICE_SECONDS),
+            service.variation,
+        )
     }
 }

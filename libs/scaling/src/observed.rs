@@ -1,4 +1,6 @@
 //! Estimates the arrival rate and service time of a layer, for model-based policies.
+//!
+//! A *layer* is a queue of tasks with its workers. A *report* gives its arrivals and completions during one interval.
 
 use std::time::Duration;
 
@@ -77,20 +79,21 @@ impl Estimator {
         self.last_report = Some(now);
     }
 
-    /// The share of an interval's service times that can be typical of the layer; usually 1.
+    /// The factor by which to scale down an interval's service times, so that a rare long task does not distort the
+    /// estimate; usually 1.
     ///
-    /// By Little's law, rate times service time is at most the number of tasks in the layer. So if a call of minutes ends and
-    /// few tasks are left, it was an exception among brief ones.
+    /// By Little's law, rate times service time is at most the number of tasks in the layer. So if a task that took
+    /// minutes ends and few tasks are left, it was an exception among brief ones.
     fn plausible_share(&self, signal: &Signal, interval: &Interval) -> f64 {
         let Some(reading) = signal.reading else {
             return 1.0;
         };
         let completions = interval.completions as f64;
         let tasks = reading.visible as f64 + reading.in_flight as f64 + completions;
-        let longest_mean =
+        let max_mean_service =
             (Self::TASKS_MARGIN * tasks / self.load.rate(0, 0.0)).max(self.service.service(0.0));
-        let (busy, most_busy) = (interval.busy.as_secs_f64(), longest_mean * completions);
-        if busy > most_busy { most_busy / busy } else { 1.0 }
+        let (busy, max_busy) = (interval.busy.as_secs_f64(), max_mean_service * completions);
+        if busy > max_busy { max_busy / busy } else { 1.0 }
     }
 
     /// Expected tasks per second after `steps` intervals, limited by the rates of the last minute.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{Decision, LoadForecast, Policy, Rules, Scaler, Signal, policy};
 
-/// What the policies of a panel decided on one signal.
+/// What the policies of a [`PolicySet`] decided on one signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decisions {
     /// The decision that is carried out.
@@ -45,7 +45,7 @@ impl PolicySet {
         }
     }
 
-    /// See [`Policy::start`]. Shadows start where the driving policy does.
+    /// See [`Policy::start`]. Shadows start where the active policy does.
     pub fn start(&mut self, previous: Option<u32>) -> Decisions {
         let active = self.active.start(previous);
         let shadows = self

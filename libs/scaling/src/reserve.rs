@@ -1,7 +1,8 @@
-//! Remembers the work of the last surge for a while after it ended.
+//! Remembers how much capacity the last *surge*, a sudden jump of the arrival rate, kept busy.
 //!
-//! A sudden surge is always served late for as long as sets take to start. Load that jumped once is likely to jump
-//! again, and only sets that are already there help then.
+//! A surge is served late for as long as new *sets* (units of scaling, such as pods) take to start. Load that jumped
+//! once is likely to jump again, and only sets that are already running help then. *Work* is measured in busy slots,
+//! each of which runs one task at a time: 100 tasks a second of 50 ms each are a work of 5.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Detects whether tasks wait for sets, or for something that more sets would not fix: a host whose CPUs are all busy,
 //! a slow store.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
+//! layer counts its waiting and running tasks.
 
 use crate::Interval;
 
@@ -31,8 +34,10 @@ impl Saturation {
             return;
         }
         let Some(interval) = interval else { return };
-        // The first report also covers the time before. Sets that have just become ready had less time.
-        let sets = ready.min(std::mem::replace(&mut self.sets, ready));
+        // Counts only the sets that were already ready at the previous report. This skips the first report under
+        // backlog, which also covers time without one.
+        let sets = ready.min(self.sets);
+        self.sets = ready;
         if sets > 0 {
             self.busy = self.busy * Self::DECAY + interval.busy.as_secs_f64();
             self.capacity = self.capacity * Self::DECAY + f64::from(sets) * interval.length.as_secs_f64();

@@ -1,4 +1,6 @@
 //! Limits how fast a policy removes sets: late, in steps, and to zero only after a long time without work.
+//!
+//! A *set* is the unit of scaling, such as a pod.
 
 use std::time::Duration;
 
@@ -34,8 +36,8 @@ impl ScaleDown {
             self.last_busy = Some(now);
         }
 
-        let highest = self.needed.add(now, needed, window);
-        if highest >= wanted {
+        let peak_needed = self.needed.add(now, needed, window);
+        if peak_needed >= wanted {
             return needed.max(wanted);
         }
         if self
@@ -48,7 +50,9 @@ impl ScaleDown {
         let idle = self
             .last_busy
             .is_some_and(|last| now.since(last) >= Self::IDLE_TIMEOUT);
-        let next = highest.max(wanted / 2).max(u32::from(!idle));
+        // The last set stays until the idle timeout.
+        let min_sets = u32::from(!idle);
+        let next = peak_needed.max(wanted / 2).max(min_sets);
         if next < wanted {
             self.last_down = Some(now);
         }

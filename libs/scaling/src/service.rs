@@ -4,6 +4,8 @@
 //! Logarithms, because the error of a mean is proportional to it. On a plain scale an estimate that is ten times too high
 //! would take its own correction for noise, and a few tasks are enough to get there: one exponential service time in 800 is
 //! 6.7 times the mean. On a logarithmic scale the noise does not depend on the estimate.
+//!
+//! A *layer* is a queue of tasks with its workers.
 
 /// The estimate of a positive number, from the means of samples.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -95,7 +97,8 @@ impl ServiceFilter {
     /// Service time and overhead before anything is known, and their standard deviations as multiples.
     const INITIAL: [(f64, f64); 2] = [(0.050, 1.0), (0.010, 3.0)];
     /// Shortest service time and overhead.
-    const FLOOR: [f64; 2] = [0.000_1, 0.000_01];
+    const MIN_SERVICE: f64 = 0.000_1;
+    const MIN_OVERHEAD: f64 = 0.000_01;
     /// Tasks over which the variation is averaged.
     const VARIATION_WINDOW: u64 = 300;
     /// The weight, in tasks, of the prior that service times are exponential.
@@ -125,8 +128,8 @@ impl ServiceFilter {
         }
 
         let count = completions.count as f64;
-        let service = (completions.busy / count).max(Self::FLOOR[0]);
-        let overhead = ((completions.unqueued - completions.busy) / count).max(Self::FLOOR[1]);
+        let service = (completions.busy / count).max(Self::MIN_SERVICE);
+        let overhead = ((completions.unqueued - completions.busy) / count).max(Self::MIN_OVERHEAD);
         let is_outlier = self.service.update(service, completions.count, self.variation);
         if !is_outlier {
             // Compared with the estimated mean: the mean of a few tasks would hide half of their variation.
@@ -143,7 +146,7 @@ impl ServiceFilter {
 
     /// Service time with this many standard deviations added.
     pub fn service(&self, deviations: f64) -> f64 {
-        self.service.value(deviations).max(Self::FLOOR[0])
+        self.service.value(deviations).max(Self::MIN_SERVICE)
     }
 
     /// Whether the estimates are based on more than the prior.
@@ -158,7 +161,7 @@ impl ServiceFilter {
 
     /// A task's latency apart from waiting and service.
     pub fn overhead(&self) -> f64 {
-        self.overhead.value(0.0).max(Self::FLOOR[1])
+        self.overhead.value(0.0).max(Self::MIN_OVERHEAD)
     }
 
     /// Squared coefficient of variation of the service times.

@@ -1,4 +1,7 @@
 //! Detects a jump of the arrival rate between two reports, with a cumulative sum (Page, Biometrika 41, 1954).
+//!
+//! A *report* gives the statistics of one interval, and the rate filter learns only from reports. Arrivals are counted
+//! more often, so this test notices a jump, or *surge*, sooner. A *set* is the unit of scaling, such as a pod.
 
 use std::time::Duration;
 
@@ -50,8 +53,8 @@ impl Surge {
         self.count += arrivals as f64;
         // A few tasks at once would otherwise be an enormous rate. Slow starts cause such clumps, by stalling the scheduler,
         // and the sets for one would come long after it.
-        let shortest = (start_delay / 4).clamp(interval / 4, interval);
-        let elapsed = now.since(*self.jump_at.get_or_insert(last)).max(shortest);
+        let min_elapsed = (start_delay / 4).clamp(interval / 4, interval);
+        let elapsed = now.since(*self.jump_at.get_or_insert(last)).max(min_elapsed);
         // A count that crosses a threshold is biased upwards, so half a standard deviation is taken off.
         let rate = (self.count - self.count.sqrt() / 2.0) / elapsed.as_secs_f64();
         (self.log_likelihood > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)

@@ -134,6 +134,7 @@ impl Running {
     }
 
     fn ask(&mut self, request: &str, timeout: Duration) -> Result<Option<String>, String> {
+        // While an earlier request is pending, nothing is sent, and its response is polled without waiting.
         let timeout = if self.sent.is_none() {
             if self
                 .requests

@@ -7,6 +7,13 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+// Positions of fields in `/proc/PID/stat`, counted from 0 after the process name.
+const STAT_PARENT: usize = 1;
+const STAT_SESSION: usize = 3;
+const STAT_USER_TIME: usize = 11;
+const STAT_CHILDREN_USER_TIME: usize = 13;
+const STAT_START_TIME: usize = 19;
+
 /// A snapshot of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
@@ -49,8 +56,9 @@ impl Process {
         ids_in("/proc").filter_map(Self::read).collect()
     }
 
-    /// At least `root` and its descendants, at a cost that other processes do not raise (proc_tid_children(5)). It may miss a
-    /// process whose sibling is exiting, so it suits samples but not signals.
+    /// `root` and its descendants, found without scanning all processes (proc_tid_children(5)); every process if the
+    /// kernel cannot list children. It may miss a process whose sibling is exiting, so use it for measuring, not for
+    /// signalling.
     pub fn family(root: u32) -> Vec<Self> {
         if !std::path::Path::new("/proc/thread-self/children").exists() {
             return Self::all();
@@ -99,9 +107,9 @@ impl Process {
         Some(Self {
             id,
             state: fields.first()?.chars().next()?,
-            parent: number(1)? as u32,
-            session: number(3)? as u32,
-            started: number(19)?,
+            parent: number(STAT_PARENT)? as u32,
+            session: number(STAT_SESSION)? as u32,
+            started: number(STAT_START_TIME)?,
             thread: id,
         })
     }
@@ -144,7 +152,7 @@ impl Process {
                 .filter_map(|field| field.parse::<u64>().ok())
                 .sum::<u64>()
         };
-        [11, 13].map(|from| Duration::from_millis(10 * ticks(from)))
+        [STAT_USER_TIME, STAT_CHILDREN_USER_TIME].map(|from| Duration::from_millis(10 * ticks(from)))
     }
 
     /// Its command line, not sanitised; empty if it is gone.

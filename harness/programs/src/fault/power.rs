@@ -1,10 +1,14 @@
-//! The proof of a power loss, and what each file lost.
+//! Confirms that a simulated power loss happened, and records what each file lost.
+//!
+//! A power loss kills the program and rolls its disk back to a *crash state*: what a real disk could hold afterwards.
+//! It may have a *trigger*, a disk call to wait for, such as the third sync. The trigger *strikes* if that call comes
+//! in time, and *misses* otherwise.
 
 use std::time::Duration;
 
 use tally_core::{DataState, FaultError, Moment, PowerLoss};
 use tally_disk::{Loss, OnExt4};
-use tally_history::{CrashTrace, Effect, FileLoss};
+use tally_history::{Aftermath, CrashTrace, Effect, FileLoss};
 
 use super::{EFFECT_TIMEOUT, ProgramFault, Victim};
 use crate::crash::sanitize;
@@ -27,32 +31,34 @@ impl ProgramFault<'_> {
             },
             tree: Vec::new(),
         });
-        self.hit = victims.collect();
+        self.victims = victims.collect();
         self.injection.selector.among.join(", ")
     }
 
     pub(super) fn confirm_power_loss(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
+        // A trigger during recovery belongs to a second power loss, which `recover` awaits. The first loss is
+        // immediate.
         if power.trigger.is_some() && !power.strikes_during(Moment::Recovery) {
-            return self.until_struck(power);
+            return self.await_trigger(power);
         }
-        let evidence = self.until_lost(power)?;
+        let evidence = self.await_crash_state(power)?;
         Ok(self.injection.effect(evidence))
     }
 
     /// Waits for the call at which the power fails, and for the loss.
-    pub(super) fn until_struck(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
+    pub(super) fn await_trigger(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
         let trigger = power.trigger.as_ref().ok_or("it waits for no call")?;
         let limit = self.injection.duration + trigger.within + EFFECT_TIMEOUT;
         let views = self.await_victims("struck", limit, |before, now| {
             now.power.strikes > before.power.strikes || now.power.misses > before.power.misses
         })?;
         // Of several victims, the first may have been struck much earlier.
-        let at = if self.hit.len() == 1 {
+        let at = if self.victims.len() == 1 {
             self.injection.cx.now()
         } else {
             self.instructed_at
         };
-        for (Victim { label, before, .. }, now) in self.hit.iter().zip(views) {
+        for (Victim { label, before, .. }, now) in self.victims.iter().zip(views) {
             if now.power.strikes == before.power.strikes {
                 return Err(FaultError(format!(
                     "`{label}` did not reach {trigger} within {:?}: it made {} such call(s)",
@@ -62,20 +68,20 @@ impl ProgramFault<'_> {
         }
         Ok(Effect {
             at,
-            evidence: format!("at {trigger}: {}", self.until_lost(power)?),
+            evidence: format!("at {trigger}: {}", self.await_crash_state(power)?),
         })
     }
 
     /// Waits until every victim is gone and its disk is in its crash state. Losing nothing is valid evidence too: the program
     /// synced all its writes.
-    fn until_lost(&mut self, power: &PowerLoss) -> Result<String, FaultError> {
+    fn await_crash_state(&mut self, power: &PowerLoss) -> Result<String, FaultError> {
         let views = self.await_victims("killed", ROLL_BACK_TIMEOUT, |before, now| {
             now.kills > before.kills
         })?;
-        let is_kill = power.state.data == DataState::Cached;
+        let is_only_kill = power.state.data == DataState::Cached;
         let mut evidence = Vec::new();
-        for (victim, now) in self.hit.iter_mut().zip(views) {
-            let gone = Self::gone(victim, &now)?;
+        for (victim, now) in self.victims.iter_mut().zip(views) {
+            let gone = Self::prove_gone(victim, &now)?;
             let Victim {
                 label, before, tree, ..
             } = victim;
@@ -87,7 +93,7 @@ impl ProgramFault<'_> {
             let loss = (**reported)
                 .as_ref()
                 .map_err(|error| format!("the disk of `{label}` was not rolled back: {error}"))?;
-            if !is_kill && loss.written + loss.names == 0 && loss.struck.is_none() {
+            if !is_only_kill && loss.written + loss.names == 0 && loss.struck.is_none() {
                 return Err(FaultError(format!(
                     "`{label}` had written nothing to its folder, so this was only a kill"
                 )));
@@ -105,29 +111,11 @@ impl ProgramFault<'_> {
             } else {
                 gone
             });
-            if !is_kill {
-                evidence.push(describe(loss));
+            if !is_only_kill {
+                evidence.push(describe_loss(loss));
             }
 
-            self.aftermath.traces.push(CrashTrace {
-                node: label.clone(),
-                calls: loss
-                    .calls
-                    .iter()
-                    .map(|(call, fate)| (sanitize(call), fate.clone()))
-                    .collect(),
-                beyond_ext4: Vec::from_iter(loss.on_ext4.reason_to_avoid().map(str::to_owned)),
-                seen_on_ext4: Some(loss.on_ext4 == OnExt4::Observed),
-                may_have_missed_syncs: loss.may_have_missed_syncs,
-            });
-            self.aftermath
-                .files
-                .extend(loss.damage.iter().map(|damage| FileLoss {
-                    node: label.clone(),
-                    path: sanitize(&damage.path),
-                    bytes: damage.bytes,
-                    detail: sanitize(&damage.detail),
-                }));
+            record_loss(&mut self.aftermath, label, loss);
 
             // A second loss, during recovery, is counted from here.
             before.kills += 1;
@@ -138,7 +126,28 @@ impl ProgramFault<'_> {
     }
 }
 
-fn describe(
+/// Records the disk calls before the power loss of the instance `label`, and the damage to its files.
+fn record_loss(aftermath: &mut Aftermath, label: &str, loss: &Loss) {
+    aftermath.traces.push(CrashTrace {
+        node: label.to_owned(),
+        calls: loss
+            .calls
+            .iter()
+            .map(|(call, fate)| (sanitize(call), fate.clone()))
+            .collect(),
+        beyond_ext4: Vec::from_iter(loss.on_ext4.reason_to_avoid().map(str::to_owned)),
+        seen_on_ext4: Some(loss.on_ext4 == OnExt4::Observed),
+        may_have_missed_syncs: loss.may_have_missed_syncs,
+    });
+    aftermath.files.extend(loss.damage.iter().map(|damage| FileLoss {
+        node: label.to_owned(),
+        path: sanitize(&damage.path),
+        bytes: damage.bytes,
+        detail: sanitize(&damage.detail),
+    }));
+}
+
+fn describe_loss(
     Loss {
         written,
         bytes,

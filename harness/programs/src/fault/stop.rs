@@ -1,4 +1,4 @@
-//! The proof of a graceful shutdown, and the turns of a rolling restart.
+//! Confirms that the victims of a fault have shut down, and runs a rolling restart, which stops them one at a time.
 
 use std::time::Instant;
 
@@ -6,21 +6,24 @@ use tally_core::{Fault as _, FaultError, Stop, sleep_until};
 use tally_history::Shutdown;
 
 use super::{EFFECT_TIMEOUT, ProgramFault};
+use crate::programs::ShutdownView;
 
 impl ProgramFault<'_> {
     /// Waits until every victim is gone, and returns how each ended.
-    pub(super) fn until_stopped(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
+    pub(super) fn await_shutdown(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
         let views = self.await_victims("stopped", stop.grace + EFFECT_TIMEOUT, |before, now| {
             now.kills > before.kills
         })?;
         let mut evidence = Vec::new();
-        for (victim, now) in self.hit.iter().zip(views) {
+        for (victim, now) in self.victims.iter().zip(views) {
             let label = &victim.label;
             let signal = stop.signal.name();
-            Self::gone(victim, &now)?;
+            Self::prove_gone(victim, &now)?;
             // The recorded shutdown belongs to this fault only if no other kill came in between.
-            let shutdown = now.shutdown.filter(|(kills, ..)| *kills == victim.before.kills);
-            let (_, took, killed) =
+            let shutdown = now
+                .shutdown
+                .filter(|shutdown| shutdown.kills_before == victim.before.kills);
+            let ShutdownView { took, killed, .. } =
                 shutdown.ok_or_else(|| format!("another fault killed `{label}` before it had shut down"))?;
             evidence.push(if killed {
                 format!("`{label}` still ran {took:.1?} after {signal}, and was killed")
@@ -48,9 +51,9 @@ impl ProgramFault<'_> {
     }
 
     /// Stops each waiting victim once the one before is ready again. One that does not come back halts the restart.
-    pub(super) fn roll(&mut self, stop: Stop) -> Result<(), FaultError> {
+    pub(super) fn continue_rolling_restart(&mut self, stop: Stop) -> Result<(), FaultError> {
         for mut next in std::mem::take(&mut self.waiting) {
-            self.until_back()?;
+            self.await_running_again()?;
             self.interim_evidence = vec![self.confirm_recovery()?.evidence];
             let cx = self.injection.cx;
             sleep_until(Instant::now() + stop.rolling.unwrap_or_default(), &|| {
@@ -64,9 +67,9 @@ impl ProgramFault<'_> {
             }
             next.before = self.programs.view(next.index);
             next.tree = self.programs.tree(next.index);
-            self.hit = vec![next];
+            self.victims = vec![next];
             self.instruct()?;
-            let stopped = self.until_stopped(stop)?;
+            let stopped = self.await_shutdown(stop)?;
             self.interim_evidence.extend(stopped);
         }
         Ok(())

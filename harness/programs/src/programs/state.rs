@@ -119,23 +119,33 @@ pub(crate) struct View {
     pub(crate) pauses: u32,
     pub(crate) resumes: u32,
     /// How many limits on its memory were set.
-    pub(crate) limits: u32,
-    /// The value of `limits` when it last exceeded a memory limit; 0 if it never has.
-    pub(crate) exceeded: u32,
+    pub(crate) memory_limits_set: u32,
+    /// The value of `memory_limits_set` when it last exceeded a memory limit; 0 if it never has.
+    pub(crate) exceeded_limit_number: u32,
     /// The bytes of memory that it used when it exceeded that limit.
-    pub(crate) held: u64,
+    pub(crate) bytes_when_exceeded: u64,
     /// How often its disk was healed, and how many calls it had hit the last time.
     pub(crate) disk_heals: u32,
     pub(crate) disk_hits: u64,
     pub(crate) power: PowerView,
-    /// Its last graceful shutdown: `(kills before it, its duration, whether the program had to be killed)`.
-    pub(crate) shutdown: Option<(u32, Duration, bool)>,
+    /// Its last graceful shutdown.
+    pub(crate) shutdown: Option<ShutdownView>,
     /// Processes that the last pause stopped.
-    pub(crate) stopped: usize,
+    pub(crate) paused_processes: usize,
     /// Its port was still open after the last kill.
-    pub(crate) is_open: bool,
+    pub(crate) is_port_open: bool,
     /// The id and command line of each process that could not be ended.
-    pub(crate) left: Vec<(u32, String)>,
+    pub(crate) leftover_processes: Vec<(u32, String)>,
+}
+
+/// A graceful shutdown of an instance.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShutdownView {
+    /// The value of [`View::kills`] before the shutdown.
+    pub(crate) kills_before: u32,
+    pub(crate) took: Duration,
+    /// Whether the program outlasted its grace period and had to be killed.
+    pub(crate) killed: bool,
 }
 
 /// The power losses of an instance.
@@ -143,14 +153,20 @@ pub(crate) struct View {
 pub(crate) struct PowerView {
     /// What each power loss discarded, or why it failed. The plan limits their number.
     pub(crate) losses: Vec<Arc<Result<Loss, String>>>,
-    /// How many triggers have struck, and how many have not.
+    /// How many power losses waited for a certain disk call, and saw it in time.
     pub(crate) strikes: u32,
+    /// How many power losses waited for their call in vain.
     pub(crate) misses: u32,
-    /// The calls that the last trigger to miss had counted.
+    /// How many matching calls the program had made at the last miss.
     pub(crate) calls: u32,
 }
 
 impl View {
+    /// How often the driver has exited without a disk fault to explain it.
+    pub(super) fn unexplained_driver_exits(&self) -> u32 {
+        self.driver_exits.get(&false).map_or(0, |(_, _, count)| *count)
+    }
+
     pub(super) fn on_event(&mut self, event: Event) {
         match event {
             Event::Started(process) => {
@@ -167,18 +183,18 @@ impl View {
                 let (_, _, count) = self.driver_exits.entry(on_faulty_disk).or_insert((how, lines, 0));
                 *count += 1;
             }
-            Event::Killed(how, is_open) => {
+            Event::Killed(how, is_port_open) => {
                 self.kills += 1;
                 self.killed_at = Some(Instant::now());
-                self.is_open = is_open;
+                self.is_port_open = is_port_open;
                 self.phase = Phase::Killed;
                 self.process = None;
                 self.ended = Some(how);
             }
-            Event::Limited => self.limits += 1,
+            Event::Limited => self.memory_limits_set += 1,
             Event::Exceeded(bytes) => {
-                self.exceeded = self.limits;
-                self.held = bytes;
+                self.exceeded_limit_number = self.memory_limits_set;
+                self.bytes_when_exceeded = bytes;
             }
             Event::DiskHealed(hits) => {
                 self.disk_heals += 1;
@@ -195,22 +211,28 @@ impl View {
                 self.power.misses += 1;
                 self.power.calls = calls;
             }
-            Event::ShutDown(took, killed) => self.shutdown = Some((self.kills, took, killed)),
-            Event::Paused(stopped) => {
+            Event::ShutDown(took, killed) => {
+                self.shutdown = Some(ShutdownView {
+                    kills_before: self.kills,
+                    took,
+                    killed,
+                });
+            }
+            Event::Paused(paused_processes) => {
                 self.pauses += 1;
-                self.stopped = stopped;
+                self.paused_processes = paused_processes;
                 self.phase = Phase::Paused;
             }
             Event::Resumed => {
                 self.resumes += 1;
                 self.phase = Phase::Running;
             }
-            Event::Left(processes) => self.left = processes,
+            Event::Left(processes) => self.leftover_processes = processes,
         }
     }
 
     /// The supervisor itself failed or was killed.
-    pub(super) fn lose(&mut self, how: &str) {
+    pub(super) fn on_supervisor_lost(&mut self, how: &str) {
         let reason = format!("its supervisor is gone ({how}), and it was ended for that");
         if self.phase == Phase::Starting {
             self.refused = Some(reason.clone());

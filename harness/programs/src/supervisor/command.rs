@@ -1,4 +1,7 @@
 //! Supervises a command fault: starts it, checks whether it is in effect, and ends it in time or when Tally is gone.
+//!
+//! The user gives up to three commands: `do` starts the fault, `undo` ends it, and `proof` *holds* (exits with 0) while
+//! the fault is in effect.
 
 use std::io::{self, PipeReader, Read as _};
 use std::path::Path;
@@ -53,7 +56,7 @@ pub(super) async fn supervise(
         log,
     };
 
-    report(&FaultNotice::Before(supervisor.holds().await));
+    report(&FaultNotice::Before(supervisor.proof_holds().await));
     if instructions.recv().await.is_none() {
         return Ok(());
     }
@@ -66,7 +69,7 @@ pub(super) async fn supervise(
     }
 
     let over = supervisor.end().await;
-    caught_up(&supervisor.reader, &supervisor.log).finish_output();
+    drain_pipe_into_log(&supervisor.reader, &supervisor.log).finish_output();
     report(&over);
     Ok(())
 }
@@ -75,12 +78,12 @@ pub(super) async fn supervise(
 fn copy_to_log(from: &PipeReader, log: &Mutex<Log>) {
     let mut pipe = [PollFd::new(from, PollFlags::IN)];
     while retry_on_intr(|| poll(&mut pipe, None)).is_ok() && pipe[0].revents().contains(PollFlags::IN) {
-        drop(caught_up(from, log));
+        drop(drain_pipe_into_log(from, log));
     }
 }
 
 /// The log, with everything that was written to the pipe until now. The pipe is read only under the lock.
-fn caught_up<'a>(mut from: &PipeReader, log: &'a Mutex<Log>) -> MutexGuard<'a, Log> {
+fn drain_pipe_into_log<'a>(mut from: &PipeReader, log: &'a Mutex<Log>) -> MutexGuard<'a, Log> {
     let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
     let mut waiting = vec![0; ioctl_fionread(from).unwrap_or(0) as usize];
     if from.read_exact(&mut waiting).is_ok() {
@@ -107,15 +110,15 @@ impl Supervisor<'_> {
     }
 
     /// Whether `proof` confirms the fault; none without one.
-    async fn holds(&self) -> Option<bool> {
+    async fn proof_holds(&self) -> Option<bool> {
         let proof = self.job.proof.as_ref()?;
         Some(self.run(proof).await.is_ok_and(|status| status.success()))
     }
 
     /// Runs `proof` until its result is `wanted`; false on timeout, none if there is no proof.
-    async fn until_holds(&self, wanted: bool) -> Option<bool> {
+    async fn await_proof(&self, wanted: bool) -> Option<bool> {
         let poller = Poller::new(PROOF_TIMEOUT, POLL_INTERVAL);
-        while self.holds().await? != wanted {
+        while self.proof_holds().await? != wanted {
             if !poller.again_async().await {
                 return Some(false);
             }
@@ -124,31 +127,34 @@ impl Supervisor<'_> {
     }
 
     /// What a command wrote last, as the end of a sentence.
-    fn last_line(&self) -> String {
-        let mut log = caught_up(&self.reader, &self.log);
+    fn last_output_suffix(&self) -> String {
+        let mut log = drain_pipe_into_log(&self.reader, &self.log);
         log.finish_output();
         let last = log.last_lines().pop();
         last.map_or_else(String::new, |line| format!(": {line}"))
     }
 
-    /// Starts the fault and waits for its duration.
-    async fn inject(&self, until: Instant) {
-        let begun = match self.spawn(&self.job.begin) {
-            Ok(mut begun) => {
+    /// Runs `do`, and returns whether `proof` confirmed the fault in time; none if there is no `proof`.
+    async fn run_do(&self) -> Result<Option<bool>, String> {
+        match self.spawn(&self.job.begin) {
+            Ok(mut child) => {
                 tokio::select! {
-                    status = begun.wait() => match status {
-                        Ok(status) if status.success() => Ok(self.until_holds(true).await),
+                    status = child.wait() => match status {
+                        Ok(status) if status.success() => Ok(self.await_proof(true).await),
                         Ok(status) => Err(describe_exit(status)),
                         Err(error) => Err(error.to_string()),
                     },
                     // The command may keep running for the whole fault.
-                    seen = self.until_holds(true) => Ok(seen),
+                    seen = self.await_proof(true) => Ok(seen),
                 }
             }
             Err(error) => Err(error.to_string()),
-        };
+        }
+    }
 
-        match begun {
+    /// Starts the fault and waits for its duration.
+    async fn inject(&self, until: Instant) {
+        match self.run_do().await {
             Ok(None) => report(&FaultNotice::Began(None)),
             Ok(Some(true)) => report(&FaultNotice::Began(Some(
                 "`proof` holds, and did not before".to_owned(),
@@ -156,15 +162,20 @@ impl Supervisor<'_> {
             Ok(Some(false)) => {
                 let message = format!(
                     "`proof` did not hold within {PROOF_TIMEOUT:?}{}",
-                    self.last_line()
+                    self.last_output_suffix()
                 );
                 return report(&FaultNotice::Failed(message));
             }
-            Err(why) => return report(&FaultNotice::Failed(format!("`do`: {why}{}", self.last_line()))),
+            Err(why) => {
+                return report(&FaultNotice::Failed(format!(
+                    "`do`: {why}{}",
+                    self.last_output_suffix()
+                )));
+            }
         }
 
         sleep_until(until).await;
-        if self.holds().await == Some(false) {
+        if self.proof_holds().await == Some(false) {
             report(&FaultNotice::Failed(
                 "`proof` did not hold until the end".to_owned(),
             ));
@@ -195,11 +206,11 @@ impl Supervisor<'_> {
                 Err(why) => Some(why),
             };
             if let Some(why) = why {
-                return FaultNotice::Failed(format!("`undo`, twice: {why}{}", self.last_line()));
+                return FaultNotice::Failed(format!("`undo`, twice: {why}{}", self.last_output_suffix()));
             }
         }
 
-        match self.until_holds(false).await {
+        match self.await_proof(false).await {
             None => FaultNotice::Over("`undo` succeeded".to_owned()),
             Some(true) => FaultNotice::Over("`proof` does not hold any more".to_owned()),
             Some(false) => FaultNotice::Outlasted(PROOF_TIMEOUT),

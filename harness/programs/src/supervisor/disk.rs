@@ -1,5 +1,9 @@
 //! The disk of a program that a fault will hit. The supervisor serves it, so that it survives restarts of the program and ends with
 //! the supervisor.
+//!
+//! A power loss either happens at once, or is *armed*: it waits for its trigger, a certain disk call, and *strikes*
+//! when the program makes that call. This module also decides whether a disk fault explains an exit of the program,
+//! which is then restarted instead of being reported as crashed.
 
 use std::path::Path;
 use std::process::{Child, Command};
@@ -36,11 +40,11 @@ pub(super) struct ProgramDisk {
     /// The process has met a disk fault, and has not been ready since. It may still be shutting down.
     is_impaired: bool,
     /// The disk loses power as soon as the program is gone.
-    loses_power: Option<Outage>,
+    outage_in_progress: Option<Outage>,
     /// A power loss that waits for its call, and until when.
     armed: Option<(Outage, Instant)>,
     /// A power loss that is armed when the program next starts.
-    at_start: Option<Outage>,
+    outage_at_next_start: Option<Outage>,
     /// Notified when the awaited call comes.
     pub(super) struck: Arc<Notify>,
 }
@@ -67,7 +71,7 @@ impl ProgramDisk {
         }
         Ok(Self {
             disk,
-            at_start: config.power.startup.clone(),
+            outage_at_next_start: config.power.startup.clone(),
             ..Self::default()
         })
     }
@@ -91,7 +95,7 @@ impl ProgramDisk {
         self.disk.as_ref()?.take_interference()
     }
 
-    pub(super) fn enter(&mut self, moment: Option<Moment>) {
+    pub(super) fn set_moment(&mut self, moment: Option<Moment>) {
         self.moment = moment;
         if let Some(disk) = &self.disk {
             disk.enter(moment);
@@ -103,13 +107,13 @@ impl ProgramDisk {
     pub(super) fn program_is_ready(&mut self, start: u32) {
         self.is_impaired = false;
         if start == self.starts && matches!(self.moment, Some(Moment::Startup | Moment::Recovery)) {
-            self.enter(self.has_load.then_some(Moment::Load));
+            self.set_moment(self.has_load.then_some(Moment::Load));
         }
     }
 
     pub(super) fn load_begins(&mut self) {
         self.has_load = true;
-        self.enter(Some(Moment::Load));
+        self.set_moment(Some(Moment::Load));
     }
 
     pub(super) fn inject(&mut self, fault: DiskFault, until: Instant) {
@@ -136,9 +140,10 @@ impl ProgramDisk {
         if self.armed.as_ref().is_some_and(|(_, until)| now >= *until) {
             self.disarm();
         }
-        let (outage, _) = self
-            .armed
-            .take_if(|_| self.disk.as_ref().is_some_and(Disk::is_struck))?;
+        if self.armed.is_none() || !self.disk.as_ref().is_some_and(Disk::is_struck) {
+            return None;
+        }
+        let (outage, _) = self.armed.take()?;
         report(&Event::Struck);
         Some(self.cut_power(outage))
     }
@@ -147,7 +152,7 @@ impl ProgramDisk {
     pub(super) fn heal(&mut self, now: Instant) {
         self.end_fault(now);
         self.disarm();
-        if self.at_start.take().is_some() {
+        if self.outage_at_next_start.take().is_some() {
             report(&Event::Missed(0));
         }
     }
@@ -189,7 +194,8 @@ impl ProgramDisk {
             return None;
         }
         if outage.power.strikes_during(Moment::Recovery) {
-            self.at_start = Some(Outage {
+            // The power fails twice: now, and with another seed while the program recovers from this first loss.
+            self.outage_at_next_start = Some(Outage {
                 seed: !outage.seed,
                 ..outage.clone()
             });
@@ -201,16 +207,17 @@ impl ProgramDisk {
     pub(super) fn program_starts(&mut self) {
         self.starts += 1;
         self.is_impaired = false;
-        self.enter(match self.starts {
+        self.set_moment(match self.starts {
             1 => Some(Moment::Startup),
             _ => self.has_load.then_some(Moment::Recovery),
         });
 
-        if let Some(outage) = self.at_start.take() {
+        if let Some(outage) = self.outage_at_next_start.take() {
             self.arm(outage);
         }
     }
 
+    /// Makes the disk wait for the trigger of `outage`, unless an earlier trigger has struck and is not handled yet.
     fn arm(&mut self, outage: Outage) {
         self.disarm();
         if let (Some(disk), Some(trigger), None) = (&self.disk, outage.power.trigger.clone(), &self.armed) {
@@ -229,25 +236,26 @@ impl ProgramDisk {
         }
     }
 
+    /// Makes syncs hang in preparation for the kill, and returns how long the program is to stay down.
     fn cut_power(&mut self, outage: Outage) -> Duration {
         self.disarm();
         if let Some(disk) = &self.disk {
             disk.set_power(Power::Failing);
             std::thread::sleep(SYNC_HANG_TIME);
         }
-        self.loses_power.insert(outage).down
+        self.outage_in_progress.insert(outage).down
     }
 
     /// To be called after SIGKILL: a process cannot exit while its sync hangs.
     pub(super) fn program_is_killed(&self) {
-        if let (Some(disk), true) = (&self.disk, self.loses_power.is_some()) {
+        if let (Some(disk), true) = (&self.disk, self.outage_in_progress.is_some()) {
             disk.set_power(Power::Off);
         }
     }
 
     /// To be called when no process of the program is left.
     pub(super) fn program_is_gone(&mut self) {
-        if let (Some(disk), Some(outage)) = (&self.disk, self.loses_power.take()) {
+        if let (Some(disk), Some(outage)) = (&self.disk, self.outage_in_progress.take()) {
             report(&Event::PowerLost(
                 disk.lose_power(outage.power.state, outage.seed)
                     .map_err(|error| error.to_string()),

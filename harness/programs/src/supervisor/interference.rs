@@ -1,4 +1,7 @@
 //! Records how Tally's disk has interfered with a program, for the verdict of its trial.
+//!
+//! *Interference* is behaviour that the program met on Tally's fault-injecting disk and would not have met on a real
+//! one, such as a setuid file that grants no privileges. A failure may then not be the program's fault.
 
 use std::io;
 use std::path::Path;

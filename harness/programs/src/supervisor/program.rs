@@ -235,7 +235,7 @@ impl Supervisor {
             (Some(Instruction::Ready(start)), _) => self.disk.program_is_ready(start),
             (Some(Instruction::Load), _) => self.disk.load_begins(),
             (None, goal) => {
-                self.disk.enter(Some(Moment::Shutdown));
+                self.disk.set_moment(Some(Moment::Shutdown));
                 self.tree.signal(Signal::TERM);
                 if matches!(goal, Goal::Pause { .. }) {
                     self.tree.signal(Signal::CONT);
@@ -255,7 +255,7 @@ impl Supervisor {
             }
             (Some(Instruction::Stop(stop, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.log.note(&format!("sending {}", stop.signal.name()));
-                self.disk.enter(Some(Moment::Shutdown));
+                self.disk.set_moment(Some(Moment::Shutdown));
                 self.goal = Goal::Stop(Stopping::begin(
                     stop,
                     Duration::from_millis(millis),
@@ -321,9 +321,9 @@ impl Supervisor {
 
     /// When to check the program again if no event comes first.
     fn due(&self) -> Option<Instant> {
-        let fails = self.exit.is_some_and(|exit| !exit.success());
+        let main_process_failed = self.exit.is_some_and(|exit| !exit.success());
         match self.goal {
-            Goal::Run if fails => Some(Instant::now() + POLL_INTERVAL),
+            Goal::Run if main_process_failed => Some(Instant::now() + POLL_INTERVAL),
             Goal::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
             Goal::Run | Goal::Exited => None,
             Goal::Stop(stopping) => Some(stopping.until),
@@ -342,15 +342,7 @@ impl Supervisor {
     fn reconcile(&mut self) -> bool {
         self.note_interference();
         self.report_driver_exits();
-        let is_empty = self.tree.reap(|process, status| {
-            if self
-                .main_process
-                .take_if(|main_process| *main_process == process)
-                .is_some()
-            {
-                self.exit = Some(status);
-            }
-        });
+        let is_tree_empty = self.reap();
 
         let now = Instant::now();
         if let Some(down) = self.disk.poll(now) {
@@ -362,7 +354,7 @@ impl Supervisor {
 
         let goal = self.goal;
         match goal {
-            Goal::Run | Goal::Pause { .. } if self.is_over(is_empty) => {}
+            Goal::Run | Goal::Pause { .. } if self.handle_own_exit(is_tree_empty) => {}
             // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
             Goal::Pause { until, is_reported }
                 if now >= until && (is_reported || now >= until + KILL_TIMEOUT) =>
@@ -385,7 +377,7 @@ impl Supervisor {
             }
             Goal::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
             Goal::Stop(mut stopping) => {
-                self.goal = if stopping.is_over(&self.tree, self.main_process, is_empty, now) {
+                self.goal = if stopping.is_over(&self.tree, self.main_process, is_tree_empty, now) {
                     Goal::Down {
                         until: now + stopping.down,
                         is_reported: false,
@@ -394,13 +386,9 @@ impl Supervisor {
                     Goal::Stop(stopping)
                 };
             }
-            Goal::Down { until, is_reported } if is_empty => {
+            Goal::Down { until, is_reported } if is_tree_empty => {
                 if !is_reported {
-                    self.disk.program_is_gone();
-                    self.note_interference();
-                    let exit = self.exit.map_or_else(String::new, describe_exit);
-                    self.log.note(&format!("killed ({exit})"));
-                    report(&Event::Killed(exit, self.config.port.is_some_and(port::is_open)));
+                    self.report_killed();
                     self.goal = Goal::Down {
                         until,
                         is_reported: true,
@@ -411,7 +399,7 @@ impl Supervisor {
                 }
             }
             Goal::Down { .. } => self.tree.signal(Signal::KILL),
-            Goal::End { .. } if is_empty => return true,
+            Goal::End { .. } if is_tree_empty => return true,
             Goal::End { until } if now >= until + KILL_TIMEOUT => {
                 report(&Event::Left(super::describe(&self.tree.processes())));
                 return true;
@@ -420,6 +408,25 @@ impl Supervisor {
             Goal::Run | Goal::Pause { .. } | Goal::Exited | Goal::End { .. } => {}
         }
         false
+    }
+
+    /// Reaps exited processes, keeping the status of the main one. Returns whether no process is left.
+    fn reap(&mut self) -> bool {
+        self.tree.reap(|process, status| {
+            if self.main_process == Some(process) {
+                self.main_process = None;
+                self.exit = Some(status);
+            }
+        })
+    }
+
+    /// Completes a power loss, if there is one, and reports that all processes of the killed program are gone.
+    fn report_killed(&mut self) {
+        self.disk.program_is_gone();
+        self.note_interference();
+        let exit = self.exit.map_or_else(String::new, describe_exit);
+        self.log.note(&format!("killed ({exit})"));
+        report(&Event::Killed(exit, self.config.port.is_some_and(port::is_open)));
     }
 
     /// Kills all processes of the program if they exceed the memory limit, as the kernel does with a full control group.
@@ -440,13 +447,13 @@ impl Supervisor {
         }
     }
 
-    /// Whether the program ended by itself. If the first process exits successfully while others run, it has daemonised; if it
-    /// fails, the others are ended too, as with systemd.
-    fn is_over(&mut self, is_empty: bool) -> bool {
+    /// Returns whether the program ended by itself, and reports that once no process is left. If the main process exits
+    /// successfully while others run, it has daemonised; if it fails, the others are killed, as with systemd.
+    fn handle_own_exit(&mut self, is_tree_empty: bool) -> bool {
         let Some(exit) = self.exit else {
             return false;
         };
-        if !is_empty {
+        if !is_tree_empty {
             if !exit.success() {
                 self.tree.signal(Signal::KILL);
             }

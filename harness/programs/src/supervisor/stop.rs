@@ -42,7 +42,7 @@ impl Stopping {
         }
     }
 
-    /// Ends the shutdown at the crash that was aimed at it.
+    /// Reports the end of a shutdown that a power loss has interrupted.
     pub(super) fn cut_short(self, now: Instant) {
         report(&Event::ShutDown(now - self.begun, false));
     }
@@ -52,15 +52,16 @@ impl Stopping {
         &mut self,
         tree: &ProcessTree,
         main_process: Option<u32>,
-        is_empty: bool,
+        is_tree_empty: bool,
         now: Instant,
     ) -> bool {
-        if is_empty || now >= self.until {
-            report(&Event::ShutDown(now - self.begun, !is_empty));
+        if is_tree_empty || now >= self.until {
+            report(&Event::ShutDown(now - self.begun, !is_tree_empty));
             return true;
         }
         // The server has daemonised, or was started by a shell that did not pass the signal on.
-        if main_process.is_none() && !std::mem::replace(&mut self.has_signalled_all, true) {
+        if main_process.is_none() && !self.has_signalled_all {
+            self.has_signalled_all = true;
             tree.signal(self.signal);
         }
         false

@@ -1,4 +1,6 @@
 //! The resource `cpu` of a layer: how busy its sets are, as metrics-server would report it.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use std::time::Duration;
 
@@ -43,6 +45,7 @@ impl Cpu {
         }
     }
 
+    /// Adds the busy time of a signal to the current window, and takes a sample when the window is full.
     pub(super) fn record(&mut self, signal: &Signal) {
         // An unusable report is ignored: without new ones the sample grows old, and the controller reports that.
         let Ok(Some(interval)) = signal.usable_interval() else {

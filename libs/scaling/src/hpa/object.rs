@@ -1,4 +1,4 @@
-//! The `spec` of a HorizontalPodAutoscaler object, as its API server has it, for the model.
+//! Converts the JSON `spec` of a HorizontalPodAutoscaler, as the API server returns it, into the types of the model.
 
 use std::time::Duration;
 
@@ -222,11 +222,14 @@ impl MetricSpec {
             .name
             .as_ref()
             .or(source.metric.as_ref().map(|metric| &metric.name))?;
-        let of = source
+        let container_suffix = source
             .container
             .as_ref()
             .map(|container| format!(" of {container}"));
-        Some((format!("{name}{}", of.unwrap_or_default()), &source.amount))
+        Some((
+            format!("{name}{}", container_suffix.unwrap_or_default()),
+            &source.amount,
+        ))
     }
 }
 

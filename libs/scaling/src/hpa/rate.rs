@@ -1,4 +1,5 @@
-//! Limits on the size of a step.
+//! Limits how many replicas the HorizontalPodAutoscaler adds or removes in one step. The rules depend on whether its
+//! spec has a `behavior` field.
 
 use tally_base::Instant;
 

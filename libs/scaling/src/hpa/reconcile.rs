@@ -1,4 +1,5 @@
-//! One reconcile: what the target should be scaled to, and why.
+//! One *reconcile*, or pass of the HorizontalPodAutoscaler: decides how many replicas its target should have, and
+//! records the reasons as status conditions.
 
 use tally_base::Instant;
 
@@ -85,7 +86,7 @@ pub fn reconcile(
         outcome.desired = spec.min;
     } else {
         let proposals = propose(metrics, scale, &spec.calculation());
-        outcome.desired = by_metrics(spec, state, now, current, &proposals);
+        outcome.desired = replicas_from_metrics(spec, state, now, current, &proposals);
         if current == 0 && scaled_to_zero && proposals.is_ok() {
             outcome.desired = outcome.desired.max(spec.min);
         }
@@ -106,7 +107,7 @@ const fn can_scale_from_zero(spec: &Spec, scaled_to_zero: bool, has_podless_metr
 }
 
 /// The metrics' proposal, stabilised and rate-limited; the current size if they are unusable.
-fn by_metrics(
+fn replicas_from_metrics(
     spec: &Spec,
     state: &mut State,
     now: Instant,
@@ -138,12 +139,12 @@ fn by_metrics(
         }
     };
 
-    let able = if stable == proposal {
+    let able_to_scale_reason = if stable == proposal {
         Reason::ReadyForNewScale
     } else {
         stabilization_reason
     };
-    conditions.set(ConditionType::AbleToScale, true, able);
+    conditions.set(ConditionType::AbleToScale, true, able_to_scale_reason);
     conditions.set(
         ConditionType::ScalingLimited,
         limited.replicas != stable,

@@ -1,4 +1,7 @@
-//! `clairvoyant` and `static-optimum` know the plan in advance. They are bounds, not deployable policies.
+//! `clairvoyant` and `static-optimum` know the *plan*, the experiment's schedule of load, in advance. They cannot be
+//! deployed, and serve as references for the other policies.
+//!
+//! A *set* is the unit of scaling, such as a pod. The *lead* time is how far ahead a set must be requested.
 
 use std::time::Duration;
 
@@ -60,7 +63,7 @@ pub struct Clairvoyant {
     forecast: LoadForecast,
     needs: Vec<u32>,
     /// When the plan began.
-    origin: Option<Instant>,
+    plan_start: Option<Instant>,
     wanted: u32,
 }
 
@@ -69,7 +72,7 @@ impl Clairvoyant {
     pub fn new(rules: Rules, forecast: LoadForecast) -> Self {
         Self {
             needs: needs(&rules, &forecast),
-            origin: None,
+            plan_start: None,
             wanted: rules.min(),
             forecast,
             rules,
@@ -77,7 +80,7 @@ impl Clairvoyant {
     }
 
     /// The first interval in which tasks come.
-    fn first(&self) -> Option<usize> {
+    fn first_busy_interval(&self) -> Option<usize> {
         self.forecast.arrivals.iter().position(|count| *count > 0)
     }
 
@@ -96,8 +99,8 @@ impl Clairvoyant {
     fn sets_to_drain(&self, elapsed: Duration, lead: Duration, backlog: u64, ready: u32) -> u32 {
         let (service, _) = self.forecast.service(elapsed);
         let rate = self.rate(elapsed);
-        let left = (rate - f64::from(ready) / service) * lead.as_secs_f64();
-        let waiting = backlog as f64 - f64::from(ready) + left;
+        let backlog_growth = (rate - f64::from(ready) / service) * lead.as_secs_f64();
+        let waiting = backlog as f64 - f64::from(ready) + backlog_growth;
         if waiting <= 0.0 {
             return 0;
         }
@@ -125,8 +128,8 @@ impl Policy for Clairvoyant {
     }
 
     fn start(&mut self, previous: Option<u32>) -> Decision {
-        self.origin = None;
-        let first = self.first().map_or_else(
+        self.plan_start = None;
+        let first = self.first_busy_interval().map_or_else(
             || self.rules.min(),
             |first| self.peak_need(self.forecast.bucket * first as u32, self.rules.interval),
         );
@@ -138,13 +141,13 @@ impl Policy for Clairvoyant {
     }
 
     fn decide(&mut self, signal: &Signal) -> Decision {
-        let Some(first) = self.first() else {
+        let Some(first) = self.first_busy_interval() else {
             return Decision::hold(self.wanted, "there is no load forecast");
         };
-        if self.origin.is_none() && signal.arrivals > 0 {
-            self.origin = Some(signal.now - self.forecast.bucket * first as u32);
+        if self.plan_start.is_none() && signal.arrivals > 0 {
+            self.plan_start = Some(signal.now - self.forecast.bucket * first as u32);
         }
-        let Some(origin) = self.origin else {
+        let Some(plan_start) = self.plan_start else {
             return Decision::new(self.wanted, "the plan has not begun".to_owned());
         };
 
@@ -153,15 +156,15 @@ impl Policy for Clairvoyant {
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
 
-        let elapsed = signal.now.since(origin);
+        let elapsed = signal.now.since(plan_start);
         let lead = signal
             .start_delay
             .unwrap_or(self.rules.interval)
             .saturating_add(self.forecast.bucket);
         let soon = self.peak_need(elapsed, lead);
         let needed = soon.max(self.sets_to_drain(elapsed, lead, backlog, signal.ready));
-        let hold = self.peak_need(elapsed, lead.saturating_mul(2));
-        let wanted = self.wanted.min(hold).max(needed);
+        let worth_keeping = self.peak_need(elapsed, lead.saturating_mul(2));
+        let wanted = self.wanted.min(worth_keeping).max(needed);
         self.wanted = self.rules.clamp(u64::from(wanted));
 
         Decision::new(

@@ -7,8 +7,13 @@
 //! u = u0 + lambda S / c          R = d + S / (1 - u)
 //! ```
 //!
+//! Here u is the utilization, u0 the background utilization, lambda the task rate, S the service time, c the number of
+//! sets, R the mean response time and d a fixed overhead.
+//!
 //! Sets of a layer share one queue, so the model overstates waiting, and it means nothing at u >= 1. That is why it is only
 //! a baseline.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use crate::observed::Estimator;
 use crate::scale_down::ScaleDown;
@@ -18,7 +23,7 @@ use crate::{Decision, Interval, Policy, Rules, Signal};
 #[derive(Clone, Debug)]
 pub struct Dc2Ps {
     rules: Rules,
-    /// For the interval and its checks; its filters are not used.
+    /// Only validates the reports and detects missing ones; its estimates are not used.
     estimator: Estimator,
     filter: Filter,
     /// Tasks per second in the newest interval.
@@ -120,7 +125,9 @@ impl Policy for Dc2Ps {
 /// The extended Kalman filter over (u0, d, S).
 #[derive(Clone, Debug)]
 struct Filter {
+    /// The state: background utilization, overhead and service time.
     x: [f64; 3],
+    /// The covariance of the state.
     p: [[f64; 3]; 3],
 }
 
@@ -160,28 +167,30 @@ impl Filter {
         for i in 0..3 {
             self.p[i][i] += (Self::DRIFT * self.x[i]).powi(2) + 1e-12;
         }
-        let share = rate / sets;
+        let rate_per_set = rate / sets;
         let (u, _) = self.predict(rate, sets);
         let noise = Self::NOISE * utilization * utilization + 1e-6;
-        self.update(utilization - u, [1.0, 0.0, share], noise);
+        self.update(utilization - u, [1.0, 0.0, rate_per_set], noise);
         if let Some(response) = response {
             let (u, r) = self.predict(rate, sets);
             let idle = 1.0 - u.min(Self::UTILIZATION_CAP);
             let slope = self.x[2] / (idle * idle);
-            let h = [slope, 1.0, 1.0 / idle + share * slope];
+            let h = [slope, 1.0, 1.0 / idle + rate_per_set * slope];
             self.update(response - r, h, Self::NOISE * response * response + 1e-9);
         }
     }
 
+    /// Applies one measurement. `innovation` is the measured minus the predicted value, `h` the gradient of the
+    /// prediction with respect to the state, and `noise` the variance of the measurement.
     fn update(&mut self, innovation: f64, h: [f64; 3], noise: f64) {
         let dot = |row: &[f64; 3]| row.iter().zip(&h).map(|(a, b)| a * b).sum::<f64>();
         let ph = [dot(&self.p[0]), dot(&self.p[1]), dot(&self.p[2])];
-        let expected = dot(&ph) + noise;
+        let innovation_variance = dot(&ph) + noise;
         let before = self.p;
         for i in 0..3 {
-            self.x[i] = (self.x[i] + ph[i] / expected * innovation).max(Self::FLOOR[i]);
+            self.x[i] = (self.x[i] + ph[i] / innovation_variance * innovation).max(Self::FLOOR[i]);
             for j in 0..3 {
-                self.p[i][j] = before[i][j] - ph[i] * ph[j] / expected;
+                self.p[i][j] = before[i][j] - ph[i] * ph[j] / innovation_variance;
             }
         }
     }

@@ -2,6 +2,9 @@
 //! work by the time sets started now are ready.
 //!
 //! Designed for Tally after the idea of DC2 (Gandhi et al., ICAC 2014); see `docs/platform/kalman.md`.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. A *slot* is the
+//! capacity to run one task at a time. A *surge* is a sudden jump of the arrival rate.
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ use crate::reserve::Reserve;
 use crate::saturation::Saturation;
 use crate::scale_down::ScaleDown;
 use crate::surge::Surge;
-use crate::{Decision, Policy, Rules, Signal};
+use crate::{Decision, Interval, Policy, Rules, Signal};
 
 /// The `kalman` policy.
 #[derive(Clone, Debug)]
@@ -86,9 +89,9 @@ impl Kalman {
         sets.saturating_mul(self.rules.slots)
     }
 
-    /// Whether slow starts may be taking CPU time from the sets that work. Tasks then take longer without being more work,
-    /// and sets that were asked for on that account would slow them further. A surge counts as a start, because it often
-    /// hits other layers too, which may start their sets first.
+    /// Whether slowly starting sets may be taking CPU time from the running ones. Service times then rise although the
+    /// work is the same, and adding sets in response would raise them further. A surge counts as a start, because it
+    /// often hits other layers too, which may start their sets first.
     fn is_slowed_by_starts(&self, signal: &Signal) -> bool {
         let interval = self.rules.interval;
         let are_starts_slow = signal.start_delay.is_some_and(|delay| delay > interval);
@@ -99,6 +102,32 @@ impl Kalman {
         are_starts_slow && (signal.starting > 0 || is_settling)
     }
 
+    /// Updates the surge detector and the reserve for past surges. Returns the rate of the current surge, if any.
+    fn track_surge(&mut self, signal: &Signal, interval: Option<&Interval>) -> Option<f64> {
+        let load = &self.estimator.load;
+        let start_delay = signal.start_delay.unwrap_or_default();
+        let surge = self.surge.observe(
+            signal.now,
+            signal.arrivals,
+            load,
+            self.rules.interval,
+            start_delay,
+        );
+        if surge.is_some() || signal.starting > 0 {
+            self.last_scale_up = Some(signal.now);
+        }
+
+        let retention = self
+            .rules
+            .scale_down_after
+            .saturating_mul(Self::RESERVE_WINDOW_FACTOR);
+        let service = self.estimator.service.service(0.0);
+        self.reserve
+            .observe(signal.now, surge.is_some(), interval, service, retention);
+        surge
+    }
+
+    /// Simulates the queue, interval by interval, until a set that is requested now would be ready.
     fn prediction(&self, signal: &Signal, backlog: u64, surge: f64) -> Prediction {
         let interval = self.rules.interval;
         let start = signal.start_delay.unwrap_or(interval);
@@ -109,8 +138,8 @@ impl Kalman {
         let service = self.estimator.service.service(0.0);
         let mut waiting = backlog as f64 - f64::from(self.slots_of(signal.ready));
         for step in 0..steps {
-            let later = interval.saturating_mul(step);
-            let sets = if later < start {
+            let time_ahead = interval.saturating_mul(step);
+            let sets = if time_ahead < start {
                 signal.ready
             } else {
                 signal.ready.saturating_add(signal.starting)
@@ -151,8 +180,8 @@ impl Kalman {
             drain: prediction.drain.as_secs_f64(),
         };
 
-        let fewest = self.slots_of(self.rules.min());
-        match demand.min_slots(fewest, self.slots_of(self.rules.max())) {
+        let min_slots = self.slots_of(self.rules.min());
+        match demand.min_slots(min_slots, self.slots_of(self.rules.max())) {
             Some(slots) => (slots.div_ceil(self.rules.slots), true),
             None => (self.rules.max(), false),
         }
@@ -222,6 +251,7 @@ impl Policy for Kalman {
         let service_before = self.estimator.service.clone();
         let learned = self.estimator.learn(signal);
         if service_before.is_measured() && self.is_slowed_by_starts(signal) {
+            // Discards the service times just learned, which starting sets have inflated.
             self.estimator.service = service_before;
         }
 
@@ -233,25 +263,7 @@ impl Policy for Kalman {
 
         let slots = self.slots_of(signal.ready);
         self.saturation.observe(backlog, slots, interval.as_ref());
-        let load = &self.estimator.load;
-        let start_delay = signal.start_delay.unwrap_or_default();
-        let surge = self.surge.observe(
-            signal.now,
-            signal.arrivals,
-            load,
-            self.rules.interval,
-            start_delay,
-        );
-        if surge.is_some() || signal.starting > 0 {
-            self.last_scale_up = Some(signal.now);
-        }
-        let retention = self
-            .rules
-            .scale_down_after
-            .saturating_mul(Self::RESERVE_WINDOW_FACTOR);
-        let service = self.estimator.service.service(0.0);
-        self.reserve
-            .observe(signal.now, surge.is_some(), interval.as_ref(), service, retention);
+        let surge = self.track_surge(signal, interval.as_ref());
 
         let prediction = self.prediction(signal, backlog, surge.unwrap_or(0.0));
         let (mut needed, enough) = self.needed_sets(&prediction);

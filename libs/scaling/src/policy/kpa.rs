@@ -1,4 +1,6 @@
 //! `kpa`: the autoscaler of Knative, which averages concurrency over a stable window and a short one for panic.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,19 +18,27 @@ use crate::{Decision, Policy, Rules, Signal};
 pub struct Kpa {
     rules: Rules,
     wanted: u32,
-    /// One bucket per second of the stable window: the second, the sum of its readings, and their count.
-    seconds: VecDeque<(u64, u128, u64)>,
+    /// One bucket per second of the stable window.
+    buckets: VecDeque<Bucket>,
     /// The second of the first reading.
-    first: Option<u64>,
+    first_second: Option<u64>,
     next_tick: Option<Instant>,
     panic: Option<Panic>,
     why: String,
 }
 
+/// The backlog readings of one second.
+#[derive(Clone, Copy, Debug)]
+struct Bucket {
+    second: u64,
+    sum: u128,
+    count: u64,
+}
+
 /// Panic mode: the number of sets only grows.
 #[derive(Clone, Copy, Debug)]
 struct Panic {
-    since: Instant,
+    last_triggered: Instant,
     max_sets: u64,
 }
 
@@ -46,8 +56,8 @@ impl Kpa {
         Self {
             rules,
             wanted: rules.min(),
-            seconds: VecDeque::new(),
-            first: None,
+            buckets: VecDeque::new(),
+            first_second: None,
             next_tick: None,
             panic: None,
             why: String::new(),
@@ -56,28 +66,32 @@ impl Kpa {
 
     fn record(&mut self, now: Instant, backlog: u64) {
         let second = now.as_nanos() / 1_000_000_000;
-        self.first.get_or_insert(second);
-        match self.seconds.back_mut() {
-            Some((last, sum, count)) if *last >= second => {
-                *sum += u128::from(backlog);
-                *count += 1;
+        self.first_second.get_or_insert(second);
+        match self.buckets.back_mut() {
+            Some(bucket) if bucket.second >= second => {
+                bucket.sum += u128::from(backlog);
+                bucket.count += 1;
             }
-            _ => self.seconds.push_back((second, u128::from(backlog), 1)),
+            _ => self.buckets.push_back(Bucket {
+                second,
+                sum: u128::from(backlog),
+                count: 1,
+            }),
         }
         let oldest = second.saturating_sub(Self::STABLE_WINDOW.as_secs() - 1);
-        while self.seconds.front().is_some_and(|(at, _, _)| *at < oldest) {
-            self.seconds.pop_front();
+        while self.buckets.front().is_some_and(|bucket| bucket.second < oldest) {
+            self.buckets.pop_front();
         }
     }
 
     /// The average over the window, or since the first reading if that is more recent.
     fn average(&self, now: Instant, window: Duration) -> f64 {
         let second = now.as_nanos() / 1_000_000_000;
-        let elapsed = second.saturating_sub(self.first.unwrap_or(second)) + 1;
+        let elapsed = second.saturating_sub(self.first_second.unwrap_or(second)) + 1;
         let length = window.as_secs().min(elapsed);
         let oldest = (second + 1).saturating_sub(length);
-        let inside = self.seconds.iter().filter(|(at, _, _)| *at >= oldest);
-        let sum: f64 = inside.map(|(_, sum, count)| *sum as f64 / *count as f64).sum();
+        let inside = self.buckets.iter().filter(|bucket| bucket.second >= oldest);
+        let sum: f64 = inside.map(|bucket| bucket.sum as f64 / bucket.count as f64).sum();
         sum / length as f64
     }
 
@@ -93,12 +107,15 @@ impl Kpa {
 
         let over_threshold = (panic_average / target).ceil() / ready >= Self::PANIC_THRESHOLD;
         self.panic = match self.panic {
-            Some(panic) if over_threshold => Some(Panic { since: now, ..panic }),
+            Some(panic) if over_threshold => Some(Panic {
+                last_triggered: now,
+                ..panic
+            }),
             None if over_threshold => Some(Panic {
-                since: now,
+                last_triggered: now,
                 max_sets: 0,
             }),
-            Some(panic) if panic.since + Self::STABLE_WINDOW < now => None,
+            Some(panic) if panic.last_triggered + Self::STABLE_WINDOW < now => None,
             unchanged => unchanged,
         };
 

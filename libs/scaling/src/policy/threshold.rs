@@ -1,5 +1,8 @@
 //! `threshold`: scales up when a layer has more tasks per set than a threshold, 4 by default. Unlike
 //! `threshold-report`, it counts sets that are already starting, and it scales down, within bounds.
+//!
+//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
+//! layer counts its waiting and running tasks.
 
 use tally_base::Instant;
 
@@ -70,11 +73,14 @@ impl Policy for Threshold {
         };
 
         let threshold = u64::from(self.rules.threshold);
-        let credit = self.wanted.max(signal.ready.saturating_add(signal.starting));
-        if backlog > threshold.saturating_mul(u64::from(credit)) {
+        let expected_sets = self.wanted.max(signal.ready.saturating_add(signal.starting));
+        if backlog > threshold.saturating_mul(u64::from(expected_sets)) {
             self.low_since = None;
             self.wanted = self.rules.clamp(backlog.div_ceil(threshold));
-            let why = format!("depth {backlog} > {threshold} x {credit}: {} sets", self.wanted);
+            let why = format!(
+                "depth {backlog} > {threshold} x {expected_sets}: {} sets",
+                self.wanted
+            );
             return Decision::new(self.wanted, why);
         }
 

@@ -1,4 +1,7 @@
-//! Compares what a row expects with the result.
+//! Compares the expectations of a *row*, one JSON test case for the autoscaler model, with the model's result.
+//!
+//! A row may expect `exp` (replicas), `util` (utilization in percent), `usage` (milli-units), `error` (part of a
+//! message), `cond` (status conditions) and `log_len` (the number of remembered recommendations).
 
 use super::Difference;
 use super::fields::Fields;
@@ -101,27 +104,27 @@ impl Expected {
     /// Every field in which the two disagree.
     pub(super) fn differences(&self, got: &ModelResult) -> Vec<Difference> {
         let mut found = Vec::new();
-        let mut differs = |field, expected: String, got: String| {
+        let mut add_difference = |field, expected: String, got: String| {
             found.push(Difference { field, expected, got });
         };
         match (&self.error, &got.error) {
-            (Some(expected), None) => differs("error", expected.clone(), "no error".to_owned()),
+            (Some(expected), None) => add_difference("error", expected.clone(), "no error".to_owned()),
             (Some(expected), Some(got)) if !got.contains(expected.as_str()) => {
-                differs("error", expected.clone(), got.clone());
+                add_difference("error", expected.clone(), got.clone());
             }
             (None, Some(got)) if self.fails_on_unexpected_error => {
-                differs("error", "no error".to_owned(), got.clone());
+                add_difference("error", "no error".to_owned(), got.clone());
             }
             _ => {}
         }
-        compare("exp", self.replicas, got.replicas, &mut differs);
-        compare("util", self.utilization, got.utilization, &mut differs);
-        compare("usage", self.usage, got.usage, &mut differs);
-        compare("log_len", self.log_len, got.log_len, &mut differs);
+        compare("exp", self.replicas, got.replicas, &mut add_difference);
+        compare("util", self.utilization, got.utilization, &mut add_difference);
+        compare("usage", self.usage, got.usage, &mut add_difference);
+        compare("log_len", self.log_len, got.log_len, &mut add_difference);
         for wanted in &self.conditions {
             let got = wanted.actual(got);
             if got != wanted.text {
-                differs("cond", wanted.text.clone(), got);
+                add_difference("cond", wanted.text.clone(), got);
             }
         }
         found
@@ -132,13 +135,13 @@ fn compare<T: PartialEq + ToString>(
     field: &'static str,
     expected: Option<T>,
     got: Option<T>,
-    differs: &mut impl FnMut(&'static str, String, String),
+    add_difference: &mut impl FnMut(&'static str, String, String),
 ) {
     if let Some(expected) = expected
         && got.as_ref() != Some(&expected)
     {
         let got = got.map_or_else(|| "nothing".to_owned(), |got| got.to_string());
-        differs(field, expected.to_string(), got);
+        add_difference(field, expected.to_string(), got);
     }
 }
 

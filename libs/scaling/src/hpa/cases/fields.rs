@@ -2,6 +2,8 @@
 //!
 //! A getter that fails reports to the [`Sink`] and returns a harmless value, so that reading goes on to the next problem.
 //! If there is any problem, nothing is evaluated.
+//!
+//! A *row* is one test case for the autoscaler model, written as a JSON object.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

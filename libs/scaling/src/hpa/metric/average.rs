@@ -1,4 +1,6 @@
 //! From samples of pods to a number of replicas: the ratio to the target, and what is assumed of pods without samples.
+//!
+//! For example, 4 pods at 90 % with a target of 60 % give a ratio of 1.5, and so 6 replicas.
 
 use super::{PodReading, PodTarget, Proposal};
 use crate::hpa::{Calculation, Compat, PodState};
@@ -50,15 +52,15 @@ pub(super) fn propose(
 
     let measured = target.measure(&samples)?;
     let count = |state| reading.pods.iter().filter(|pod| pod.group() == state).count();
-    let with_unready = count(PodState::Unready) > 0 && measured.ratio > 1.0;
-    let replicas = if !with_unready && count(PodState::Missing) == 0 {
+    let scales_up_with_unready_pods = count(PodState::Unready) > 0 && measured.ratio > 1.0;
+    let replicas = if !scales_up_with_unready_pods && count(PodState::Missing) == 0 {
         if calculation.tolerance.within(measured.ratio, calculation.compat) {
             current
         } else {
             scale_by(measured.ratio, ready)
         }
     } else {
-        target.fill_in(&mut samples, reading, measured.ratio, calculation.compat);
+        target.add_assumed_samples(&mut samples, reading, measured.ratio, calculation.compat);
         conservative_replicas(target, &samples, measured.ratio, current, calculation)?
     };
 
@@ -89,12 +91,12 @@ fn check_reading(target: PodTarget, reading: &PodReading) -> Result<(), String> 
 fn conservative_replicas(
     target: PodTarget,
     samples: &[Sample],
-    before: f64,
+    measured_ratio: f64,
     current: i32,
     calculation: &Calculation,
 ) -> Result<i32, String> {
     let ratio = target.measure(samples)?.ratio;
-    let reversed = (before < 1.0 && ratio > 1.0) || (before > 1.0 && ratio < 1.0);
+    let reversed = (measured_ratio < 1.0 && ratio > 1.0) || (measured_ratio > 1.0 && ratio < 1.0);
     if reversed || calculation.tolerance.within(ratio, calculation.compat) {
         return Ok(current);
     }
@@ -128,7 +130,13 @@ impl PodTarget {
     }
 
     /// Adds a sample for every pod that has none, with the assumption that changes the size less.
-    fn fill_in(self, samples: &mut Vec<Sample>, reading: &PodReading, ratio: f64, compat: Compat) {
+    fn add_assumed_samples(
+        self,
+        samples: &mut Vec<Sample>,
+        reading: &PodReading,
+        ratio: f64,
+        compat: Compat,
+    ) {
         for pod in &reading.pods {
             let usage = match pod.group() {
                 PodState::Missing if ratio < 1.0 => Some(self.fallback_usage(pod.request, compat)),
