@@ -1,4 +1,8 @@
-//! Checks that every write with an unknown outcome is complete or absent, where a read-back has `atomic`.
+//! Checks that every interrupted write is either complete or absent.
+//!
+//! A write is *interrupted* if its outcome is unknown, for example because the service was killed before it responded.
+//! If a check has `atomic`, Tally reads such writes back. Finding a part of the write, or two copies of it, is a
+//! violation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,15 +54,7 @@ impl Checker for Atomicity {
             return Ok(None);
         }
 
-        if let Some(absent) = self.writes.get_mut(&Found::Gone) {
-            for (id, _) in self
-                .resets
-                .iter()
-                .filter(|(_, sent)| is_down(&trial.faults, *sent))
-            {
-                absent.remove(id);
-            }
-        }
+        self.discard_undelivered_writes(&trial.faults);
 
         let partial = self.finding(Found::Changed, trial)?;
         let doubled = self.finding(Found::Doubled, trial)?;
@@ -76,12 +72,12 @@ impl Checker for Atomicity {
                     "read back so that a missing item always gets the same reply",
                 )
             });
-        let read: BTreeSet<_> = self
+        let conclusively_read: BTreeSet<_> = self
             .writes
             .range(..Found::Unknown)
             .flat_map(|(_, ids)| ids)
             .collect();
-        let examined = read.len() as u64;
+        let examined = conclusively_read.len() as u64;
         let metrics = [Metric::Wrong, Metric::Duplicated];
         if examined > 0 || doubt.is_some() {
             let coverage = [("complete", Found::Kept), ("absent", Found::Gone)].map(|(name, found)| {
@@ -107,6 +103,19 @@ impl Checker for Atomicity {
 }
 
 impl Atomicity {
+    /// Forgets the absent writes that were reset while the service was down. They never reached it, so they test nothing.
+    fn discard_undelivered_writes(&mut self, faults: &[FaultRecord]) {
+        let Some(absent) = self.writes.get_mut(&Found::Gone) else {
+            return;
+        };
+        for (id, sent) in &self.resets {
+            if is_down(faults, *sent) {
+                absent.remove(id);
+            }
+        }
+    }
+
+    /// Counts the writes whose read-back had the result `found`, and explains the first of them.
     fn finding(&self, found: Found, trial: &Trial<'_>) -> Result<Finding> {
         let Some(ids) = self.writes.get(&found) else {
             return Ok(Finding::default());

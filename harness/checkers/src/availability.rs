@@ -1,6 +1,9 @@
-//! Holds the service to its deadline for recovery, by the rule of [`Timeline`].
+//! Checks that the service recovers from each fault within its deadline.
 //!
-//! The reads after the load extend what that sees: they show a service that stays silent, or whose reads no longer work.
+//! [`Timeline`] judges the requests of the load. This checker adds the evidence of the reads after the load, which can
+//! show a service that stays silent or whose reads keep failing. Each outage has a [`Lapse`], which says how certain
+//! it is that the deadline was missed. Only a proven lapse can be a violation; the others give the result "cannot
+//! tell".
 
 use std::collections::BTreeMap;
 
@@ -58,7 +61,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         deadline: promises.recovery.or(contract.outage_limit),
         timeline: Timeline::new(contract.clone(), promises),
         faults,
-        last: Last::default(),
+        last: LatestEvents::default(),
         has_late_error: false,
         unreadable: None,
         intermittent_reads: IntermittentReads::default(),
@@ -70,12 +73,13 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
 struct Availability {
     /// Whether the trial has faults or checks data, and its record is complete enough to judge a recovery.
     applies: bool,
+    /// Whether the trial has a `promises.json`, which older trials lack.
     has_promises: bool,
     /// The nanoseconds that the service may take to recover after a fault has ended.
     deadline: Option<u64>,
     timeline: Timeline,
     faults: Vec<tally_history::FaultRecord>,
-    last: Last,
+    last: LatestEvents,
     /// Whether a request failed otherwise than by a timeout, at a time that no fault excuses.
     has_late_error: bool,
     /// The first read-back that was given up for server errors, beyond the deadline.
@@ -87,7 +91,7 @@ struct Availability {
 
 /// The latest times at which things happened, in nanoseconds.
 #[derive(Debug, Default)]
-struct Last {
+struct LatestEvents {
     /// The arrival of a response from a working service.
     served: Option<u64>,
     /// The sending of a request that was not served. A timeout says nothing about any later time.
@@ -100,8 +104,9 @@ struct Last {
     denial: BTreeMap<u16, u64>,
 }
 
-impl Last {
-    fn note(&mut self, outage: Option<Cause>, sent: u64, end: u64) {
+impl LatestEvents {
+    /// `outage` is why the request was not served, or none if it was.
+    fn record_attempt(&mut self, outage: Option<Cause>, sent: u64, end: u64) {
         match outage {
             None => self.served = self.served.max(Some(end)),
             Some(Cause::Refused) => self.tried = self.tried.max(sent),
@@ -112,13 +117,13 @@ impl Last {
         }
     }
 
-    fn note_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
+    fn record_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
         let outage = done.outage();
         let end = done.timing.done.or(outage.and(done.timing.gave_up));
         if let Some((sent, end)) = done.timing.sent.zip(end)
             && !done.elsewhere
         {
-            self.note(outage, sent, end);
+            self.record_attempt(outage, sent, end);
         }
     }
 }
@@ -141,7 +146,8 @@ fn format_seconds(nanos: u64) -> String {
 }
 
 impl Availability {
-    /// As in the timeline, only a fault that took effect has a deadline.
+    /// Whether `at` lies between the planned start of a fault and its recovery deadline. As in the timeline, only
+    /// faults that took effect count.
     fn is_excused(&self, at: u64) -> bool {
         let mut effective = self.faults.iter().filter(|fault| fault.effective.is_some());
         effective.any(|fault| {
@@ -150,8 +156,24 @@ impl Availability {
         })
     }
 
+    fn last_effective_fault(&self) -> Option<&tally_history::FaultRecord> {
+        let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
+        effective.max_by_key(|fault| fault.end())
+    }
+
+    /// For how many nanoseconds the machine would have had to stall to explain that `outage` missed the deadline.
+    fn stall_overrun(&self, outage: &Outage) -> u64 {
+        let overrun = outage.lasted.saturating_sub(self.deadline.unwrap_or(0));
+        if outage.has_ended {
+            overrun
+        } else {
+            // Tally stops soon after the deadline, so the observed overrun understates an outage that has not ended.
+            overrun.max(outage.lasted / 2)
+        }
+    }
+
     /// The outage if nothing at all was served any more, not even a read after the load.
-    fn silence(&self) -> Option<Outage> {
+    fn total_outage(&self) -> Option<Outage> {
         let last_fault_end = self
             .faults
             .iter()
@@ -184,8 +206,7 @@ impl Availability {
     /// The outage if a read-back that worked before the faults only gets server errors since.
     fn failing_reads(&self) -> Option<Outage> {
         let read = self.unreadable.as_ref()?;
-        let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
-        let fault = effective.max_by_key(|fault| fault.end())?;
+        let fault = self.last_effective_fault()?;
         let lasted = read.at.saturating_sub(fault.end()?);
         let transcript = read.transcript.as_ref()?;
         Some(Outage {
@@ -208,8 +229,7 @@ impl Availability {
     /// The outage if every write could be read in the end, but only among server errors that were not seen to end.
     fn partly_failing_reads(&self) -> Option<Outage> {
         let (errors, reads) = self.intermittent_reads.unrecovered(self.error_budget)?;
-        let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
-        let fault = effective.max_by_key(|fault| fault.end())?;
+        let fault = self.last_effective_fault()?;
         Some(Outage {
             lapse: Lapse::Suspected,
             text: format!(
@@ -223,8 +243,9 @@ impl Availability {
         })
     }
 
-    /// `has_overtime` says that Tally went on sending while an outage was open.
-    fn unrecovered(&self, has_overtime: bool) -> Option<Outage> {
+    /// The outage that the requests of the load show. `has_overtime` says that Tally kept sending after the planned
+    /// end of the load while an outage lasted.
+    fn outage_under_load(&self, has_overtime: bool) -> Option<Outage> {
         let Unrecovered {
             lapse,
             load,
@@ -300,7 +321,7 @@ impl Checker for Availability {
 
         match line {
             Line::Request(record @ RequestRecord { op, done }) => {
-                self.last.note_request(record);
+                self.last.record_request(record);
                 if let Some(cause) = done.outage() {
                     let ended = done.timing.done.or(done.timing.gave_up).unwrap_or(op.intended);
                     if cause != Cause::Timeout && !self.has_late_error {
@@ -316,7 +337,7 @@ impl Checker for Availability {
             }
             Line::ReadBack(read) => {
                 let sent = read.sent.unwrap_or(read.at);
-                self.last.note(read.outage, sent, read.at);
+                self.last.record_attempt(read.outage, sent, read.at);
                 self.intermittent_reads.add(read);
                 if read.unreadable && !self.is_excused(sent) {
                     self.has_late_error = true;
@@ -343,39 +364,33 @@ impl Checker for Availability {
             .iter()
             .flatten()
         {
-            self.last.note_request(record);
+            self.last.record_request(record);
         }
         for (load, budget) in self.timeline.measured_budgets(&self.faults) {
             report.error_budgets.insert(load, (budget * 1e6) as u32);
             self.error_budget = self.error_budget.max(budget);
         }
 
-        // Of equal lapses the last one is reported.
+        // The most certain outage is reported. In a tie, the later entry wins.
         let outages = [
             self.partly_failing_reads(),
             self.failing_reads(),
-            self.silence(),
-            self.unrecovered(!trial.contract.loads.is_empty()),
+            self.total_outage(),
+            self.outage_under_load(!trial.contract.loads.is_empty()),
         ];
-        let Some(found) = outages.into_iter().flatten().max_by_key(|found| found.lapse) else {
-            // The minimum is `Some(true)` only if there are faults and the service recovered from all of them.
+        let Some(outage) = outages.into_iter().flatten().max_by_key(|outage| outage.lapse) else {
             report.has_recovered =
-                self.faults.iter().map(|fault| fault.recovered.is_some()).min() == Some(true);
+                !self.faults.is_empty() && self.faults.iter().all(|fault| fault.recovered.is_some());
             return Ok(None);
         };
-        // A plug-in has no contract, and reaches its system directly.
+        // A contract has no `outage_limit` if Tally's own path to the service may be the cause of an outage. A plug-in
+        // has no contract, and reaches its system directly.
         let is_direct = trial.contract.outage_limit.is_some() || !trial.contract.has_coverage;
-        if found.lapse == Lapse::Proven && is_direct {
+        if outage.lapse == Lapse::Proven && is_direct {
             if !self.has_late_error {
-                let overrun = found.lasted.saturating_sub(self.deadline.unwrap_or(0));
-                // Tally stops soon after the deadline, so an outage without an end takes a machine that was busy for much of it.
-                report.stall_overrun = Some(if found.has_ended {
-                    overrun
-                } else {
-                    overrun.max(found.lasted / 2)
-                });
+                report.stall_overrun = Some(self.stall_overrun(&outage));
             }
-            report.anomalies.push(anomaly(found, trial)?);
+            report.anomalies.push(outage_anomaly(outage, trial)?);
             return Ok(Some(CheckResult::new(
                 AVAILABILITY,
                 &[],
@@ -384,7 +399,7 @@ impl Checker for Availability {
                 None,
             )));
         }
-        let doubt = Doubt::new(found.text, found.remedy);
+        let doubt = Doubt::new(outage.text, outage.remedy);
         Ok(Some(CheckResult::new(
             AVAILABILITY,
             &[],
@@ -395,9 +410,9 @@ impl Checker for Availability {
     }
 }
 
-fn anomaly(found: Outage, trial: &Trial<'_>) -> Result<Anomaly> {
+fn outage_anomaly(outage: Outage, trial: &Trial<'_>) -> Result<Anomaly> {
     let records = trial
-        .fetch(&found.request.into_iter().collect())?
+        .fetch(&outage.request.into_iter().collect())?
         .into_values()
         .filter_map(|lines| lines.record);
     let evidence = records
@@ -405,7 +420,7 @@ fn anomaly(found: Outage, trial: &Trial<'_>) -> Result<Anomaly> {
         .collect();
     let finding = Finding {
         count: 1,
-        examples: vec![Example::new(found.request.unwrap_or(0), found.text, evidence)],
+        examples: vec![Example::new(outage.request.unwrap_or(0), outage.text, evidence)],
     };
 
     Ok(Anomaly {

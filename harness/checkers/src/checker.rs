@@ -15,7 +15,8 @@ pub trait Checker {
     /// Takes one line of the history.
     fn observe(&mut self, line: Line<'_>);
 
-    /// Whether it counts the requests of the load. All other checkers get those of the overtime as [`Line::Request`] too.
+    /// Whether the checker counts the planned requests of the load. If not, it also gets the extra requests that Tally
+    /// sent while waiting for a recovery (the *overtime*) as [`Line::Request`].
     fn counts_load(&self) -> bool {
         false
     }
@@ -120,25 +121,29 @@ impl<'a> Trial<'a> {
     /// # Errors
     /// If the history cannot be read.
     pub fn fetch(&self, ids: &BTreeSet<u64>) -> Result<BTreeMap<u64, OpLines>> {
-        let mut all = BTreeMap::<u64, OpLines>::new();
+        let mut lines_by_id = BTreeMap::<u64, OpLines>::new();
         if ids.is_empty() {
-            return Ok(all);
+            return Ok(lines_by_id);
         }
         read_history(&self.reader.history_path(), self.plugins, |line| {
             match line.with_overtime() {
                 Line::Request(record) if ids.contains(&record.op.id) => {
-                    all.entry(record.op.id).or_default().record = Some(record.clone());
+                    lines_by_id.entry(record.op.id).or_default().record = Some(record.clone());
                 }
                 Line::ReadBack(read) if ids.contains(&read.n) && !read.control => {
-                    all.entry(read.n).or_default().read_backs.push(read.clone());
+                    lines_by_id
+                        .entry(read.n)
+                        .or_default()
+                        .read_backs
+                        .push(read.clone());
                 }
                 _ => {}
             }
         })?;
-        for lines in all.values_mut() {
+        for lines in lines_by_id.values_mut() {
             lines.read_backs.sort_by_key(|read| (read.at, read.check));
         }
-        Ok(all)
+        Ok(lines_by_id)
     }
 
     /// The faults that can lose acknowledged writes.
@@ -215,7 +220,8 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// An operation as evidence.
+/// Describes a request and its response as one step of the evidence for a finding. `action` is its label, such as
+/// `write`.
 pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
     let (key, value) = match (&op.register, &done.observed) {
         (Some(RegisterOp::Write { key, value }), _)
@@ -252,8 +258,8 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
 
 /// `text` in backticks, cut if it is long.
 pub fn quoted(text: &str) -> String {
-    const LONGEST: usize = 80;
-    match text.char_indices().nth(LONGEST) {
+    const MAX_CHARS: usize = 80;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!("`{}...`", &text[..at]),
         None => format!("`{text}`"),
     }

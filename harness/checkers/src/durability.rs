@@ -1,8 +1,10 @@
 //! Checks that every acknowledged write was found when it was read back.
 //!
-//! A miss proves a loss only if the check's `within` had passed, and only if the write was not found afterwards. A write that was
-//! missed and then found is *late*. A check that finds every write proves something only if its negative control shows that it can
-//! miss one. The trial's [rehearsal](tally_history::Rehearsal) says what else its checks were not seen to detect.
+//! A read-back that does not find the write as it was acknowledged is a *miss*. A miss proves a loss only if the
+//! check's `within` had passed and no later read found the write. A write that was missed and then found is *late*.
+//!
+//! A check that always passes proves nothing. So it also has to miss an item that was never written, its *negative
+//! control*. The trial's [rehearsal](tally_history::Rehearsal) records any other blind spots of the checks.
 
 mod ledger;
 mod uncovered;
@@ -75,16 +77,17 @@ struct Verdict {
 impl Verdict {
     /// Judges a write by its worst state over all checks and nodes. `on_check` gets each of these states with the name
     /// of its check.
-    fn of(write: Write, reads: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
+    fn judge(write: Write, reads: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
         let load = trial.contract.loads.get(usize::from(write.load));
         let checks = load.map_or(&[][..], |load| &load.read_backs);
         let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
-        let places =
+        let checks_and_nodes =
             (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
-        let is_gone = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
-        let places = places.filter(|(check, node)| nodes(*check) == 1 || !is_gone(*node));
+        let is_retired = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
+        let checks_and_nodes =
+            checks_and_nodes.filter(|(check, node)| nodes(*check) == 1 || !is_retired(*node));
 
-        let states = places.map(|(check, node)| {
+        let states = checks_and_nodes.map(|(check, node)| {
             let from = reads.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
             let to = reads.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
             let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
@@ -137,7 +140,7 @@ fn judge_reads(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) 
 #[derive(Debug, Default)]
 struct Group {
     count: u64,
-    first: Vec<Verdict>,
+    examples: Vec<Verdict>,
 }
 
 impl Checker for Durability {
@@ -185,70 +188,11 @@ impl Checker for Durability {
         let mut ledger = std::mem::take(&mut self.ledger);
         self.uncovered.find_effects(&mut ledger, &trial.contract);
 
-        let mut groups = BTreeMap::<State, Group>::new();
-        let mut losses = BTreeMap::new();
-        for (write, mut reads) in ledger.joined() {
-            report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
-            if self.uncovered.contains(write) {
-                reads.clear();
-            }
-
-            let verdict = Verdict::of(write, &reads, trial, |name, state| {
-                count_check(&mut report.read_backs, name, state);
-            });
-            if verdict.state == State::Kept {
-                continue;
-            }
-
-            let group = groups.entry(verdict.state).or_default();
-            group.count += 1;
-            if group.first.len() < EXAMPLES {
-                group.first.push(verdict);
-            }
-            if let (State::Missed(_), Some(read)) = (verdict.state, verdict.read) {
-                let at = verdict.acknowledged;
-                let loss = losses
-                    .entry((verdict.node, read.suspects))
-                    .or_insert_with(|| Loss {
-                        node: trial.contract.nodes.get(usize::from(verdict.node)).cloned(),
-                        faults: self.suspects_of(&read),
-                        count: 0,
-                        from: at,
-                        to: at,
-                    });
-                loss.count += 1;
-                loss.from = loss.from.min(at);
-                loss.to = loss.to.max(at);
-            }
-        }
-        attribute_losses(losses.into_values().collect(), report);
-
-        let cited = groups.values().flat_map(|group| &group.first);
-        let lines = trial.fetch(
-            &cited
-                .map(|verdict| u64::from(verdict.id))
-                .collect::<BTreeSet<_>>(),
-        )?;
-        let mut violated = false;
-        let mut unread = Finding::default();
-        for (state, group) in groups {
-            let explain =
-                |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?, trial));
-            let finding = Finding {
-                count: group.count,
-                examples: group.first.iter().filter_map(explain).collect(),
-            };
-            violated |= matches!(state, State::Missed(_) | State::Stale);
-            match state {
-                State::Kept | State::Late => &mut report.late,
-                State::Stale => &mut report.non_monotonic,
-                State::Unread => &mut unread,
-                State::Missed(Found::Changed) => &mut report.wrong,
-                State::Missed(Found::Doubled) => &mut report.duplicated,
-                State::Missed(_) => &mut report.lost,
-            }
-            .absorb(finding);
-        }
+        let groups = self.judge_writes(&mut ledger, trial, report);
+        let violated = groups
+            .keys()
+            .any(|state| matches!(state, State::Missed(_) | State::Stale));
+        let unread = report_groups(groups, trial, report)?;
         report.gaps.unread += unread.count;
 
         let examined = self.writes - unread.count;
@@ -264,6 +208,38 @@ impl Checker for Durability {
             CheckResult::new("durability", &metrics, examined, violated, doubt).covering(coverage),
         ))
     }
+}
+
+/// Adds each group to its finding in `report`, with evidence. The unread writes are no violation, and are returned instead.
+fn report_groups(
+    groups: BTreeMap<State, Group>,
+    trial: &Trial<'_>,
+    report: &mut CheckReport,
+) -> Result<Finding> {
+    let cited = groups.values().flat_map(|group| &group.examples);
+    let lines = trial.fetch(
+        &cited
+            .map(|verdict| u64::from(verdict.id))
+            .collect::<BTreeSet<_>>(),
+    )?;
+    let mut unread = Finding::default();
+    for (state, group) in groups {
+        let explain = |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?, trial));
+        let finding = Finding {
+            count: group.count,
+            examples: group.examples.iter().filter_map(explain).collect(),
+        };
+        match state {
+            State::Kept | State::Late => &mut report.late,
+            State::Stale => &mut report.non_monotonic,
+            State::Unread => &mut unread,
+            State::Missed(Found::Changed) => &mut report.wrong,
+            State::Missed(Found::Doubled) => &mut report.duplicated,
+            State::Missed(_) => &mut report.lost,
+        }
+        .absorb(finding);
+    }
+    Ok(unread)
 }
 
 /// Counts what the check `name` found of one write on one node.
@@ -303,6 +279,55 @@ fn attribute_losses(mut losses: Vec<Loss>, report: &mut CheckReport) {
 }
 
 impl Durability {
+    /// Judges every write, and adds the counts and losses to `report`. Returns the writes in each state other than `Kept`.
+    fn judge_writes(
+        &self,
+        ledger: &mut Ledger,
+        trial: &Trial<'_>,
+        report: &mut CheckReport,
+    ) -> BTreeMap<State, Group> {
+        let mut groups = BTreeMap::<State, Group>::new();
+        let mut losses = BTreeMap::new();
+        for (write, mut reads) in ledger.joined() {
+            report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
+            // No check can see the effect of such a write, so it counts as unread.
+            if self.uncovered.contains(write) {
+                reads.clear();
+            }
+
+            let verdict = Verdict::judge(write, &reads, trial, |name, state| {
+                count_check(&mut report.read_backs, name, state);
+            });
+            if verdict.state == State::Kept {
+                continue;
+            }
+
+            let group = groups.entry(verdict.state).or_default();
+            group.count += 1;
+            if group.examples.len() < EXAMPLES {
+                group.examples.push(verdict);
+            }
+            if let (State::Missed(_), Some(read)) = (verdict.state, verdict.read) {
+                let at = verdict.acknowledged;
+                let loss = losses
+                    .entry((verdict.node, read.suspects))
+                    .or_insert_with(|| Loss {
+                        node: trial.contract.nodes.get(usize::from(verdict.node)).cloned(),
+                        faults: self.suspects_of(&read),
+                        count: 0,
+                        from: at,
+                        to: at,
+                    });
+                loss.count += 1;
+                loss.from = loss.from.min(at);
+                loss.to = loss.to.max(at);
+            }
+        }
+        attribute_losses(losses.into_values().collect(), report);
+        groups
+    }
+
+    /// The names of the faults that `read` is attributed to.
     fn suspects_of(&self, read: &Read) -> Vec<String> {
         let found = self
             .suspects
@@ -349,7 +374,7 @@ impl Durability {
 
         let verdicts = ledger
             .joined()
-            .map(|(write, reads)| Verdict::of(write, &reads, trial, |_, _| {}));
+            .map(|(write, reads)| Verdict::judge(write, &reads, trial, |_, _| {}));
         let witnessed = verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?)));
         coverage.extend(trial.fault_coverage(
             witnessed,
@@ -360,10 +385,12 @@ impl Durability {
             !load.read_backs.is_empty() && load.read_backs.iter().all(|check| !check.atomic)
         });
         let unknown: u64 = loads.filter_map(|(index, _)| self.unknown.get(&index)).sum();
-        coverage.extend(
-            (unknown > 0)
-                .then(|| Coverage::optional("unacknowledged writes, not checked without `atomic`", unknown)),
-        );
+        if unknown > 0 {
+            coverage.push(Coverage::optional(
+                "unacknowledged writes, not checked without `atomic`",
+                unknown,
+            ));
+        }
         coverage
     }
 
@@ -462,32 +489,33 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
     }
     if let (Some(miss), State::Missed(_)) = (deciding_read, verdict.state) {
-        let has_write =
-            |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
-        let name = |line: &ReadBack| Some(trial.contract.nodes.get(usize::from(line.node?))?.as_str());
-        let nodes_with_write: Vec<&str> = lines
-            .read_backs
-            .iter()
-            .filter(has_write)
-            .filter_map(name)
-            .collect();
-        if !nodes_with_write.is_empty() {
-            detail += &format!(
-                "; the replicas diverge: it is on `{}`",
-                nodes_with_write.join("`, `")
-            );
-        }
-        let writer = lines.record.as_ref().and_then(|record| record.op.node);
-        let writer = writer.and_then(|node| trial.contract.nodes.get(usize::from(node)));
-        if let Some(writer) = writer
-            && nodes_with_write.is_empty()
-        {
-            detail += &format!("; it was written to `{writer}`");
-        }
+        detail += &describe_nodes(miss, lines, trial).unwrap_or_default();
     }
 
     let reads: Vec<_> = deciding_read.into_iter().chain(found).collect();
     Example::new(u64::from(verdict.id), detail, steps(lines, &reads, trial))
+}
+
+/// For a write that is missing in a cluster: a clause that names the nodes which have it, or else the node it was sent to.
+fn describe_nodes(miss: &ReadBack, lines: &OpLines, trial: &Trial<'_>) -> Option<String> {
+    let has_write = |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
+    let name = |line: &ReadBack| Some(trial.contract.nodes.get(usize::from(line.node?))?.as_str());
+    let nodes_with_write: Vec<&str> = lines
+        .read_backs
+        .iter()
+        .filter(has_write)
+        .filter_map(name)
+        .collect();
+    if !nodes_with_write.is_empty() {
+        return Some(format!(
+            "; the replicas diverge: it is on `{}`",
+            nodes_with_write.join("`, `")
+        ));
+    }
+
+    let node = lines.record.as_ref()?.op.node?;
+    let writer = trial.contract.nodes.get(usize::from(node))?;
+    Some(format!("; it was written to `{writer}`"))
 }
 
 /// A write and some of its read-backs, as evidence.

@@ -1,4 +1,7 @@
-//! The histories of a trial, each with what another check needs to reach the trial's verdict.
+//! Collects the histories of a trial for export.
+//!
+//! The operations alone may not show why a trial's result was "cannot tell". That reason is exported with them, so
+//! that checking the export gives the same verdict as the trial.
 
 use std::time::Duration;
 

@@ -63,13 +63,16 @@ impl Iterations {
             }
         }
 
-        let is_fixed = !loads.is_empty() && loads.iter().all(|load| load.iterations.is_some());
-        // A read-back tests a fault without any load.
-        let needs_load = is_fixed && loads.iter().all(|load| load.read_backs.is_empty());
+        let has_fixed_iterations = !loads.is_empty() && loads.iter().all(|load| load.iterations.is_some());
+        // Read-backs test a fault even if it begins after the load has ended.
+        let has_read_backs = loads.iter().any(|load| !load.read_backs.is_empty());
+        if !has_fixed_iterations || has_read_backs {
+            return None;
+        }
         let missed = trial
             .faults
             .iter()
-            .find(|fault| needs_load && fault.planned > self.last_request_end)?;
+            .find(|fault| fault.planned > self.last_request_end)?;
         let cause = format!(
             "all iterations were done before the fault `{}` began",
             missed.name
@@ -105,11 +108,16 @@ impl Checker for Iterations {
             .iter()
             .filter_map(|load| load.iterations)
             .sum();
-        let coverage =
-            Vec::from_iter((planned > 0).then(|| Coverage::optional("planned iterations", planned)));
         let doubt = self.doubt(trial);
-        Ok((planned > 0 || doubt.is_some()).then(|| {
-            CheckResult::new("iterations", &[], self.ended.iter().sum(), false, doubt).covering(coverage)
-        }))
+        if planned == 0 && doubt.is_none() {
+            return Ok(None);
+        }
+
+        let mut coverage = Vec::new();
+        if planned > 0 {
+            coverage.push(Coverage::optional("planned iterations", planned));
+        }
+        let result = CheckResult::new("iterations", &[], self.ended.iter().sum(), false, doubt);
+        Ok(Some(result.covering(coverage)))
     }
 }

@@ -1,4 +1,8 @@
-//! Checks each load with a `model`.
+//! Checks each load that has a consistency `model`, such as a register or a queue.
+//!
+//! `tally_consistency` finds the violations. This module gives it the recorded operations, attaches the requests and
+//! responses as evidence, and adds a *doubt* (a reason for "cannot tell") if the load did not put the model to the
+//! test.
 
 mod coverage;
 pub(crate) mod declared;
@@ -117,12 +121,49 @@ impl Checker for Recordings {
 fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Result<()> {
     let history = &recorded.history;
     let mut model_report = check_history(history, trial.options, &|| {});
+    // Trials from before the coverage rules keep the verdict that they had when they ran.
     if !trial.contract.has_coverage {
         model_report.undelivered = 0;
         model_report.unexplained = None;
     }
 
-    let (mut examples, cited) = examples(history, &model_report);
+    let examples = examples_with_transcripts(recorded, &model_report, trial)?;
+    add_findings(&model_report, examples, report);
+    report.reads += model_report.examined;
+    let doubt = recorded
+        .doubt
+        .clone()
+        .or_else(|| doubt_if_untested(recorded, trial));
+    let name = format!("{}: {}", recorded.load, history.model());
+    let mut result = model_result(
+        &name,
+        &model_report,
+        doubt.or_else(|| coverage::doubt_if_stalled(recorded, trial)),
+    );
+    if model_report.counts.is_empty() {
+        result = result.covering(coverage::situations(recorded, &model_report, trial));
+    }
+
+    report.undelivered += model_report.undelivered;
+    if model_report.undelivered > 0 && result.validity == Validity::Valid {
+        let cause = format!(
+            "{} acknowledged element(s) of the load `{}` were never delivered, probably because the responses to their dequeues were lost",
+            model_report.undelivered, recorded.load
+        );
+        let remedy = "to decide `lost == 0`, give the load an `ack`";
+        report.loss_doubt.get_or_insert_with(|| Doubt::new(cause, remedy));
+    }
+    report.checkers.push(result);
+    Ok(())
+}
+
+/// The explained violations, with the request, response and node of each operation that they cite.
+fn examples_with_transcripts(
+    recorded: &Recorded,
+    model_report: &Report,
+    trial: &Trial<'_>,
+) -> Result<Vec<(Anomaly, Example)>> {
+    let (mut examples, cited) = examples(&recorded.history, model_report);
     let lines = trial.fetch(&cited)?;
     let records = lines
         .values()
@@ -144,37 +185,11 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
         }
     }
 
-    count(&model_report, examples, report);
-    report.reads += model_report.examined;
-    let doubt = recorded
-        .doubt
-        .clone()
-        .or_else(|| doubt_if_untested(recorded, trial));
-    let name = format!("{}: {}", recorded.load, history.model());
-    let mut result = model_result(
-        &name,
-        &model_report,
-        doubt.or_else(|| coverage::stall(recorded, trial)),
-    );
-    if model_report.counts.is_empty() {
-        result = result.covering(coverage::of(recorded, &model_report, trial));
-    }
-
-    report.undelivered += model_report.undelivered;
-    if model_report.undelivered > 0 && result.validity == Validity::Valid {
-        let cause = format!(
-            "{} acknowledged element(s) of the load `{}` were never delivered, probably because the responses to their dequeues were lost",
-            model_report.undelivered, recorded.load
-        );
-        let remedy = "to decide `lost == 0`, give the load an `ack`";
-        report.loss_doubt.get_or_insert_with(|| Doubt::new(cause, remedy));
-    }
-    report.checkers.push(result);
-    Ok(())
+    Ok(examples)
 }
 
 /// Adds the violations to the findings of their classes.
-fn count(model_report: &Report, mut examples: Vec<(Anomaly, Example)>, report: &mut CheckReport) {
+fn add_findings(model_report: &Report, mut examples: Vec<(Anomaly, Example)>, report: &mut CheckReport) {
     for (anomaly, count) in &model_report.counts {
         let finding = match anomaly.class() {
             Class::Lost => &mut report.lost,

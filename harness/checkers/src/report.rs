@@ -82,17 +82,17 @@ pub struct Gaps {
 impl Gaps {
     /// Each gap in words, except unread writes, which their checker explains.
     pub fn describe(&self) -> Vec<String> {
-        let mut gaps = Vec::from_iter(
-            self.torn_history
-                .then(|| "the history ends in a torn frame".to_owned()),
-        );
+        let mut gaps = Vec::new();
+        if self.torn_history {
+            gaps.push("the history ends in a torn frame".to_owned());
+        }
         gaps.extend_from_slice(&self.others);
-        gaps.extend(
-            (self.unrecorded > 0).then(|| format!("{} planned request(s) have no line", self.unrecorded)),
-        );
-        gaps.extend(
-            (self.malformed.count > 0).then(|| format!("{} line(s) contradict others", self.malformed.count)),
-        );
+        if self.unrecorded > 0 {
+            gaps.push(format!("{} planned request(s) have no line", self.unrecorded));
+        }
+        if self.malformed.count > 0 {
+            gaps.push(format!("{} line(s) contradict others", self.malformed.count));
+        }
         gaps
     }
 }

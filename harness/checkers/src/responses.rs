@@ -24,7 +24,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         } else {
             vec![Window::ALWAYS]
         },
-        checked: tolerance::Tolerances::new(&trial.contract.loads),
+        tolerances: tolerance::Tolerances::new(&trial.contract.loads),
         measure_end: trial.contract.measure_end,
         ..Responses::default()
     }))
@@ -59,7 +59,7 @@ struct Responses {
     unknown: u64,
     /// By load: responses that were held against its checks.
     examined: Vec<u64>,
-    checked: tolerance::Tolerances,
+    tolerances: tolerance::Tolerances,
     undecided: Finding,
     declined: Finding,
     failed: Finding,
@@ -68,6 +68,23 @@ struct Responses {
 
 fn is_scenario(load: &LoadContract) -> bool {
     load.model.is_none() && !load.steps.is_empty()
+}
+
+/// Describes a request and why it failed.
+fn request_example(op: &Op, done: &Completion) -> Example {
+    let step = step("request", op, done);
+    let mut line: Vec<&str> = step.transcript.request.split(' ').collect();
+    // Method and path identify an HTTP request; a command needs its arguments.
+    if line.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
+        line.truncate(2);
+    }
+    let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
+    let reason = done.reason.as_deref().unwrap_or_default();
+    Example::new(
+        op.id,
+        format!("{}: {}{reason}", line.join(" "), check.unwrap_or_default()),
+        vec![step],
+    )
 }
 
 impl Responses {
@@ -94,6 +111,96 @@ impl Responses {
         counts.succeeded += u64::from(is_ok);
         counts.sent_outside_faults += u64::from(is_outside);
         counts.succeeded_outside_faults += u64::from(is_ok && is_outside);
+    }
+
+    /// Marks a request as seen. An id that appears twice is a defect of the history.
+    fn record_id(&mut self, id: u64) {
+        let word = &mut self.ids.entry(id / 512).or_default()[(id / 64 % 8) as usize];
+        let bit = 1 << (id % 64);
+        if *word & bit != 0 {
+            self.malformed.note(id, || "recorded twice".into());
+        }
+        *word |= bit;
+    }
+
+    /// Counts how a response fared against the checks of its load.
+    fn count_checks(&mut self, op: &Op, done: &Completion) {
+        let load = usize::from(op.load);
+        self.examined.resize(self.examined.len().max(load + 1), 0);
+
+        let is_error = done.cause == Some(Cause::Status);
+        let failed_check = done.failed_check.is_some();
+        // Whether the failed check counts against the service. An error status does so only outside the faults.
+        let is_unmet = failed_check
+            && match done.outcome {
+                Outcome::Ok => false,
+                _ if is_error => self.is_outside_faults(op, done),
+                Outcome::Fail => done.too_slow,
+                Outcome::Unknown => true,
+            };
+        self.examined[load] += u64::from(done.outcome == Outcome::Ok || is_unmet);
+        if is_error && failed_check {
+            self.excused += u64::from(!is_unmet);
+        } else if is_error && done.observed.is_none() && !done.session_expired {
+            *self.unchecked.entry(load).or_default() += 1;
+        }
+
+        let checked = self.tolerances.counts_for(op);
+        checked.examined += u64::from(done.outcome == Outcome::Ok || is_unmet);
+        if is_unmet {
+            checked.too_slow += u64::from(done.too_slow);
+            checked.unmet.note_example(op.id, || request_example(op, done));
+        }
+    }
+
+    fn count_outcome(&mut self, op: &Op, done: &Completion) {
+        let example = || request_example(op, done);
+        match done.outcome {
+            Outcome::Ok => {
+                self.succeeded += 1;
+                // A resend after the close of an idle connection is not a recovery from an error.
+                if done.attempts > done.resent + 1 {
+                    let detail = || format!("succeeded after {} attempts", done.attempts);
+                    self.recovered.note(op.id, detail);
+                }
+            }
+            Outcome::Fail if done.timing.sent.is_none() => {}
+            Outcome::Fail => {
+                self.refused += 1;
+                if done.cause == Some(Cause::Undecided) {
+                    self.undecided.note_example(op.id, example);
+                } else {
+                    self.declined.note_example(op.id, example);
+                }
+            }
+            // `count_checks` has counted this response as a failed check.
+            Outcome::Unknown if done.failed_check.is_some() && done.cause != Some(Cause::Status) => {}
+            Outcome::Unknown => {
+                self.unknown += 1;
+                if done.cause == Some(Cause::Undecided) {
+                    self.undecided.note_example(op.id, example);
+                } else if done.status.is_some() {
+                    self.failed.note_example(op.id, example);
+                }
+            }
+        }
+    }
+
+    /// The loads that this checker judges, each with the number of its responses that were examined.
+    fn checked_loads<'a>(&self, contract: &'a Contract) -> Vec<(&'a LoadContract, u64)> {
+        let loads = contract
+            .loads
+            .iter()
+            .zip(self.examined.iter().copied().chain(std::iter::repeat(0)));
+        // Older trials keep their verdicts: a scenario without checks, or a load without requests, was not examined.
+        let loads = loads.take(if contract.has_coverage {
+            usize::MAX
+        } else {
+            self.examined.len()
+        });
+        loads
+            .filter(|(load, _)| load.has_checks || contract.has_coverage && is_scenario(load))
+            .collect()
     }
 
     /// How many steps of scenarios succeeded, the first that did not, and the error responses that are no violation.
@@ -170,90 +277,17 @@ impl Checker for Responses {
             return;
         };
 
-        let word = &mut self.ids.entry(op.id / 512).or_default()[(op.id / 64 % 8) as usize];
-        let bit = 1 << (op.id % 64);
-        if *word & bit != 0 {
-            self.malformed.note(op.id, || "recorded twice".into());
-        }
-        *word |= bit;
-
-        let load = usize::from(op.load);
-        self.examined.resize(self.examined.len().max(load + 1), 0);
+        self.record_id(op.id);
         self.count_step(op, done);
-
-        let is_error = done.cause == Some(Cause::Status);
-        let failed_check = done.failed_check.is_some();
-        // Whether the failed check counts against the service. An error status does so only outside the faults.
-        let is_unmet = failed_check
-            && match done.outcome {
-                Outcome::Ok => false,
-                _ if is_error => self.is_outside_faults(op, done),
-                Outcome::Fail => done.too_slow,
-                Outcome::Unknown => true,
-            };
-        self.examined[load] += u64::from(done.outcome == Outcome::Ok || is_unmet);
-        if is_error && failed_check {
-            self.excused += u64::from(!is_unmet);
-        } else if is_error && done.observed.is_none() && !done.session_expired {
-            *self.unchecked.entry(load).or_default() += 1;
-        }
-
-        let example = || {
-            let step = step("request", op, done);
-            let mut line: Vec<&str> = step.transcript.request.split(' ').collect();
-            // Method and path identify an HTTP request; a command needs its arguments.
-            if line.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
-                line.truncate(2);
-            }
-            let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
-            let reason = done.reason.as_deref().unwrap_or_default();
-            Example::new(
-                op.id,
-                format!("{}: {}{reason}", line.join(" "), check.unwrap_or_default()),
-                vec![step],
-            )
-        };
-
-        let checked = self.checked.of(op);
-        checked.examined += u64::from(done.outcome == Outcome::Ok || is_unmet);
-        if is_unmet {
-            checked.too_slow += u64::from(done.too_slow);
-            checked.unmet.note_example(op.id, example);
-        }
-
-        match done.outcome {
-            Outcome::Ok => {
-                self.succeeded += 1;
-                if done.attempts > done.resent + 1 {
-                    let detail = || format!("succeeded after {} attempts", done.attempts);
-                    self.recovered.note(op.id, detail);
-                }
-            }
-            Outcome::Fail if done.timing.sent.is_none() => {}
-            Outcome::Fail => {
-                self.refused += 1;
-                if done.cause == Some(Cause::Undecided) {
-                    self.undecided.note_example(op.id, example);
-                } else {
-                    self.declined.note_example(op.id, example);
-                }
-            }
-            Outcome::Unknown if failed_check && !is_error => {}
-            Outcome::Unknown => {
-                self.unknown += 1;
-                if done.cause == Some(Cause::Undecided) {
-                    self.undecided.note_example(op.id, example);
-                } else if done.status.is_some() {
-                    self.failed.note_example(op.id, example);
-                }
-            }
-        }
+        self.count_checks(op, done);
+        self.count_outcome(op, done);
     }
 
     fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
         let contract = &trial.contract;
         let mut coverage = self.coverage(&trial.contract);
-        let violations = self.checked.judge(&mut coverage);
+        let checked = self.checked_loads(contract);
+        let violations = self.tolerances.judge(&mut coverage);
         report.requests += self
             .ids
             .values()
@@ -272,19 +306,6 @@ impl Checker for Responses {
         report.unmet.absorb(violations.unmet);
         report.undecided.absorb(self.undecided);
 
-        let loads = contract
-            .loads
-            .iter()
-            .zip(self.examined.iter().copied().chain(std::iter::repeat(0)));
-        // Older trials keep their verdicts: a scenario without checks, or a load without requests, was not examined.
-        let loads = loads.take(if contract.has_coverage {
-            usize::MAX
-        } else {
-            self.examined.len()
-        });
-        let checked: Vec<_> = loads
-            .filter(|(load, _)| load.has_checks || contract.has_coverage && is_scenario(load))
-            .collect();
         let examined = checked.iter().map(|(_, count)| count).sum::<u64>();
         let undecided = report.undecided.examples.first().map(|first| {
             Doubt::new(
@@ -306,8 +327,11 @@ impl Checker for Responses {
             ))
         });
         let violated = report.unmet.count > 0;
-        let applies = !checked.is_empty() || violated || doubt.is_some();
+        if checked.is_empty() && !violated && doubt.is_none() {
+            return Ok(None);
+        }
         let examined = examined.max(report.unmet.count);
-        Ok(applies.then(|| CheckResult::new("responses", &[], examined, violated, doubt).covering(coverage)))
+        let result = CheckResult::new("responses", &[], examined, violated, doubt);
+        Ok(Some(result.covering(coverage)))
     }
 }

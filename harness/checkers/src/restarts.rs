@@ -1,4 +1,7 @@
-//! A program that outlives disk errors may serve from memory what its disk lacks. Only a restart shows what the disk has.
+//! Requires a restart after each disk fault that a program survived.
+//!
+//! Such a program may serve from memory data that never reached its disk, so its reads prove durability only after a
+//! restart.
 
 use tally_history::{Coverage, FaultRecord, RecordedKind};
 

@@ -10,27 +10,31 @@ use crate::report::CheckReport;
 #[derive(Debug, Default)]
 pub(crate) struct Shards {
     /// By load and node: when the first request that succeeded there was due.
-    first: BTreeMap<(usize, usize), u64>,
+    first_success: BTreeMap<(usize, usize), u64>,
 }
 
 impl Shards {
     /// Whether `fault` hit only shards that `load` had not used by its end.
-    fn missed(&self, load: usize, fault: &FaultRecord, trial: &Trial<'_>) -> bool {
+    fn hit_only_unused_shards(&self, load: usize, fault: &FaultRecord, trial: &Trial<'_>) -> bool {
         let contract = &trial.contract;
         let end = fault.planned.saturating_add(fault.duration);
         let is_victim = |name: &String| fault.scope.victims.iter().any(|victim| victim.node == *name);
         let nodes = contract.nodes.iter().zip(&contract.shards);
-        let hit: Vec<_> = nodes
+        let hit_shards: Vec<_> = nodes
             .filter(|(name, _)| is_victim(name))
             .map(|(_, shard)| shard)
             .collect();
-        let was_used = |node| self.first.get(&(load, node)).is_some_and(|first| *first < end);
-        !hit.is_empty()
+        let was_used = |node| {
+            self.first_success
+                .get(&(load, node))
+                .is_some_and(|first_success| *first_success < end)
+        };
+        !hit_shards.is_empty()
             && !contract
                 .shards
                 .iter()
                 .enumerate()
-                .any(|(node, shard)| hit.contains(&shard) && was_used(node))
+                .any(|(node, shard)| hit_shards.contains(&shard) && was_used(node))
     }
 }
 
@@ -39,10 +43,10 @@ impl Checker for Shards {
         if let Line::Request(RequestRecord { op, done }) = line
             && let (Some(node), Outcome::Ok) = (op.node, done.outcome)
         {
-            self.first
+            self.first_success
                 .entry((op.load.into(), node.into()))
                 // Requests are recorded as they end, which is not the order in which they were due.
-                .and_modify(|first| *first = op.intended.min(*first))
+                .and_modify(|first_success| *first_success = op.intended.min(*first_success))
                 .or_insert(op.intended);
         }
     }
@@ -56,7 +60,7 @@ impl Checker for Shards {
             let fault = trial
                 .faults
                 .iter()
-                .find(|fault| !fault.is_step() && self.missed(index, fault, trial))?;
+                .find(|fault| !fault.is_step() && self.hit_only_unused_shards(index, fault, trial))?;
             Some(Doubt::new(
                 format!(
                     "the fault `{}` hit a shard that had no key of the load `{}`",
@@ -87,7 +91,7 @@ mod tests {
                 let done = Completion::new(Outcome::Ok, None, Timing::default());
                 shards.observe(Line::Request(&RequestRecord { op, done }));
             }
-            assert_eq!(shards.first[&(0, 2)], 5);
+            assert_eq!(shards.first_success[&(0, 2)], 5);
         }
     }
 }

@@ -48,7 +48,7 @@ struct Parser<'a, 'b> {
 
 impl<'a> Parser<'a, '_> {
     /// The span of the next token, or the end of the text.
-    fn here(&self) -> Span {
+    fn next_span(&self) -> Span {
         self.tokens
             .get(self.next_token)
             .map_or(Span::new(self.end, self.end), |(_, span)| *span)
@@ -75,7 +75,11 @@ impl<'a> Parser<'a, '_> {
     fn nested(&mut self, inner: fn(&mut Self) -> Parsed<'a>) -> Result<Box<Expr<'a>>, Diagnostic> {
         if self.depth == MAX_DEPTH {
             let message = format!("nested more than {MAX_DEPTH} levels deep");
-            return Err(error(self.here(), message, "split it into several conditions"));
+            return Err(error(
+                self.next_span(),
+                message,
+                "split it into several conditions",
+            ));
         }
         self.depth += 1;
         let expr = inner(self)?;
@@ -98,7 +102,7 @@ impl<'a> Parser<'a, '_> {
         item: fn(&mut Self) -> Parsed<'a>,
         kind: fn(Vec<Expr<'a>>) -> Kind<'a>,
     ) -> Parsed<'a> {
-        let start = self.here();
+        let start = self.next_span();
         let first = item(self)?;
         let Some((_, head)) = self.take(operators) else {
             return Ok(first);
@@ -120,7 +124,7 @@ impl<'a> Parser<'a, '_> {
 
     fn comparison(&mut self) -> Parsed<'a> {
         const OPERATORS: &[&str] = &["==", "!=", "<", "<=", ">", ">=", "contains", "matches"];
-        let start = self.here();
+        let start = self.next_span();
         let left = self.sum()?;
         let Some((operator, head)) = self.take(OPERATORS) else {
             return Ok(left);
@@ -133,7 +137,10 @@ impl<'a> Parser<'a, '_> {
                 "join them: `a < b && b < c`",
             ));
         }
-        let kind = match Comparator::ALL.into_iter().find(|one| one.symbol() == operator) {
+        let kind = match Comparator::ALL
+            .into_iter()
+            .find(|known| known.symbol() == operator)
+        {
             Some(comparator) => Kind::Compare(left, comparator, right),
             None if operator == "contains" => Kind::Contains(left, right),
             None => Kind::Matches(left, right),
@@ -146,7 +153,7 @@ impl<'a> Parser<'a, '_> {
     }
 
     fn arithmetic(&mut self, operators: &[&str], operand: fn(&mut Self) -> Parsed<'a>) -> Parsed<'a> {
-        let start = self.here();
+        let start = self.next_span();
         let mut left = operand(self)?;
         while let Some((operator, head)) = self.take(operators) {
             let (sign, right) = (char::from(operator.as_bytes()[0]), operand(self)?);
@@ -160,7 +167,7 @@ impl<'a> Parser<'a, '_> {
     }
 
     fn value(&mut self) -> Parsed<'a> {
-        let head = self.here();
+        let head = self.next_span();
         let token = self.tokens.get(self.next_token).map(|(token, _)| token.clone());
         self.next_token += 1;
         let kind = match token {
@@ -190,7 +197,7 @@ impl<'a> Parser<'a, '_> {
         let inner = self.nested(Self::any)?;
         match self.take(&[")"]) {
             Some(_) => Ok(inner),
-            None => Err(error(self.here(), "`)` is missing", "add `)`")),
+            None => Err(error(self.next_span(), "`)` is missing", "add `)`")),
         }
     }
 }

@@ -44,7 +44,7 @@ impl Decimal {
 }
 
 /// Units of time in nanoseconds.
-const TIME: [(&str, u128); 6] = [
+const TIME_UNITS: [(&str, u128); 6] = [
     ("ns", 1),
     ("us", 1_000),
     ("ms", 1_000_000),
@@ -54,7 +54,7 @@ const TIME: [(&str, u128); 6] = [
 ];
 
 /// Units of size in bytes.
-const SIZE: [(&str, u128); 7] = [
+const SIZE_UNITS: [(&str, u128); 7] = [
     ("B", 1),
     ("kB", 1_000),
     ("MB", 1_000_000),
@@ -64,7 +64,7 @@ const SIZE: [(&str, u128); 7] = [
     ("GiB", 1 << 30),
 ];
 
-fn unit(table: &[(&str, u128)], name: &str) -> Option<u128> {
+fn unit_factor(table: &[(&str, u128)], name: &str) -> Option<u128> {
     table
         .iter()
         .find(|(unit, _)| *unit == name)
@@ -77,7 +77,7 @@ pub fn duration(mut text: &str) -> Option<Duration> {
     loop {
         let (number, rest) = Decimal::split(text)?;
         let (name, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-        last_unit_nanos = unit(&TIME, name).filter(|factor| *factor < last_unit_nanos)?;
+        last_unit_nanos = unit_factor(&TIME_UNITS, name).filter(|factor| *factor < last_unit_nanos)?;
         (nanos, text) = (nanos.saturating_add(number.times(last_unit_nanos, 1)), rest);
         if text.is_empty() {
             return Some(Duration::from_nanos(nanos));
@@ -88,7 +88,7 @@ pub fn duration(mut text: &str) -> Option<Duration> {
 /// `64KiB`, `1MiB`, `512B`.
 pub fn size(text: &str) -> Option<u64> {
     let (number, rest) = Decimal::split(text)?;
-    Some(number.times(unit(&SIZE, rest)?, 1))
+    Some(number.times(unit_factor(&SIZE_UNITS, rest)?, 1))
 }
 
 /// A constant of a condition, in its base unit.
@@ -111,12 +111,12 @@ impl Quantity {
     /// Parses `3`, `99.9%`, `800ms` or `64MiB`.
     pub fn parse(text: &str) -> Option<Self> {
         let (number, name) = Decimal::split(text)?;
-        Some(match (name, unit(&TIME, name)) {
+        Some(match (name, unit_factor(&TIME_UNITS, name)) {
             ("", _) => Self::Number(number.scaled(1, 1)),
             ("%", _) => Self::Share(number.scaled(1, 100)),
             (_, Some(nanos)) => Self::Time(number.scaled(nanos, 1_000_000_000)),
             (_, None) if let Some(time) = duration(text) => Self::Time(time.as_secs_f64()),
-            (_, None) => Self::Bytes(number.scaled(unit(&SIZE, name)?, 1)),
+            (_, None) => Self::Bytes(number.scaled(unit_factor(&SIZE_UNITS, name)?, 1)),
         })
     }
 }

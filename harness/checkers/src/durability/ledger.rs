@@ -17,7 +17,7 @@ pub(super) struct Write {
     pub(super) acknowledged: u64,
 }
 
-/// A read-back without its text.
+/// A [`ReadBack`](tally_history::ReadBack) without its text. That type explains the flags.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Read {
     pub(super) check: u16,

@@ -1,4 +1,7 @@
-//! What has to occur in a load with a model for its pass to mean something.
+//! Decides whether a load really tested its consistency model.
+//!
+//! A history without violations proves little if, for example, no write from before a fault was read after it.
+//! *Coverage* counts such situations. If a required one never occurred, the result is "cannot tell".
 
 use tally_consistency::{Exposure, Operation, Outcome, Report, exposure};
 use tally_history::{Coverage, Doubt, FaultRecord, Window};
@@ -12,16 +15,16 @@ const MIN_TIME_BEFORE_FAULT: i64 = SECOND / 4;
 /// This many writes in a row must have been in vain before a service counts as having stopped accepting them.
 const STALLED_WRITES: usize = 3;
 
-/// The situations that test the model of `recorded`, whose check `found` no violation.
-pub(super) fn of(recorded: &Recorded, found: &Report, trial: &Trial<'_>) -> Vec<Coverage> {
+/// The situations that test the model of `recorded`, whose check found no violation.
+pub(super) fn situations(recorded: &Recorded, model_report: &Report, trial: &Trial<'_>) -> Vec<Coverage> {
     let exposure = exposure(&recorded.history);
-    let mut all = vec![Coverage::required(
+    let mut coverage = vec![Coverage::required(
         exposure.name,
         exposure.retained.len() as u64,
         exposure.remedy,
     )];
-    all.extend(across_faults(recorded, &exposure, trial));
-    all.extend(crate::restarts::coverage(&trial.faults));
+    coverage.extend(across_faults(recorded, &exposure, trial));
+    coverage.extend(crate::restarts::coverage(&trial.faults));
     let contract = trial
         .contract
         .loads
@@ -32,13 +35,16 @@ pub(super) fn of(recorded: &Recorded, found: &Report, trial: &Trial<'_>) -> Vec<
         .situations
         .iter()
         .filter(|situation| situation.operation.is_none_or(has_operation));
-    all.extend(
+    coverage.extend(
         required.map(|situation| Coverage::required(situation.name, situation.count, situation.remedy)),
     );
-    all.extend(
-        (found.undelivered > 0).then(|| Coverage::optional("elements never delivered", found.undelivered)),
-    );
-    all
+    if model_report.undelivered > 0 {
+        coverage.push(Coverage::optional(
+            "elements never delivered",
+            model_report.undelivered,
+        ));
+    }
+    coverage
 }
 
 /// How much the service was seen to keep across the fault that was tested least.
@@ -57,7 +63,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
     let counts = trial.faults_under_load().filter_map(|fault| {
         let begin = fault.effective.as_ref()?.at as i64;
         let healed = fault.healed.as_ref().map_or(i64::MAX, |healed| healed.at as i64);
-        // What a fault at the very start can lose was acknowledged while it lasted.
+        // Almost nothing is acknowledged before a fault at the very start, so the writes during that fault count too.
         let acknowledged_before = if begin < first_acknowledged + MIN_TIME_BEFORE_FAULT {
             healed
                 .min(begin.saturating_add_unsigned(fault.duration))
@@ -83,7 +89,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
 
 /// The doubt if the service stopped accepting writes, or granting a lock, well before the end of the load. From then on it could
 /// not violate anything.
-pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
+pub(super) fn doubt_if_stalled(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     if !trial.contract.has_coverage {
         return None;
     }
@@ -92,18 +98,18 @@ pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     if history.model().kind().has_holders {
         let mut locks = history.by_key().into_iter();
         return locks.find_map(|indices_of_lock| {
-            stall_of(
+            find_stall(
                 &indices_of_lock.iter().map(|at| &ops[*at]).collect::<Vec<_>>(),
                 recorded,
                 trial,
             )
         });
     }
-    stall_of(&Vec::from_iter(ops), recorded, trial)
+    find_stall(&Vec::from_iter(ops), recorded, trial)
 }
 
 /// Looks for a stall among `ops`, which are the operations on one lock or else those of the whole load.
-fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
+fn find_stall(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let is_release = |op: &Operation| op.function() == "release";
     let writes = || ops.iter().filter(|op| op.is_write() && !is_release(op));
     let last_success = writes()

@@ -1,4 +1,7 @@
-//! Hands the loads with `reads` and `writes` to the register model, as one history.
+//! Checks the loads with `reads` and `writes` for linearizability.
+//!
+//! In these loads the experiment *declares* the key and value of each request, whereas Tally generates them for a load
+//! with a `model`. The loads may share keys, so their requests form one history of the register model.
 
 use serde_json::Value;
 use tally_consistency::models::register::Register;
@@ -9,7 +12,7 @@ use tally_history::{
 };
 
 use super::recorded::push;
-use super::{check_history, count, examples, model_result};
+use super::{add_findings, check_history, examples, model_result};
 use crate::checker::{Checker, Trial, step};
 use crate::report::CheckReport;
 
@@ -55,8 +58,8 @@ pub(super) fn add(history: &mut History, record: &RequestRecord, text: fn(&str) 
 
 /// The start of a long text and a digest of it, so that memory does not grow with the size of values.
 fn abridged(text: &str) -> String {
-    const LONGEST: usize = 80;
-    match text.char_indices().nth(LONGEST) {
+    const MAX_CHARS: usize = 80;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!(
             "{}... #{:.32}",
             &text[..at],
@@ -165,7 +168,7 @@ impl Checker for Declared {
             }
         }
 
-        count(&found, examples, report);
+        add_findings(&found, examples, report);
         let doubt = model_result("register", &found, None)
             .doubt
             .or_else(|| trial.untested_fault(first_acknowledged?));

@@ -44,7 +44,7 @@ impl Recorded {
     }
 
     /// A mistake in `applied` or `value` would make a correct service look as if it lost or invented every write.
-    fn suspicion(&self) -> Option<Doubt> {
+    fn misreading_doubt(&self) -> Option<Doubt> {
         let load = &self.load;
         let history = &self.history;
         let has_read = history.model().has_plausible_reads(history);
@@ -108,6 +108,8 @@ impl Recordings {
         }
     }
 
+    /// Adds the final reads and returns the sorted histories. `is_torn` says that the history file ends in the middle
+    /// of a frame.
     pub(super) fn close(mut self, is_torn: bool) -> Vec<Recorded> {
         // A torn record may lack some of the final reads, so none of them counts.
         if is_torn {
@@ -123,7 +125,7 @@ impl Recordings {
         }
 
         for recorded in self.by_load.values_mut() {
-            recorded.doubt = recorded.doubt.take().or_else(|| recorded.suspicion());
+            recorded.doubt = recorded.doubt.take().or_else(|| recorded.misreading_doubt());
             if recorded.doubt.is_some() {
                 recorded.is_misread = true;
             } else if !is_finished {

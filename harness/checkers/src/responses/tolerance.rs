@@ -1,4 +1,7 @@
-//! Failed checks that are a violation only beyond a share of their responses.
+//! Applies the tolerances of a load: the share of its responses that may fail a check.
+//!
+//! With a tolerance of 1 %, 10 failed checks in 1,000 responses are only mentioned in the coverage. With 11, all of
+//! them are violations.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +36,7 @@ impl Tolerances {
     }
 
     /// Where the response to `op` counts.
-    pub(super) fn of(&mut self, op: &Op) -> &mut Checked {
+    pub(super) fn counts_for(&mut self, op: &Op) -> &mut Checked {
         let load = usize::from(op.load);
         match self.loads.get(load).and_then(|load| load.tolerance_of(op.step)) {
             Some(tolerance) => self.tolerant.entry((load, tolerance)).or_default(),
