@@ -109,18 +109,18 @@ impl Exposure {
     }
 }
 
-/// How many operations were in progress together with an earlier one on their key that `conflicts` with them. An abort is one way
-/// to pass a race, so only one of the two has to succeed.
+/// Counts the operations that overlap in time with an earlier operation on the same key that `conflicts` with them.
+/// Only one of the two has to succeed, because a correct service may resolve the conflict by aborting the other.
 pub(crate) fn races(history: &History, conflicts: impl Fn(&Operation, &Operation) -> bool) -> u64 {
     /// Looking no further back keeps this linear, and can only lower the count.
-    const NEIGHBOURS: usize = 16;
+    const MAX_LOOKBACK: usize = 16;
     let mut count = 0;
     for indices in history.by_key() {
         let ops = indices.into_iter().map(|index| &history.operations[index]);
         let mut ops: Vec<_> = ops.filter(|op| op.outcome != Outcome::Unknown).collect();
         ops.sort_by_key(|op| op.start);
         for (at, op) in ops.iter().enumerate() {
-            let mut earlier = ops[..at].iter().rev().take(NEIGHBOURS);
+            let mut earlier = ops[..at].iter().rev().take(MAX_LOOKBACK);
             count +=
                 u64::from(earlier.any(|other| {
                     op.start <= other.end && (op.is_ok() || other.is_ok()) && conflicts(other, op)

@@ -1,7 +1,8 @@
-//! What chooses the operations of a load. Times are nanoseconds since the start of the trial.
+//! The interface of a generator, which chooses the operations of a load. Times are nanoseconds since the start of the
+//! trial.
 //!
-//! A random mix would test little at a low rate. So a load opens with one operation of each kind that its checker needs, and it
-//! keeps something at stake in each fault.
+//! A purely random mix would test little at a low rate. So a generator begins with one operation of each kind that its
+//! checker needs, and tries to have acknowledged data in place that each fault could lose.
 
 use crate::call::{Call, Ended, Reply};
 use crate::function::Function;

@@ -72,7 +72,9 @@ impl Entry<'_> {
 /// One step of a transaction.
 #[derive(Clone, Debug)]
 pub enum MicroOp {
+    /// The key, and the element to append.
     Append(Symbol, Symbol),
+    /// The key, and the list that was read.
     Read(Symbol, Box<[Symbol]>),
 }
 
@@ -90,6 +92,7 @@ pub enum Action {
     Read(Symbol),
     /// A delete writes [`Symbol::NIL`].
     Write(Symbol),
+    /// A compare-and-set: the expected value, and the new value.
     Cas(Symbol, Symbol),
     /// Appends to the text in a register.
     Concat(Symbol),
@@ -151,7 +154,7 @@ impl Operation {
 
     pub(crate) fn numbers(&self) -> &[i64] {
         match &self.action {
-            Action::Numeric(own) => &own.numbers,
+            Action::Numeric(numeric) => &numeric.numbers,
             _ => &[],
         }
     }
@@ -170,7 +173,7 @@ impl Operation {
             Action::Acquire(_) => "acquire",
             Action::Release => "release",
             Action::Transaction(_) => "txn",
-            Action::Numeric(ref own) => own.function,
+            Action::Numeric(ref numeric) => numeric.function,
         }
     }
 
@@ -188,7 +191,9 @@ impl Operation {
             && match &self.action {
                 Action::Read(value) | Action::Dequeue(value) => *value != Symbol::NIL,
                 Action::ReadSet(list) | Action::Drain(list) => !list.is_empty(),
-                Action::Numeric(own) => !own.is_write && own.numbers.iter().any(|number| *number != 0),
+                Action::Numeric(numeric) => {
+                    !numeric.is_write && numeric.numbers.iter().any(|number| *number != 0)
+                }
                 _ => self
                     .micro_ops()
                     .iter()
@@ -206,7 +211,7 @@ impl Operation {
         match &self.action {
             Action::Read(_) | Action::ReadSet(_) | Action::Dequeue(_) | Action::Drain(_) => false,
             Action::Transaction(steps) => steps.iter().any(|step| matches!(step, MicroOp::Append(..))),
-            Action::Numeric(own) => own.is_write,
+            Action::Numeric(numeric) => numeric.is_write,
             _ => true,
         }
     }
@@ -378,7 +383,7 @@ impl History {
             }
             Action::Acquire(Some(token)) => format!("acquire: token {token}"),
             Action::Transaction(steps) => steps.iter().map(step).collect::<Vec<_>>().join("; "),
-            Action::Numeric(own) => self.model.describe(own),
+            Action::Numeric(numeric) => self.model.describe(numeric),
             _ => function.to_owned(),
         };
         text + match op.outcome {

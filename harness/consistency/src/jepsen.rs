@@ -1,4 +1,7 @@
-//! Jepsen's histories: EDN, JSON, and the lines of its log.
+//! Reads and writes histories in the formats of the Jepsen test framework: EDN, JSON, and (for reading) its log lines.
+//!
+//! A history is a list of events. A client *process* begins an operation with an `invoke` event, and completes it with
+//! `ok`, `fail` or `info` (outcome unknown). The *nemesis* is the process that injects faults.
 
 mod edn;
 mod events;
@@ -190,7 +193,7 @@ impl<'a> Reader<'a> {
             return Ok(());
         };
 
-        let lacks_key = self.unpair(&mut event)?;
+        let lacks_key = self.split_key_and_value(&mut event)?;
         let is_empty = event.function == "dequeue" && event.error.as_deref() == Some("empty");
         let is_mismatch =
             self.conventions.failed_cas_is_mismatch || event.error.as_deref() == Some("mismatch");
@@ -202,11 +205,12 @@ impl<'a> Reader<'a> {
                     event,
                     lacks_key,
                 };
-                return self.open.insert(process, invocation).map_or(Ok(()), |_| {
-                    Err(format!(
+                if self.open.insert(process, invocation).is_some() {
+                    return Err(format!(
                         "process {process} has not completed its previous operation"
-                    ))
-                });
+                    ));
+                }
+                return Ok(());
             }
             Type::Ok => Outcome::Ok,
             Type::Fail if is_empty => {
@@ -229,7 +233,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Splits `[key value]`. Returns whether the event has `nil` instead.
-    fn unpair(&self, event: &mut Event) -> Result<bool, String> {
+    fn split_key_and_value(&self, event: &mut Event) -> Result<bool, String> {
         let is_invocation = matches!(event.kind, Type::Invoke);
         if !self.has_pairs {
             // Read as one register that holds pairs, a correct history would look wrong.
@@ -264,16 +268,17 @@ impl<'a> Reader<'a> {
             return Ok(());
         }
         let (Imported { history, origin, .. }, event) = (&mut self.imported, invocation.event);
-        let is_void = self.conventions.nil_is_unknown && event.value.is_null() && is_read(&event);
+        let is_uninformative = self.conventions.nil_is_unknown && event.value.is_null() && is_read(&event);
         let may_be_final = history.model.kind().is_last_read_final;
-        self.marked
-            .extend(event.is_final.map(|_| history.operations.len()));
+        if event.is_final.is_some() {
+            self.marked.push(history.operations.len());
+        }
         history.push(&Entry {
             id: event.index.unwrap_or(invocation.position as u64),
             client: event.client.or(event.process),
             start: invocation.start,
             end,
-            outcome: if is_void { Outcome::Fail } else { outcome },
+            outcome: if is_uninformative { Outcome::Fail } else { outcome },
             function: &event.function,
             key: event.key,
             value: event.value,
@@ -286,7 +291,7 @@ impl Invocation {
     /// Copies the result, the key and `final?` from the successful `completion`, where the invocation cannot know
     /// them.
     fn complete(&mut self, completion: Event, model: AnyModel) -> Result<(), String> {
-        // A list is taken for the first of two elements of a set, not for a key.
+        // If the supposed key is a list, the value is more likely a set of two elements than a `[key value]` pair.
         if std::mem::take(&mut self.lacks_key) && (completion.key.is_null() || completion.key.is_array()) {
             return Err(NO_PAIR.to_owned());
         }

@@ -17,11 +17,18 @@ const MAX_RECENT_KEYS: usize = 8;
 /// An operation that has to be applied once, or to be declined if the flag is false.
 pub(crate) type Goal = (&'static Function, bool);
 
+#[derive(Debug)]
+struct Key<S> {
+    state: S,
+    /// The index of the key in `Keys::active`; none once it has been replaced.
+    slot: Option<usize>,
+}
+
 /// The keys of a load, each with a state `S`.
 #[derive(Debug)]
 pub(crate) struct Keys<S> {
-    /// By key number: the state of the key, and its index in `active` unless it has been replaced.
-    all: Vec<(S, Option<usize>)>,
+    /// Every key that has been in use, by its number.
+    all: Vec<Key<S>>,
     /// The keys in use.
     pub(crate) active: Vec<u32>,
     /// The keys in use that were written last and hold something, the latest first.
@@ -39,7 +46,10 @@ impl<S: Default> Keys<S> {
         let first = (write, true);
         Self {
             all: (0..workload.keys as usize)
-                .map(|slot| (S::default(), Some(slot)))
+                .map(|slot| Key {
+                    state: S::default(),
+                    slot: Some(slot),
+                })
                 .collect(),
             active: (0..workload.keys).collect(),
             written: VecDeque::new(),
@@ -54,15 +64,15 @@ impl<S: Default> Keys<S> {
     }
 
     pub(crate) fn state(&self, key: u32) -> &S {
-        &self.all[key as usize].0
+        &self.all[key as usize].state
     }
 
     pub(crate) fn state_mut(&mut self, key: u32) -> &mut S {
-        &mut self.all[key as usize].0
+        &mut self.all[key as usize].state
     }
 
     pub(crate) fn is_active(&self, key: u32) -> bool {
-        self.all[key as usize].1.is_some()
+        self.all[key as usize].slot.is_some()
     }
 
     pub(crate) const fn has_replaced(&self) -> bool {
@@ -75,11 +85,14 @@ impl<S: Default> Keys<S> {
 
     /// Puts a new key in the place of `key`, and returns it.
     pub(crate) fn replace(&mut self, key: u32) -> u32 {
-        let (slot, new) = (self.all[key as usize].1.take(), self.all.len() as u32);
+        let (slot, new) = (self.all[key as usize].slot.take(), self.all.len() as u32);
         if let Some(slot) = slot {
             self.active[slot] = new;
         }
-        self.all.push((S::default(), slot));
+        self.all.push(Key {
+            state: S::default(),
+            slot,
+        });
         new
     }
 

@@ -1,4 +1,7 @@
-//! What a model has to provide.
+//! The interface of a consistency model, such as a register, a queue or a lock.
+//!
+//! A [`Kind`] declares the operations and how an experiment configures them. A [`Model`] adds the guarantees that the
+//! service promises, generates the operations of a load, and checks their history.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

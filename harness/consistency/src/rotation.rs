@@ -1,5 +1,8 @@
-//! When to replace a key whose writes add up, such as a counter. There, writes with an unknown outcome can make up for lost ones,
-//! so a key that holds acknowledged writes must not collect many of them.
+//! Decides when to stop writing to a key whose writes add up, such as a counter, and move on to a new key.
+//!
+//! Writes with an unknown outcome can hide lost ones. After 10 acknowledged increments and 2 that timed out, a read of
+//! 10 may be correct, or may mean that 2 acknowledged increments were lost. So a key with acknowledged writes must not
+//! collect many unknown outcomes.
 
 use crate::call::Ended;
 use crate::generator::Moment;

@@ -1,4 +1,6 @@
-//! Expresses what a run did not know as operations and times, which every checker understands.
+//! Adjusts a history for two things that a run may not know: the exact times, and the initial values of the keys.
+//!
+//! Both become ordinary times and operations, so that a checker needs no special support for them.
 
 use rustc_hash::FxHashSet;
 

@@ -21,7 +21,7 @@ pub enum Format {
 /// An event to write, with the index of its operation or nemesis entry. The order of the variants breaks ties: at
 /// equal times, invocations come first, so that such operations are concurrent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Moment {
+enum Event {
     Origin,
     Invocation(usize),
     Completion(usize),
@@ -42,21 +42,7 @@ pub fn write(
 ) -> io::Result<()> {
     let ops = &history.operations;
 
-    let mut moments: Vec<_> = nemesis
-        .iter()
-        .enumerate()
-        .map(|(at, (time, _))| (*time, Moment::Nemesis(at)))
-        .collect();
-    for (at, op) in ops.iter().enumerate() {
-        let end = if op.outcome == Outcome::Unknown {
-            op.start
-        } else {
-            op.end
-        };
-        moments.extend([(op.start, Moment::Invocation(at)), (end, Moment::Completion(at))]);
-    }
-    moments.push((0, Moment::Origin));
-    moments.sort_unstable_by_key(|(time, moment)| (*moment != Moment::Origin, *time, *moment));
+    let events = events_in_order(ops, nemesis);
 
     let model = history.model;
     let origin = serde_json::to_value(Origin { model, doubt })?;
@@ -73,19 +59,19 @@ pub fn write(
     };
 
     write!(out, "{open}")?;
-    for (index, (time, moment)) in moments.into_iter().enumerate() {
+    for (index, (time, event)) in events.into_iter().enumerate() {
         let mut fields = vec![("index", index.to_string()), ("time", time.to_string())];
-        match moment {
-            Moment::Origin => {
+        match event {
+            Event::Origin => {
                 let names = [("type", "info"), ("process", "nemesis"), ("f", FUNCTION)];
                 fields.extend(names.map(|(field, name)| (field, writer.keyword(name))));
                 fields.push(("value", writer.data(&origin)));
             }
-            Moment::Invocation(at) => fields.extend(writer.fields(&ops[at], processes.invoke(at), None)),
-            Moment::Completion(at) => {
+            Event::Invocation(at) => fields.extend(writer.fields(&ops[at], processes.invoke(at), None)),
+            Event::Completion(at) => {
                 fields.extend(writer.fields(&ops[at], processes.complete(at), Some(ops[at].outcome)));
             }
-            Moment::Nemesis(at) => {
+            Event::Nemesis(at) => {
                 let names = [("type", "info"), ("process", "nemesis"), ("f", &nemesis[at].1)];
                 fields.extend(names.map(|(field, name)| (field, writer.keyword(name))));
             }
@@ -98,6 +84,26 @@ pub fn write(
         )?;
     }
     writeln!(out, "{close}")
+}
+
+/// All events with their times. The origin comes first, and the others follow in the order of time.
+fn events_in_order(ops: &[Operation], nemesis: &[(i64, String)]) -> Vec<(i64, Event)> {
+    let mut events: Vec<_> = nemesis
+        .iter()
+        .enumerate()
+        .map(|(at, (time, _))| (*time, Event::Nemesis(at)))
+        .collect();
+    for (at, op) in ops.iter().enumerate() {
+        let end = if op.outcome == Outcome::Unknown {
+            op.start
+        } else {
+            op.end
+        };
+        events.extend([(op.start, Event::Invocation(at)), (end, Event::Completion(at))]);
+    }
+    events.push((0, Event::Origin));
+    events.sort_unstable_by_key(|(time, event)| (*event != Event::Origin, *time, *event));
+    events
 }
 
 /// Gives each operation a process. A process has one operation at a time, and none after an unknown outcome, except that the
@@ -135,14 +141,17 @@ impl<'a> Processes<'a> {
     }
 
     fn invoke(&mut self, at: usize) -> u64 {
-        let holder_process =
-            holder(self.history, &self.history.operations[at]).filter(|client| self.busy.insert(*client));
-        let process = holder_process
-            .or_else(|| self.idle.pop_first())
-            .unwrap_or_else(|| {
-                let next = self.next_process.wrapping_add(1);
-                std::mem::replace(&mut self.next_process, next)
-            });
+        let process = if let Some(client) = holder(self.history, &self.history.operations[at])
+            && self.busy.insert(client)
+        {
+            client
+        } else if let Some(idle) = self.idle.pop_first() {
+            idle
+        } else {
+            let unused = self.next_process;
+            self.next_process = unused.wrapping_add(1);
+            unused
+        };
         self.of_operation[at] = process;
         process
     }
@@ -230,10 +239,9 @@ impl Writer<'_> {
         let client = holder(self.history, op).filter(|client| *client != process);
         fields.extend(client.map(|client| ("tally/client", client.to_string())));
         fields.extend(error.map(|error| ("error", self.keyword(error))));
-        fields.extend(
-            (op.is_final || (self.history.model.kind().is_last_read_final && !op.is_write()))
-                .then(|| ("final?", op.is_final.to_string())),
-        );
+        if op.is_final || (self.history.model.kind().is_last_read_final && !op.is_write()) {
+            fields.push(("final?", op.is_final.to_string()));
+        }
         fields
     }
 
@@ -260,7 +268,9 @@ impl Writer<'_> {
                 }
                 MicroOp::Read(key, list) => self.list([self.keyword("r"), symbol(key), result(list)]),
             })),
-            Action::Numeric(own) if own.is_write || has_result => self.data(&self.history.model.encode(own)),
+            Action::Numeric(numeric) if numeric.is_write || has_result => {
+                self.data(&self.history.model.encode(numeric))
+            }
             _ => symbol(&Symbol::NIL),
         }
     }

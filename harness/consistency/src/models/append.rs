@@ -13,7 +13,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::{CONCURRENCY_REMEDY, Exposure};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
-use crate::history::{Action, Entry, History, MicroOp, Outcome, element, list};
+use crate::history::{Action, Entry, History, MicroOp, Operation, Outcome, element, list};
 use crate::keys::Collections;
 use crate::model::{Isolation, Kind, Model, Promises};
 use crate::report::{Class, Report};
@@ -125,7 +125,6 @@ impl Model for Append {
 
     fn exposure(&self, history: &History) -> Exposure {
         let mut found = Exposure::new("appends that were read back");
-        // An abort is one way to pass the test of a race.
         let ops = history
             .operations
             .iter()
@@ -133,27 +132,11 @@ impl Model for Append {
         let mut ops: Vec<_> = ops.collect();
         ops.sort_by_key(|op| op.start);
 
-        // For each key: the start of its last read, and the latest ends of its commits and of all its transactions.
-        let (mut last_read_starts, mut ends) =
-            (FxHashMap::default(), FxHashMap::<Symbol, (i64, i64)>::default());
-        let key_of = |step: &MicroOp| {
-            let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
-            key
-        };
-
-        let mut races = 0;
-        for op in &ops {
-            let mut earlier = op.micro_ops().iter().filter_map(|step| ends.get(&key_of(step)));
-            races += u64::from(earlier.any(|(commit_end, latest_end)| {
-                op.start <= if op.is_ok() { *latest_end } else { *commit_end }
-            }));
+        let mut last_read_starts = FxHashMap::default();
+        for op in ops.iter().filter(|op| op.is_ok()) {
             for step in op.micro_ops() {
-                let (commit_end, latest_end) = ends.entry(key_of(step)).or_insert((i64::MIN, i64::MIN));
-                *latest_end = op.end.max(*latest_end);
-                if op.is_ok() {
-                    *commit_end = op.end.max(*commit_end);
-                    last_read_starts
-                        .extend(matches!(step, MicroOp::Read(..)).then_some((key_of(step), op.start)));
+                if let MicroOp::Read(key, _) = step {
+                    last_read_starts.insert(*key, op.start);
                 }
             }
         }
@@ -171,10 +154,44 @@ impl Model for Append {
         // Transactions of one step cannot interleave.
         let has_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
         if has_steps {
-            found.require("concurrent transactions on a key", races, CONCURRENCY_REMEDY);
+            found.require(
+                "concurrent transactions on a key",
+                count_races(&ops),
+                CONCURRENCY_REMEDY,
+            );
         }
         found
     }
+}
+
+const fn key_of(step: &MicroOp) -> Symbol {
+    let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
+    key
+}
+
+/// Counts the transactions that overlap an earlier transaction on one of their keys. Only one of the two has to commit,
+/// because a correct service may abort the other. `ops` are in the order of their starts.
+fn count_races(ops: &[&Operation]) -> u64 {
+    // By key: the latest end of a committed transaction, and the latest end of any transaction.
+    let mut ends = FxHashMap::<Symbol, (i64, i64)>::default();
+    let mut races = 0;
+    for op in ops {
+        let mut earlier = op.micro_ops().iter().filter_map(|step| ends.get(&key_of(step)));
+        let overlaps = earlier.any(|(commit_end, latest_end)| {
+            let rival_end = if op.is_ok() { *latest_end } else { *commit_end };
+            op.start <= rival_end
+        });
+        races += u64::from(overlaps);
+
+        for step in op.micro_ops() {
+            let (commit_end, latest_end) = ends.entry(key_of(step)).or_insert((i64::MIN, i64::MIN));
+            *latest_end = op.end.max(*latest_end);
+            if op.is_ok() {
+                *commit_end = op.end.max(*commit_end);
+            }
+        }
+    }
+    races
 }
 
 fn micro_op(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
@@ -222,7 +239,11 @@ impl Generator for Clients {
     fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         let mut reads = ended.applied()?.reads.iter().map(Vec::as_slice);
         for step in &call.steps {
-            let read = step.function.is_read().then(|| reads.next()).flatten();
+            let read = if step.function.is_read() {
+                reads.next()
+            } else {
+                None
+            };
             self.lists.apply(step, read.unwrap_or_default());
         }
         None
@@ -231,13 +252,16 @@ impl Generator for Clients {
     /// Two transactions, each of which reads the list that the other appends to. Even races use one key, to provoke a
     /// lost update. Odd races use two keys, to provoke a write skew.
     fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        let first = self
-            .has_steps
-            .then(|| self.lists.draw_below(self.max_elements, draw))?;
-        let mut others = self.lists.active.iter().copied();
-        let second = others
-            .find(|key| *key != first && !number.is_multiple_of(2))
-            .unwrap_or(first);
+        if !self.has_steps {
+            return None;
+        }
+        let first = self.lists.draw_below(self.max_elements, draw);
+        let other_key = self.lists.active.iter().copied().find(|key| *key != first);
+        let second = if number.is_multiple_of(2) {
+            first
+        } else {
+            other_key.unwrap_or(first)
+        };
         Some([(first, second), (second, first)].map(|(read, appended)| {
             transaction(vec![
                 self.lists.call(READ, read),

@@ -190,13 +190,7 @@ impl Model for Bank {
                 found.blame_unknown_outcomes();
             }
         }
-        let sharing = races(history, |a, b| {
-            is_transfer(a)
-                && is_transfer(b)
-                && a.numbers()[1..]
-                    .iter()
-                    .any(|account| b.numbers()[1..].contains(account))
-        });
+        let sharing = races(history, are_transfers_on_one_account);
         found.require("concurrent transfers on an account", sharing, CONCURRENCY_REMEDY);
         let reading = races(history, |a, b| {
             a.is_write() != b.is_write() && (is_transfer(a) || is_transfer(b))
@@ -222,6 +216,16 @@ fn is_transfer(op: &Operation) -> bool {
     op.function() == TRANSFER.name
 }
 
+fn are_transfers_on_one_account(a: &Operation, b: &Operation) -> bool {
+    if !is_transfer(a) || !is_transfer(b) {
+        return false;
+    }
+    // The numbers of a transfer are `[amount, from, to]`.
+    a.numbers()[1..]
+        .iter()
+        .any(|account| b.numbers()[1..].contains(account))
+}
+
 fn sum(balances: &[i64]) -> i128 {
     balances.iter().copied().map(i128::from).sum()
 }
@@ -235,7 +239,8 @@ fn final_ledger(history: &History, indices: &[usize]) -> Ledger {
         .min();
     let mut ledger = Ledger::default();
     for op in all().filter(|op| op.is_write() && op.outcome != Outcome::Fail) {
-        ledger.enter(op.numbers(), Some(op.end) < end);
+        let is_certain = end.is_some_and(|end| op.end < end);
+        ledger.enter(op.numbers(), is_certain);
     }
     ledger
 }
@@ -254,8 +259,11 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
     let opening_balances: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
     let total = if opening_balances.is_empty() {
         stated_total(history).or_else(|| usual_total(reads().map(|(_, op)| op)))
+    } else if openings().all(Operation::is_ok) {
+        Some(sum(&opening_balances))
     } else {
-        openings().all(Operation::is_ok).then(|| sum(&opening_balances))
+        // An account may or may not exist, so the total is unknown.
+        None
     };
     let Some(total) = total else { return false };
 
@@ -315,7 +323,9 @@ fn stated_total(history: &History) -> Option<i128> {
 /// Jepsen's histories do not have the total, so it is taken to be the most frequent one. That needs two reads.
 fn usual_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
     let mut totals: Vec<_> = reads.map(|op| sum(op.numbers())).collect();
-    totals.get(1)?;
+    if totals.len() < 2 {
+        return None;
+    }
     totals.sort_unstable();
     Some(totals.chunk_by(PartialEq::eq).max_by_key(|same| same.len())?[0])
 }
@@ -334,7 +344,7 @@ struct Clients {
 }
 
 impl Clients {
-    fn send(&mut self, call: Call) -> Call {
+    fn mark_pending(&mut self, call: Call) -> Call {
         if call.function == TRANSFER
             && let Some((_, transfers)) = self.banks.get_mut(&call.key)
         {
@@ -343,13 +353,14 @@ impl Clients {
         call
     }
 
-    fn transfer(&self, draw: &mut Draw<'_>) -> Option<Call> {
-        let (key, from) = (
-            self.open[draw(self.open.len().checked_sub(1)? as u64) as usize],
-            draw(ACCOUNTS - 1),
-        );
+    /// A random transfer between two different accounts; none until a bank is open.
+    fn draw_transfer(&self, draw: &mut Draw<'_>) -> Option<Call> {
+        let last_index = self.open.len().checked_sub(1)?;
+        let key = self.open[draw(last_index as u64) as usize];
+        let from = draw(ACCOUNTS - 1);
+        let to = (from + 1 + draw(ACCOUNTS - 2)) % ACCOUNTS;
         Some(Call {
-            operands: [from, (from + 1 + draw(ACCOUNTS - 2)) % ACCOUNTS],
+            operands: [from, to],
             ..Call::new(TRANSFER, key, 1 + draw(MAX_AMOUNT - 1))
         })
     }
@@ -358,14 +369,15 @@ impl Clients {
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
         let opens = self.open.len() < self.wanted_banks && draw(1) == 0;
-        let transfer = match self.transfer(draw) {
+        let transfer = match self.draw_transfer(draw) {
             Some(transfer) if !opens => transfer,
             _ => {
                 self.next_key += 1;
                 return Call::new(WRITE, self.next_key - 1, OPENING_BALANCE);
             }
         };
-        if self.banks[&transfer.key].1.must_stop(at) {
+        let (_, transfers) = &self.banks[&transfer.key];
+        if transfers.must_stop(at) {
             self.open.retain(|key| *key != transfer.key);
             return Call::new(READ, transfer.key, 0);
         }
@@ -379,7 +391,7 @@ impl Generator for Clients {
         if reads {
             Call::new(READ, transfer.key, 0)
         } else {
-            self.send(transfer)
+            self.mark_pending(transfer)
         }
     }
 
@@ -420,7 +432,7 @@ impl Generator for Clients {
 
     /// In turn, two transfers from one account to different ones, and a transfer with a read.
     fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        let first = self.transfer(draw)?;
+        let first = self.draw_transfer(draw)?;
         let other = (0..ACCOUNTS).find(|account| !first.operands.contains(account))?;
         let second = if number.is_multiple_of(2) {
             Call::new(READ, first.key, 0)
@@ -430,7 +442,7 @@ impl Generator for Clients {
                 ..first.clone()
             }
         };
-        Some([first, second].map(|call| self.send(call)))
+        Some([first, second].map(|call| self.mark_pending(call)))
     }
 
     fn final_reads(&self) -> Vec<Call> {

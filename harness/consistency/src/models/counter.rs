@@ -23,6 +23,9 @@ const ADD: &Function = &Function {
     ..Function::write("add", "counter: adds 1 to `{{ key }}`.")
 };
 
+/// The share of adds among the random operations. The rest are reads.
+const ADD_PERCENT: u64 = 80;
+
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[READ, ADD],
     forms: &[(&["add", "read"], &["read_your_writes"])],
@@ -57,7 +60,9 @@ impl Model for Counter {
     }
 
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
-        Ok(Box::new(Clients(Keys::new(workload, ADD, &[(READ, true)]))))
+        Ok(Box::new(Clients {
+            counters: Keys::new(workload, ADD, &[(READ, true)]),
+        }))
     }
 
     fn argument(&self, call: &Call) -> Value {
@@ -152,6 +157,28 @@ impl Sums {
     }
 }
 
+/// A limit on the value that a read may return.
+#[derive(Clone, Copy)]
+struct Bound {
+    value: i128,
+    /// The index in the history of the operation to cite as evidence.
+    witness: Option<usize>,
+}
+
+impl Bound {
+    const fn new(value: i128, witness: Option<usize>) -> Self {
+        Self { value, witness }
+    }
+}
+
+/// A read whose value lies `distance` beyond `bound`.
+#[derive(Clone, Copy)]
+struct BadRead {
+    read: usize,
+    bound: Bound,
+    distance: u128,
+}
+
 impl Counter {
     fn check_key(self, history: &History, indices: &[usize], report: &mut Report) {
         let ops = &history.operations;
@@ -169,7 +196,7 @@ impl Counter {
         let only_grows = begun.before(i64::MAX).decrements == 0;
 
         // For each prefix of `reads`: the highest possible value among them, and its read.
-        let mut highest = vec![(0, None)];
+        let mut highest = vec![Bound::new(0, None)];
         // One lost add spoils all later reads, so each anomaly is reported for the read that is off by the most.
         let mut worst = BTreeMap::new();
 
@@ -179,47 +206,61 @@ impl Counter {
             let possible = begun.before(op.end.saturating_add(1));
             let certain = acknowledged.before(op.start);
             let is_possible = (possible.decrements..=possible.increments).contains(&value);
-            highest.push(if is_possible && value > highest[at].0 {
-                (value, Some(read))
+            highest.push(if is_possible && value > highest[at].value {
+                Bound::new(value, Some(read))
             } else {
                 highest[at]
             });
 
             let highest_seen = highest[reads[..at].partition_point(|other| ops[*other].end < op.start)];
-            // Each bound is a value, with the index of the operation to cite for it.
-            let low = (certain.increments + possible.decrements, certain.last);
-            let low = if op.is_final && only_grows && highest_seen.0 > low.0 {
+            let low = Bound::new(certain.increments + possible.decrements, certain.last);
+            // A counter that only grows must end at least as high as any earlier read.
+            let low = if op.is_final && only_grows && highest_seen.value > low.value {
                 highest_seen
             } else {
                 low
             };
-            let high = (possible.increments + certain.decrements, certain.last);
+            let high = Bound::new(possible.increments + certain.decrements, certain.last);
 
             let missed_add = if op.is_final {
                 Anomaly::Lost
             } else {
                 Anomaly::Stale
             };
-            let (anomaly, (bound, witness)) = match value {
-                _ if value > possible.increments => {
-                    (Anomaly::Duplicated, (possible.increments, possible.last))
-                }
-                _ if !is_possible => (Anomaly::Unexpected, (possible.decrements, None)),
+            let (anomaly, bound) = match value {
+                _ if value > possible.increments => (
+                    Anomaly::Duplicated,
+                    Bound::new(possible.increments, possible.last),
+                ),
+                _ if !is_possible => (Anomaly::Unexpected, Bound::new(possible.decrements, None)),
                 _ if !op.is_final && !self.read_your_writes => continue,
-                _ if value < low.0 => (missed_add, low),
-                _ if value > high.0 => (missed_add, high),
+                _ if value < low.value => (missed_add, low),
+                _ if value > high.value => (missed_add, high),
                 _ => continue,
             };
 
-            let found = (value.abs_diff(bound), read, bound, witness);
-            let known = worst.entry(anomaly).or_insert(found);
-            if found.0 > known.0 {
-                *known = found;
+            let distance = value.abs_diff(bound.value);
+            let bad_read = BadRead {
+                read,
+                bound,
+                distance,
+            };
+            let worst_so_far = worst.entry(anomaly).or_insert(bad_read);
+            if distance > worst_so_far.distance {
+                *worst_so_far = bad_read;
             }
         }
 
-        for (anomaly, (distance, read, bound, witness)) in worst {
-            report.add(anomaly, || explain(history, read, bound, witness));
+        for (
+            anomaly,
+            BadRead {
+                read,
+                bound,
+                distance,
+            },
+        ) in worst
+        {
+            report.add(anomaly, || explain(history, read, bound.value, bound.witness));
             if matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
                 // At least this many adds are affected.
                 let further = u32::try_from((distance - 1) / largest_add.unsigned_abs()).unwrap_or(u32::MAX);
@@ -284,12 +325,14 @@ struct Known {
 
 /// Every add is 1, so that a plain increment will do and a difference is a number of adds.
 #[derive(Debug)]
-struct Clients(Keys<Known>);
+struct Clients {
+    counters: Keys<Known>,
+}
 
 impl Clients {
     fn call(&mut self, function: &'static Function, key: u32) -> Call {
         if function == ADD {
-            self.0.state_mut(key).adds.send();
+            self.counters.state_mut(key).adds.send();
         }
         Call::new(function, key, 1)
     }
@@ -297,43 +340,49 @@ impl Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        if let Some(((function, _), key)) = self.0.opening(None) {
+        if let Some(((function, _), key)) = self.counters.opening(None) {
             return self.call(function, key);
         }
-        let (function, mut key) = (if draw(99) < 80 { ADD } else { READ }, self.0.draw(draw));
-        if function == ADD && self.0.state(key).adds.must_stop(at) {
-            key = self.0.replace(key);
+        let (function, mut key) = (
+            if draw(99) < ADD_PERCENT { ADD } else { READ },
+            self.counters.draw(draw),
+        );
+        if function == ADD && self.counters.state(key).adds.must_stop(at) {
+            key = self.counters.replace(key);
         }
         self.call(function, key)
     }
 
     fn observe(&mut self, at: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         if call.function == ADD {
-            self.0.state_mut(call.key).adds.complete(at, ended);
+            self.counters.state_mut(call.key).adds.complete(at, ended);
         }
-        let (reply, known) = (ended.applied()?, self.0.state_mut(call.key));
+        let (reply, known) = (ended.applied()?, self.counters.state_mut(call.key));
         if call.function == ADD {
             known.acknowledged += 1;
-            self.0.wrote(call.key);
+            self.counters.wrote(call.key);
         } else {
-            known.highest_read = known
-                .highest_read
-                .max(*reply.amounts.first().filter(|value| **value > 0)?);
+            // Only a value above 0 shows that reads work.
+            let value = *reply.amounts.first().filter(|value| **value > 0)?;
+            known.highest_read = known.highest_read.max(value);
         }
-        self.0.reach((call.function, true));
+        self.counters.reach((call.function, true));
         None
     }
 
     fn race(&mut self, _: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        Some([self.0.draw(draw); 2].map(|key| self.call(ADD, key)))
+        Some([self.counters.draw(draw); 2].map(|key| self.call(ADD, key)))
     }
 
     fn final_reads(&self) -> Vec<Call> {
-        self.0.each(READ)
+        self.counters.each(READ)
     }
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {
-        let (known, found) = (self.0.state(key), reply.amounts.first().copied().unwrap_or(0));
+        let (known, found) = (
+            self.counters.state(key),
+            reply.amounts.first().copied().unwrap_or(0),
+        );
         usize::try_from(known.acknowledged.max(known.highest_read).saturating_sub(found)).unwrap_or(0)
     }
 }

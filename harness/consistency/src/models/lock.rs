@@ -1,4 +1,8 @@
-//! Locks: never two holders, and fencing tokens that grow.
+//! The lock model: a lock never has two holders, and its fencing tokens grow. A *fencing token* is a number that the
+//! service returns with each grant.
+//!
+//! In one iteration a client sends `prepare` (if the load has it), `acquire`, `renew` (likewise) and, after a pause,
+//! `release`.
 
 mod check;
 mod contention;
@@ -57,7 +61,7 @@ const RELEASE_INTERVAL: u64 = 100 * MILLISECOND;
 /// A server that is starting refuses commands for a while. A release that it refuses this often is given up.
 const MAX_REFUSALS: u32 = 50;
 /// No load uses the keys from this one on.
-const UNUSED_KEYS: u32 = 1 << 30;
+const FIRST_UNUSED_KEY: u32 = 1 << 30;
 
 /// Each key is a lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,7 +75,7 @@ impl Model for Lock {
         "mutual exclusion".to_owned()
     }
 
-    /// The service's clock may run 1 % fast, and counts in whole milliseconds.
+    /// Shortens the stated lease, because the service's clock may run 1 % fast and counts in whole milliseconds.
     fn accept(&mut self, stated: &Promises) {
         self.lease = stated
             .lease
@@ -263,7 +267,7 @@ impl Generator for Clients {
     }
 
     fn probe(&self, number: u32) -> Option<Call> {
-        let key = UNUSED_KEYS + number;
+        let key = FIRST_UNUSED_KEY + number;
         self.is_keyed.then(|| Call::new(self.first, key, key.into()))
     }
 }

@@ -48,7 +48,7 @@ pub(crate) const KIND: &Kind = &Kind {
 };
 
 /// The elements that a queue keeps around a fault.
-const BACKLOG: i64 = 2;
+const MIN_BACKLOG: i64 = 2;
 
 /// Each key is a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ impl Model for Queue {
         };
         let races = history
             .successes_by_key()
-            .map(|ops| expose(&ops, &mut found))
+            .map(|ops| add_retained_intervals(&ops, &mut found))
             .sum();
         if self.fifo {
             found.require("deliveries ahead of a younger element", races, LONGER_RUN_REMEDY);
@@ -131,7 +131,7 @@ impl Model for Queue {
 
 /// Adds the interval from each enqueue to its delivery to `found`. Returns the number of deliveries while a younger
 /// element was waiting.
-fn expose(ops: &[&Operation], found: &mut Exposure) -> u64 {
+fn add_retained_intervals(ops: &[&Operation], found: &mut Exposure) -> u64 {
     let (mut enqueues, mut deliveries) = (Vec::new(), FxHashMap::default());
     for op in ops {
         let delivered = match &op.action {
@@ -183,50 +183,48 @@ struct Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        let (dequeues, key) = if let Some(((function, _), key)) = self.queues.opening(None) {
+        let (is_dequeue, key) = if let Some(((function, _), key)) = self.queues.opening(None) {
             // Concurrent dequeues of the opening must not use up the backlog.
             (
-                function == DEQUEUE && self.queues.state(key).backlog >= BACKLOG,
+                function == DEQUEUE && self.queues.state(key).backlog >= MIN_BACKLOG,
                 key,
             )
         } else {
             // 53 % of the operations are enqueues. So a backlog builds up, and a fault has something to lose.
             let (share, key) = (draw(99), self.queues.draw(draw));
-            let is_short = self.queues.state(key).backlog <= BACKLOG && at.timeline.is_near(at.now);
+            let is_short = self.queues.state(key).backlog <= MIN_BACKLOG && at.timeline.is_near(at.now);
             (share >= 53 && !is_short, key)
         };
-        self.queues.state_mut(key).backlog -= i64::from(dequeues);
-        self.queues.call(if dequeues { DEQUEUE } else { ENQUEUE }, key)
+        self.queues.state_mut(key).backlog -= i64::from(is_dequeue);
+        self.queues.call(if is_dequeue { DEQUEUE } else { ENQUEUE }, key)
     }
 
     fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         let (queue, reply) = (self.queues.state_mut(call.key), ended.applied());
         match (call.function, reply.map(Reply::elements)) {
             (ENQUEUE, Some(_)) => {
-                queue
-                    .expected
-                    .extend((!queue.delivered.remove(&call.value)).then_some(call.value));
+                if !queue.delivered.remove(&call.value) {
+                    queue.expected.insert(call.value);
+                }
                 queue.backlog += 1;
                 // It takes two elements to show their order.
-                if queue.backlog >= BACKLOG {
+                if queue.backlog >= MIN_BACKLOG {
                     self.queues.reach((ENQUEUE, true));
                 }
                 self.queues.wrote(call.key);
             }
             (DEQUEUE, Some(&[value, ..])) => {
-                queue
-                    .delivered
-                    .extend((!queue.expected.remove(&value)).then_some(value));
+                if !queue.expected.remove(&value) {
+                    queue.delivered.insert(value);
+                }
                 self.queues.reach((DEQUEUE, true));
-                return self.has_ack.then(|| {
-                    (
-                        Call {
-                            value,
-                            ..call.then(ACK, reply)
-                        },
-                        0,
-                    )
-                });
+                if self.has_ack {
+                    let ack = Call {
+                        value,
+                        ..call.then(ACK, reply)
+                    };
+                    return Some((ack, 0));
+                }
             }
             // `next` has subtracted this dequeue. Undo that if it certainly took nothing.
             (DEQUEUE, _) => queue.backlog += i64::from(!ended.is_unknown()),

@@ -123,7 +123,7 @@ impl Model for Register {
     fn exposure(&self, history: &History) -> Exposure {
         let mut found = Exposure::new("writes that were read back");
         for ops in history.successes_by_key() {
-            expose(&ops, &mut found);
+            add_retained_intervals(&ops, &mut found);
         }
         found.require_outcome("applied cas operations", history, "cas", Outcome::Ok);
         found.require_outcome("rejected cas operations", history, "cas", Outcome::Mismatch);
@@ -133,7 +133,7 @@ impl Model for Register {
 }
 
 /// Adds to `found` the interval from each write to the last operation that saw its value.
-fn expose(ops: &[&Operation], found: &mut Exposure) {
+fn add_retained_intervals(ops: &[&Operation], found: &mut Exposure) {
     // For each value, the place of its latest write in `retained`.
     let mut places = FxHashMap::<Symbol, usize>::default();
     for op in ops {
@@ -176,7 +176,8 @@ impl Clients {
         }
     }
 
-    /// A cas that `mismatches` expects a value that the register is unlikely to hold.
+    /// Builds a call of `function`. If `mismatches` is set, a cas expects a value that the register is unlikely to
+    /// hold. A cas becomes a write or a read while no suitable value or version is known for it to expect.
     fn call(&mut self, function: &'static Function, key: u32, mismatches: bool, draw: &mut Draw<'_>) -> Call {
         let mut call = self.keys.call(function, key);
         if let Some(values) = self.workload.values {
@@ -215,6 +216,8 @@ impl Generator for Clients {
             return self.call(function, key, !applies, draw);
         }
         let (percentile, mut key) = (draw(99), self.keys.draw(draw));
+        // The mix is 20 % cas, 5 % deletes, 25 % writes and 50 % reads. Writes replace the operations that the load
+        // lacks, and half of the reads go to retired registers while any is unread.
         let function = match percentile {
             _ if self.keys.written.is_empty() && timeline.is_imminent(now) => WRITE,
             0..20 if self.workload.has(CAS) => CAS,

@@ -21,6 +21,9 @@ const ADD: &Function = &Function::write(
     "set: adds `{{ value }}` to `{{ key }}`. counter: adds 1 to `{{ key }}`.",
 );
 
+/// The share of adds among the random operations. The rest are reads.
+const ADD_PERCENT: u64 = 80;
+
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[READ, ADD],
     forms: &[(&["add", "read"], &["read_your_writes", "writes_per_key"])],
@@ -89,7 +92,7 @@ impl Generator for Clients {
         let (function, key) = match self.sets.opening(None) {
             Some(((function, _), key)) => (function, key),
             None => (
-                if draw(99) < 80 { ADD } else { READ },
+                if draw(99) < ADD_PERCENT { ADD } else { READ },
                 self.sets.draw_below(self.max_elements, draw),
             ),
         };
@@ -146,6 +149,38 @@ fn check(history: &History, read_your_writes: bool, report: &mut Report) {
 }
 
 impl Element {
+    /// The adds that took effect or may have.
+    fn possible_adds(&self, history: &History) -> impl Iterator<Item = usize> {
+        self.adds
+            .iter()
+            .copied()
+            .filter(move |add| history.operations[*add].outcome != Outcome::Fail)
+    }
+
+    /// Reports the first read that returned more copies of the element than can have been added.
+    fn check_duplicates(&self, history: &History, value: Symbol, reads: &[usize], report: &mut Report) {
+        let added = self.possible_adds(history).count();
+        if let Some(copies) = self
+            .seen
+            .chunk_by(PartialEq::eq)
+            .find(|copies| copies.len() > added)
+        {
+            report.add(Anomaly::Duplicated, || {
+                let read = reads[copies[0] as usize];
+                let (name, set) = (history.name(read), history.subject(read));
+                let sentence = format!(
+                    "{name} found {} copies of {} in {set}",
+                    copies.len(),
+                    history.symbols.show(value)
+                );
+                (
+                    sentence,
+                    [read].into_iter().chain(self.possible_adds(history)).collect(),
+                )
+            });
+        }
+    }
+
     /// `finals` are the positions of the final reads among `reads`.
     fn check(
         &self,
@@ -157,12 +192,7 @@ impl Element {
         report: &mut Report,
     ) {
         let (ops, shown) = (&history.operations, || history.symbols.show(value));
-        let adds = || {
-            self.adds
-                .iter()
-                .copied()
-                .filter(|add| ops[*add].outcome != Outcome::Fail)
-        };
+        let adds = || self.possible_adds(history);
 
         let first_seen = self
             .seen
@@ -175,19 +205,7 @@ impl Element {
             });
         }
 
-        let added = adds().count();
-        if let Some(copies) = self
-            .seen
-            .chunk_by(PartialEq::eq)
-            .find(|copies| copies.len() > added)
-        {
-            report.add(Anomaly::Duplicated, || {
-                let read = reads[copies[0] as usize];
-                let (name, set) = (history.name(read), history.subject(read));
-                let sentence = format!("{name} found {} copies of {} in {set}", copies.len(), shown());
-                (sentence, [read].into_iter().chain(adds()).collect())
-            });
-        }
+        self.check_duplicates(history, value, reads, report);
 
         // The witness is the first operation to prove that the element is in the set: an acknowledged add, or a read.
         let witnesses = adds().filter(|add| ops[*add].is_ok()).chain(first_seen);

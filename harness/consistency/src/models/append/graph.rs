@@ -6,11 +6,16 @@ use rustc_hash::FxHashMap;
 
 use crate::symbol::Symbol;
 
+/// Why the transaction at the start of an edge must precede the transaction at its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
+    /// ww: the second appended after an element of the first.
     WriteWrite,
+    /// wr: the second read an element of the first.
     WriteRead,
+    /// rw: the first read a list that did not yet have an element of the second.
     ReadWrite,
+    /// rt: the first committed before the second began.
     RealTime,
 }
 

@@ -1,4 +1,8 @@
 //! Infers the version order of each key and the dependencies that follow from it, and reports anomalies that need no cycle.
+//!
+//! Each element is appended once, so the longest read of a list gives the order of its appends, the *version order*.
+//! If a transaction read `[1 2]` and the longest read is `[1 2 3]`, it comes after the append of 2 and before the
+//! append of 3. A `txn` is the index of a transaction in the history.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -62,9 +66,10 @@ pub(super) fn dependencies(
             .filter(|read| read.list.len() == order.len())
             .count();
         // Each read of the latest version can get an edge to each unread append.
-        let is_full = (edges.len() + latest_reads * unread.len()) * 2 * size_of::<Edge>() > budget.memory;
-        if is_full || (budget.is_expired)() {
-            let limit = if is_full { "memory" } else { "time" };
+        let exceeds_memory =
+            (edges.len() + latest_reads * unread.len()) * 2 * size_of::<Edge>() > budget.memory;
+        if exceeds_memory || (budget.is_expired)() {
+            let limit = if exceeds_memory { "memory" } else { "time" };
             report.cannot_tell(
                 format!(
                     "the search for dependencies ran out of {limit} after {keys_done} of {} key(s)",
@@ -121,7 +126,7 @@ impl Key<'_> {
     }
 
     /// Whether the transaction `txn` made the append with the index `append`.
-    fn is_by(&self, append: usize, txn: usize) -> bool {
+    fn is_appended_by(&self, append: usize, txn: usize) -> bool {
         self.appends.get(append).is_some_and(|append| append.txn == txn)
     }
 
@@ -137,7 +142,7 @@ impl Key<'_> {
 
     /// Reports `read` as an `anomaly`. `why` gets the name of the transaction `other`, and returns the end of the
     /// sentence.
-    fn blame(
+    fn report_read(
         &self,
         report: &mut Report,
         anomaly: Anomaly,
@@ -159,10 +164,8 @@ impl Key<'_> {
         });
     }
 
-    /// The appends that were read, in the order in which they took effect; none if the reads show no such order.
-    fn version_order(&self, report: &mut Report) -> Option<Vec<usize>> {
-        self.check_final_reads(report);
-
+    /// The index of the append of each element; none if an element may have been appended more than once.
+    fn appends_by_element(&self, report: &mut Report) -> Option<FxHashMap<Symbol, usize>> {
         let mut writers = FxHashMap::default();
         for (at, append) in self.appends.iter().enumerate() {
             let writer = writers.entry(append.element).or_insert(at);
@@ -178,7 +181,14 @@ impl Key<'_> {
                 return None;
             }
         }
+        Some(writers)
+    }
 
+    /// The appends that were read, in the order in which they took effect; none if the reads show no such order.
+    fn version_order(&self, report: &mut Report) -> Option<Vec<usize>> {
+        self.check_final_reads(report);
+
+        let writers = self.appends_by_element(report)?;
         let Some(longest) = self
             .reads
             .iter()
@@ -196,7 +206,7 @@ impl Key<'_> {
                 .find(|(own, other)| own != other)
             {
                 self.resolve(read, &writers, report)?;
-                self.blame(report, Anomaly::IncompatibleOrder, read, longest.txn, |name| {
+                self.report_read(report, Anomaly::IncompatibleOrder, read, longest.txn, |name| {
                     format!(
                         "with {} in the place where {name} read {}",
                         self.show(*own),
@@ -221,22 +231,22 @@ impl Key<'_> {
         let appends = read.list.iter().map(|element| {
             let shown = || self.show(*element);
             let Some(&at) = writers.get(element) else {
-                self.blame(report, Anomaly::Unexpected, read, read.txn, |_| {
+                self.report_read(report, Anomaly::Unexpected, read, read.txn, |_| {
                     format!("but {} was never appended", shown())
                 });
                 return None;
             };
             let txn = self.appends[at].txn;
             if self.has_failed(at) {
-                self.blame(report, Anomaly::AbortedRead, read, txn, |name| {
+                self.report_read(report, Anomaly::AbortedRead, read, txn, |name| {
                     format!("but {} was appended by {name}, which aborted", shown())
                 });
             } else if std::mem::replace(&mut seen[at], true) {
-                self.blame(report, Anomaly::Duplicated, read, txn, |name| {
+                self.report_read(report, Anomaly::Duplicated, read, txn, |name| {
                     format!("which has {name}'s append of {} twice", shown())
                 });
-            } else if at > 0 && self.is_by(at - 1, txn) && !seen[at - 1] {
-                self.blame(report, Anomaly::Internal, read, txn, |name| {
+            } else if at > 0 && self.is_appended_by(at - 1, txn) && !seen[at - 1] {
+                self.report_read(report, Anomaly::Internal, read, txn, |name| {
                     format!(
                         "but {name} appended {} before {}",
                         self.show(self.appends[at - 1].element),
@@ -256,18 +266,18 @@ impl Key<'_> {
         let own = self.own_appends(read);
         let (others, tail) = order[..read.list.len()].split_at(read.list.len().saturating_sub(own.len()));
         if !tail.iter().copied().eq(read.position - own.len()..read.position) {
-            self.blame(report, Anomaly::Internal, read, read.txn, |_| {
+            self.report_read(report, Anomaly::Internal, read, read.txn, |_| {
                 "which does not end with its own appends".to_owned()
             });
-        } else if others.iter().any(|at| self.is_by(*at, read.txn)) {
-            self.blame(report, Anomaly::Internal, read, read.txn, |_| {
+        } else if others.iter().any(|at| self.is_appended_by(*at, read.txn)) {
+            self.report_read(report, Anomaly::Internal, read, read.txn, |_| {
                 "which includes an element that it appended only later".to_owned()
             });
         } else if let Some(&last) = others
             .last()
-            .filter(|last| self.is_by(**last + 1, self.appends[**last].txn))
+            .filter(|last| self.is_appended_by(**last + 1, self.appends[**last].txn))
         {
-            self.blame(
+            self.report_read(
                 report,
                 Anomaly::IntermediateRead,
                 read,
@@ -300,7 +310,7 @@ impl Key<'_> {
                     _ => continue,
                 };
                 if lost.insert(element) {
-                    self.blame(report, Anomaly::Lost, read, witness, |name| {
+                    self.report_read(report, Anomaly::Lost, read, witness, |name| {
                         format!(
                             "its final state, although {name} had {verb} {} and committed",
                             self.show(*element)
@@ -353,13 +363,13 @@ impl Key<'_> {
     fn check_lost_update(&self, order: &[usize], report: &mut Report) {
         let mut updates = self.reads.iter().filter(|read| {
             read.list.len() == order.len()
-                && self.is_by(read.position, read.txn)
+                && self.is_appended_by(read.position, read.txn)
                 && self.own_appends(read).is_empty()
         });
         if let Some(first) = updates.next()
             && let Some(second) = updates.find(|read| read.txn != first.txn)
         {
-            self.blame(report, Anomaly::LostUpdate, second, first.txn, |name| {
+            self.report_read(report, Anomaly::LostUpdate, second, first.txn, |name| {
                 format!("as did {name}, and both appended to it and committed")
             });
         }

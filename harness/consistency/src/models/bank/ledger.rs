@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most balances that are computed to try every combination of uncertain transfers: 16 of them in a generated bank.
+/// Limits the work of trying every combination of uncertain transfers, counted in computed balances. For a bank that
+/// Tally generated, it allows 16 uncertain transfers.
 const MAX_BALANCES: u128 = (super::ACCOUNTS as u128) << 16;
 
 #[derive(Debug, Default)]
@@ -24,7 +25,9 @@ impl Ledger {
         for (account, amount) in &changes {
             *self.certain.entry(*account).or_default() += if is_certain { *amount } else { 0 };
         }
-        self.uncertain.extend((!is_certain).then_some(changes));
+        if !is_certain {
+            self.uncertain.push(changes);
+        }
     }
 
     /// Whether every combination of the uncertain transfers is tried. If not, they easily hide a lost one.

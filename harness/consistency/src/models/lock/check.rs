@@ -115,9 +115,9 @@ fn check_exclusion(history: &History, holds: &[Hold], has_lease: bool, report: &
     } else {
         ", with no lease that could have expired"
     };
-    let mut longest: Option<&Hold> = None;
+    let mut last_to_end: Option<&Hold> = None;
     for hold in holds.iter().filter(|hold| hold.is_certain()) {
-        if let Some(other) = longest.filter(|other| hold.from < other.until) {
+        if let Some(other) = last_to_end.filter(|other| hold.from < other.until) {
             report.add(Anomaly::TwoHolders, || {
                 let (second, first) = (history.name(hold.acquire), history.name(other.acquire));
                 let sentence = format!(
@@ -133,7 +133,9 @@ fn check_exclusion(history: &History, holds: &[Hold], has_lease: bool, report: &
                 )
             });
         }
-        longest = longest.filter(|other| other.until > hold.until).or(Some(hold));
+        last_to_end = last_to_end
+            .filter(|other| other.until > hold.until)
+            .or(Some(hold));
     }
 }
 
@@ -146,12 +148,12 @@ fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
         highest.push(highest[at].max(hold.token.map(|token| (token, hold.acquire))));
         let Some(token) = hold.token else { continue };
         let start = history.operations[hold.acquire].start;
-        let completed = highest[holds[..at].partition_point(|other| other.from < start)];
-        let held = previous.filter(|other| hold.is_certain() && other.until < hold.from);
-        let held = held.and_then(|other| Some((other.token?, other.acquire)));
+        let granted_before_request = highest[holds[..at].partition_point(|other| other.from < start)];
+        let held_before_grant = previous.filter(|other| hold.is_certain() && other.until < hold.from);
+        let held_before_grant = held_before_grant.and_then(|other| Some((other.token?, other.acquire)));
         let duplicate = owners.insert(token, hold.acquire).map(|other| (token, other));
-        if let Some((earlier_token, other)) = completed
-            .max(held)
+        if let Some((earlier_token, other)) = granted_before_request
+            .max(held_before_grant)
             .max(duplicate)
             .filter(|(earlier_token, _)| *earlier_token >= token)
         {

@@ -13,11 +13,11 @@ use crate::timeline::{MILLISECOND, Timeline};
 /// The time from the release of one guard to the next guard.
 const GUARD_INTERVAL: u64 = 250 * MILLISECOND;
 /// The longest that a guard waits for a rival.
-const GUARD_LIMIT: u64 = 2_000 * MILLISECOND;
+const GUARD_TIMEOUT: u64 = 2_000 * MILLISECOND;
 /// If acquires block, the least time that a rival is left waiting. Indexed by [`GUARD`] and [`WITNESS`].
-const PATIENCE: [u64; 2] = [20 * MILLISECOND, 250 * MILLISECOND];
+const MIN_RIVAL_WAIT: [u64; 2] = [20 * MILLISECOND, 250 * MILLISECOND];
 /// The time for a rival of the witness, if a fault lasts until the end of the load.
-const LAST_CHANCE: u64 = 1_500 * MILLISECOND;
+const FINAL_RIVAL_WINDOW: u64 = 1_500 * MILLISECOND;
 /// How long after the start of a fault the witness keeps the only lock from the other clients.
 const SHARED_KEY_LIMIT: u64 = 1_000 * MILLISECOND;
 /// A holder waits for a rival on another node, but only for this many responses.
@@ -65,6 +65,13 @@ struct Holder {
 // The two roles, as indices into `Contention::holders`.
 const GUARD: usize = 0;
 const WITNESS: usize = 1;
+
+struct WitnessTimes {
+    /// The start of the latest fault that the witness has to outlast.
+    fault_start: u64,
+    /// The time from which other clients count as its rivals.
+    rivals_from: u64,
+}
 
 #[derive(Debug)]
 pub(super) struct Contention {
@@ -126,20 +133,25 @@ impl Contention {
         })
     }
 
-    /// The start of the latest fault that the witness has to outlast, and from when on its rivals count.
-    fn witness_times(&self, timeline: &Timeline, now: u64) -> (u64, u64) {
+    fn witness_times(&self, timeline: &Timeline, now: u64) -> WitnessTimes {
         let announced = timeline.announced(now);
         let start = timeline.faults[..announced].last().map_or(0, |fault| fault.start);
         let last_chance = timeline
             .load_end
-            .saturating_sub(LAST_CHANCE)
+            .saturating_sub(FINAL_RIVAL_WINDOW)
             .max(start.midpoint(timeline.load_end));
-        let rivals_from = match (timeline.ended >= announced, self.settings.is_keyed) {
-            (true, _) => start,
-            (false, true) => last_chance,
-            (false, false) => last_chance.min(start + SHARED_KEY_LIMIT),
+        let have_faults_ended = timeline.ended >= announced;
+        let rivals_from = if have_faults_ended {
+            start
+        } else if self.settings.is_keyed {
+            last_chance
+        } else {
+            last_chance.min(start + SHARED_KEY_LIMIT)
         };
-        (start, rivals_from)
+        WitnessTimes {
+            fault_start: start,
+            rivals_from,
+        }
     }
 
     /// After a fault, every second guard takes a new key. A node that no longer replicates may consider the old one taken for
@@ -157,10 +169,11 @@ impl Contention {
 
     /// Begins an attempt of `user`, and returns its key: `drawn`, unless a holder needs a rival or a fault a witness.
     pub(super) fn begin(&mut self, timeline: &Timeline, user: u32, drawn: u32, now: u64) -> u32 {
+        // With a single lock, the guard that already holds it becomes the witness.
         if !self.settings.is_keyed && self.witness_key(timeline, now).is_some() {
             self.holders.swap(GUARD, WITNESS);
         }
-        let rivals_from = self.witness_times(timeline, now).1;
+        let rivals_from = self.witness_times(timeline, now).rivals_from;
         let key_of = |role: usize, rivals_from: u64| {
             let holder = self.holders[role]
                 .filter(|holder| rivals_from <= now && holder.contended_at < Some(rivals_from));
@@ -170,7 +183,8 @@ impl Contention {
         // over.
         let is_free = |key: &u32| {
             let latest = self.waiting_for(*key).next_back();
-            latest.is_none_or(|begun| self.holders[WITNESS].is_some() && begun + PATIENCE[WITNESS] < now)
+            latest
+                .is_none_or(|begun| self.holders[WITNESS].is_some() && begun + MIN_RIVAL_WAIT[WITNESS] < now)
         };
         let of_witness = key_of(WITNESS, rivals_from).or_else(|| self.witness_key(timeline, now));
         let wanted = of_witness.filter(is_free).or_else(|| key_of(GUARD, 0));
@@ -200,15 +214,14 @@ impl Contention {
         self.declines |= attempt == Attempt::Declined;
         self.fastest_attempt = self.fastest_attempt.min(now.saturating_sub(begun));
 
-        let (start, rivals_from) = self.witness_times(timeline, now);
-        for (holder, counts) in self
-            .holders
-            .iter_mut()
-            .zip([true, start < begun && rivals_from <= now])
-        {
+        let times = self.witness_times(timeline, now);
+        let is_rival_of_witness = times.fault_start < begun && times.rivals_from <= now;
+        for (role, holder) in self.holders.iter_mut().enumerate() {
+            let is_rival = role == GUARD || is_rival_of_witness;
             if let Some(holder) = holder.as_mut().filter(|holder| holder.key == key) {
-                holder.rivals += u32::from(counts);
-                if counts && (!self.settings.is_spread || node != holder.node || holder.rivals >= MAX_RIVALS)
+                holder.rivals += u32::from(is_rival);
+                if is_rival
+                    && (!self.settings.is_spread || node != holder.node || holder.rivals >= MAX_RIVALS)
                 {
                     holder.contended_at = Some(now);
                 }
@@ -216,24 +229,9 @@ impl Contention {
             }
         }
 
-        // A guard needs another user as its rival, besides the witness. The keys that follow the load's own, one per
-        // fault, are reserved for witnesses.
-        let parked = u32::from(self.holders[WITNESS].is_some());
-        let role = if [begun, now]
-            .iter()
-            .any(|at| self.witness_key(timeline, *at) == Some(key))
+        if attempt == Attempt::Granted
+            && let Some(role) = self.role_for_grant(timeline, key, begun, now)
         {
-            WITNESS
-        } else if !(self.settings.keys..self.settings.keys + timeline.faults.len() as u32).contains(&key)
-            && self.next_guard <= now
-            && self.settings.users.is_none_or(|users| users > parked + 1)
-        {
-            GUARD
-        } else {
-            return;
-        };
-
-        if attempt == Attempt::Granted {
             self.holders[role].get_or_insert(Holder {
                 user,
                 key,
@@ -247,15 +245,33 @@ impl Contention {
         }
     }
 
+    /// The role, if any, for a client that asked for `key` at `begun` and was granted it at `now`.
+    fn role_for_grant(&self, timeline: &Timeline, key: u32, begun: u64, now: u64) -> Option<usize> {
+        if self.witness_key(timeline, begun) == Some(key) || self.witness_key(timeline, now) == Some(key) {
+            return Some(WITNESS);
+        }
+
+        // The keys that follow the load's own, one per fault, are reserved for witnesses.
+        let witness_keys = self.settings.keys..self.settings.keys + timeline.faults.len() as u32;
+        // A guard needs another user as its rival, besides the witness.
+        let witnesses = u32::from(self.holders[WITNESS].is_some());
+        let has_spare_user = self.settings.users.is_none_or(|users| users > witnesses + 1);
+        if !witness_keys.contains(&key) && self.next_guard <= now && has_spare_user {
+            Some(GUARD)
+        } else {
+            None
+        }
+    }
+
     /// When `holder` is to release its lock, as things stand.
     fn release_time(&self, timeline: &Timeline, role: usize, holder: &Holder, now: u64) -> u64 {
         let (rivals_from, limit) = if role == WITNESS {
-            (self.witness_times(timeline, now).1, u64::MAX)
+            (self.witness_times(timeline, now).rivals_from, u64::MAX)
         } else {
-            (0, holder.granted + GUARD_LIMIT)
+            (0, holder.granted + GUARD_TIMEOUT)
         };
-        let patience = PATIENCE[role].max(self.fastest_attempt.saturating_mul(4));
-        let blocked = if self.declines {
+        let rival_wait = MIN_RIVAL_WAIT[role].max(self.fastest_attempt.saturating_mul(4));
+        let blocked_since = if self.declines {
             None
         } else {
             self.waiting_for(holder.key).next()
@@ -265,7 +281,7 @@ impl Contention {
             .filter(|at| *at >= rivals_from)
             // Only a release that is sent strictly later proves a second grant wrong.
             .map(|at| at + MILLISECOND)
-            .or_else(|| Some(blocked?.max(holder.granted).max(rivals_from) + patience));
+            .or_else(|| Some(blocked_since?.max(holder.granted).max(rivals_from) + rival_wait));
         let limit = limit
             .min(self.expiry(holder.begun))
             .min(timeline.load_end.saturating_sub(1));

@@ -1,4 +1,7 @@
 //! Checks queues in O(n log n). A dequeue that returns nothing is never a violation, as few brokers promise otherwise.
+//!
+//! A *drain* empties the queue at the end. An acknowledged element that was not delivered by then is lost, unless a
+//! dequeue whose response never arrived may have taken it. Operations are identified by their index in the history.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +22,13 @@ struct Element {
     /// An enqueue that certainly had no effect.
     failed: Option<usize>,
     dequeues: Vec<usize>,
+}
+
+/// An acknowledged element, and the drain that should have returned it.
+struct Undelivered {
+    value: Symbol,
+    enqueue: usize,
+    drain: usize,
 }
 
 struct Queue<'a> {
@@ -133,8 +143,8 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Returns whether each undelivered element has a dequeue without a response that began after its enqueue did.
-    fn check_losses(&self, promise: Promise, report: &mut Report) -> bool {
+    /// The acknowledged elements that not even a later drain delivered. Without such a drain, the result is "cannot tell".
+    fn undelivered(&self, report: &mut Report) -> Vec<Undelivered> {
         let (history, ops) = (self.history, &self.history.operations);
         // A drain without a response may have taken any number of elements.
         let is_bounded = self
@@ -150,18 +160,32 @@ impl<'a> Queue<'a> {
                 .copied()
                 .filter(|index| ops[*index].is_ok());
             for enqueue in acknowledged.skip(element.dequeues.len()) {
-                match self.drains.last().copied().filter(|drain| is_bounded && ops[enqueue].end < ops[*drain].start) {
-                    Some(drain) => missing.push((*value, enqueue, drain)),
-                    None => report.cannot_tell(
+                match self.drains.last().copied() {
+                    Some(drain) if is_bounded && ops[enqueue].end < ops[drain].start => {
+                        missing.push(Undelivered { value: *value, enqueue, drain });
+                    }
+                    _ => report.cannot_tell(
                         format!("{} was not drained after {}", history.subject(enqueue), history.name(enqueue)),
                         "the service has to be available after the last enqueue, long enough to empty the queue",
                     ),
                 }
             }
         }
+        missing
+    }
 
+    /// Reports the lost elements. Each dequeue without a response excuses one, unless the queue redelivers. Returns
+    /// whether these excuses are plausible: each such dequeue began no earlier than the enqueue of its element.
+    fn check_losses(&self, promise: Promise, report: &mut Report) -> bool {
+        let (history, ops) = (self.history, &self.history.operations);
+        let mut missing = self.undelivered(report);
         let excused = if promise.redelivers { 0 } else { self.unknown.len() };
-        for (value, enqueue, drain) in missing.iter().skip(excused) {
+        for Undelivered {
+            value,
+            enqueue,
+            drain,
+        } in missing.iter().skip(excused)
+        {
             report.add(Anomaly::Lost, || {
                 let queue = history.subject(*drain);
                 let value = history.symbols.show(*value);
@@ -175,9 +199,9 @@ impl<'a> Queue<'a> {
         }
         report.undelivered += missing.len().min(excused) as u64;
 
-        missing.sort_by_key(|(_, enqueue, _)| ops[*enqueue].start);
+        missing.sort_by_key(|element| ops[element.enqueue].start);
         let mut pairs = missing.iter().rev().zip(self.unknown.iter().rev().take(excused));
-        pairs.all(|((_, enqueue, _), dequeue)| ops[*enqueue].start <= ops[*dequeue].start)
+        pairs.all(|(element, dequeue)| ops[element.enqueue].start <= ops[*dequeue].start)
     }
 
     /// Until when every first delivery is known. Where duplicates are allowed, a dequeue without a response may have been one.
@@ -191,7 +215,7 @@ impl<'a> Queue<'a> {
     }
 
     /// Reports that the dequeue `first` delivered `new` before the dequeue `second` delivered the older element `old`.
-    fn overtook(
+    fn report_overtaking(
         &self,
         promise: Promise,
         (new, first): (Symbol, usize),
@@ -236,7 +260,7 @@ impl<'a> Queue<'a> {
                     continue;
                 };
                 if let Some((_, old)) = oldest.filter(|(end, _)| *end < ops[enqueue].start) {
-                    self.overtook(promise, (*value, drain), (old, drain), report);
+                    self.report_overtaking(promise, (*value, drain), (old, drain), report);
                 }
                 if element.dequeues.len() == 1 && oldest.is_none_or(|(end, _)| ops[enqueue].end < end) {
                     oldest = Some((ops[enqueue].end, *value));
@@ -266,7 +290,7 @@ impl<'a> Queue<'a> {
             if let (Some((taken, old, dequeue)), Some(first)) = (slowest, self.first_delivery(element))
                 && ops[first].end < taken
             {
-                self.overtook(promise, (*value, first), (old, dequeue), report);
+                self.report_overtaking(promise, (*value, first), (old, dequeue), report);
             }
         }
     }

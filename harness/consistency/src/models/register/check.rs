@@ -33,22 +33,13 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
     // Every key gets a short search first, so that a hard one cannot use up the time of the others.
     for indices in &keys {
         let calls: Vec<Call> = indices.iter().filter_map(|index| call(history, *index)).collect();
-        let first_write_end = calls
-            .iter()
-            .filter(|call| !call.effect.is_pure())
-            .map(|call| call.end)
-            .min();
-        is_tested |= calls.iter().any(|call| {
-            call.is_required
-                && call.effect.compared().is_some()
-                && first_write_end.is_some_and(|end| end < call.start)
-        });
+        is_tested |= has_read_after_write(&calls);
 
         if history.declared.is_some() || has_unique_values(history, &calls) {
             check_unique(history, calls, &mut bad_reads, report);
             continue;
         }
-        match solver.decide(&calls, search::short(calls.len())) {
+        match solver.decide(&calls, search::short_step_limit(calls.len())) {
             Decision::Linearizable => {}
             Decision::Violated => report_violation(&calls, report),
             Decision::Stopped {
@@ -112,6 +103,20 @@ fn call(history: &History, index: usize) -> Option<Call> {
     })
 }
 
+/// Whether an operation observed the register after a write had been acknowledged.
+fn has_read_after_write(calls: &[Call]) -> bool {
+    let first_write_end = calls
+        .iter()
+        .filter(|call| !call.effect.is_pure())
+        .map(|call| call.end)
+        .min();
+    calls.iter().any(|call| {
+        call.is_required
+            && call.effect.compared().is_some()
+            && first_write_end.is_some_and(|end| end < call.start)
+    })
+}
+
 fn has_unique_values(history: &History, calls: &[Call]) -> bool {
     let mut written = FxHashSet::from_iter([history.initial]);
     calls.iter().all(|call| match call.effect {
@@ -119,6 +124,22 @@ fn has_unique_values(history: &History, calls: &[Call]) -> bool {
         Effect::Write(value) => written.insert(value),
         _ => false,
     })
+}
+
+/// Merges the attempts of each retried write into one call, which may have taken effect several times. Returns the
+/// history indices of these calls.
+fn merge_retries(history: &History, calls: &mut Vec<Call>) -> FxHashSet<usize> {
+    let id_of = |call: &Call| history.operations[call.index].id;
+    let mut repeated = FxHashSet::default();
+    calls.sort_by_key(|call| (id_of(call), call.end));
+    calls.dedup_by(|later, first| {
+        let is_retry = id_of(later) == id_of(first);
+        if is_retry {
+            repeated.insert(first.index);
+        }
+        is_retry
+    });
+    repeated
 }
 
 /// Checks a key whose written values are unique, which needs no search. If the experiment chose the values (see
@@ -129,19 +150,11 @@ fn check_unique(
     bad_reads: &mut Vec<unique::Violation>,
     report: &mut Report,
 ) {
-    // The attempts of a retried write are one write that may have taken effect several times.
-    let (id_of, mut repeated) = (
-        |call: &Call| history.operations[call.index].id,
-        FxHashSet::default(),
-    );
-    if history.declared.is_some() {
-        calls.sort_by_key(|call| (id_of(call), call.end));
-        calls.dedup_by(|later, first| {
-            let is_same = id_of(later) == id_of(first);
-            repeated.extend(is_same.then_some(first.index));
-            is_same
-        });
-    }
+    let repeated = if history.declared.is_some() {
+        merge_retries(history, &mut calls)
+    } else {
+        FxHashSet::default()
+    };
     calls.sort_by_key(|call| call.end);
     let mark = |value: Symbol| (value != history.initial).then(|| u128::from(value.0).to_le_bytes());
     let accesses = calls.iter().zip(0..).map(|(call, id)| unique::Access {

@@ -1,4 +1,7 @@
-//! Words the findings about keys and values that the experiment chose, which need not start empty or be unique.
+//! Writes the messages for loads with `reads` and `writes`, whose keys and values the experiment chose.
+//!
+//! Unlike in a generated load, a key may not start empty and a value may be written twice. Either can hide a
+//! violation, and is then reported as "cannot tell".
 
 use super::search::Call;
 use super::unique::{self, Problem};

@@ -4,7 +4,7 @@
 //! read is dropped, and a write may have happened within its interval or not at all. What remains is impossible whatever the other
 //! operations did.
 
-use super::search::{Call, Decision, Solver, short};
+use super::search::{Call, Decision, Solver, short_step_limit};
 use super::states::Effect;
 use crate::history::{Action, History, Outcome};
 use crate::symbol::Symbol;
@@ -44,7 +44,7 @@ impl Shrinker<'_> {
         }
         optional.retain(|call| core.last().is_some_and(|last| call.start <= last.end));
         let all = [&core[..], &optional].concat();
-        let decision = self.solver.decide(&all, short(all.len()));
+        let decision = self.solver.decide(&all, short_step_limit(all.len()));
         match decision {
             Decision::Violated => (self.core, self.optional) = (core, optional),
             Decision::Stopped { .. } => self.undecided += 1,
@@ -127,13 +127,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         call.index != blamed.index && matches!(call.effect, Effect::Cas(expected, _) if expected == value)
     });
     if let Some(call) = contrary.max_by_key(|call| call.end) {
-        let what = match call.effect {
-            Effect::Write(Symbol::NIL) => "emptied it".to_owned(),
-            Effect::Write(value) | Effect::Cas(_, value) => format!("stored {}", show(value)),
-            Effect::Read(value) => format!("found {}", show(value)),
-            Effect::Differs(value) => format!("found something other than {}", show(value)),
-            Effect::Concat(value) => format!("appended {}", show(value)),
-        };
+        let what = describe_effect(history, call.effect);
         sentence += &format!(" after {} had {what}", history.name(call.index));
     } else if let Some(rival) = rival {
         sentence += &format!(" although {} replaced that value", history.name(rival.index));
@@ -155,6 +149,18 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         cited.extend(source);
     }
     (sentence, cited)
+}
+
+/// What an operation did, in the past tense: `stored 3`.
+fn describe_effect(history: &History, effect: Effect<Symbol>) -> String {
+    let show = |value| history.symbols.show(value);
+    match effect {
+        Effect::Write(Symbol::NIL) => "emptied it".to_owned(),
+        Effect::Write(value) | Effect::Cas(_, value) => format!("stored {}", show(value)),
+        Effect::Read(value) => format!("found {}", show(value)),
+        Effect::Differs(value) => format!("found something other than {}", show(value)),
+        Effect::Concat(value) => format!("appended {}", show(value)),
+    }
 }
 
 /// The write of `value` that `reader` most likely saw, and whether the register can have held that value by then.

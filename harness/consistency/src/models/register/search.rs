@@ -11,6 +11,9 @@
 //!
 //! A *required* operation has to appear in the linearization. An *optional* one, such as a write without a response,
 //! may be left out. To *take* an operation is to append it to the linearization.
+//!
+//! A *mismatch* is a compare-and-set that failed because the register held another value. A *configuration* is a point
+//! of the search: the operations taken so far, and the state in which they leave the register.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +69,7 @@ enum Mode {
 }
 
 /// The steps of a search that takes a fraction of a second, or about as long as reading the operations.
-pub(super) const fn short(calls: usize) -> u64 {
+pub(super) const fn short_step_limit(calls: usize) -> u64 {
     2_000_000 + 200 * calls as u64
 }
 
@@ -121,6 +124,14 @@ struct Configuration {
     is_speculative: bool,
 }
 
+/// One arrival of the search at a configuration.
+struct Visit {
+    /// The optional operations that had been used, as a node of [`Search::usages`].
+    usage: usize,
+    /// The index of the previous visit to the same configuration.
+    previous: Option<usize>,
+}
+
 struct Search<'a> {
     mode: Mode,
     states: States<'a>,
@@ -147,9 +158,9 @@ struct Search<'a> {
     usages: Vec<(usize, usize)>,
     /// For each optional operation, the node that added it to the current set, or 0.
     used: Vec<usize>,
-    /// For each configuration, its latest entry in `visits`: a usage, and the entry before.
+    /// For each configuration, its latest entry in `visits`.
     visited: FxHashMap<u128, usize>,
-    visits: Vec<(usize, Option<usize>)>,
+    visits: Vec<Visit>,
     current: Configuration,
     steps: u64,
 }
@@ -169,6 +180,35 @@ fn order_by_start(calls: &[Call<State>]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..calls.len()).collect();
     order.sort_by_key(|at| calls[*at].start);
     order
+}
+
+/// Splits the sorted `optional` operations into ranges with the same effect, grouped by the state that they need.
+fn effect_classes(optional: &[Call<State>]) -> BTreeMap<Option<State>, Vec<std::ops::Range<usize>>> {
+    let (mut classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
+    for class in optional.chunk_by(|a, b| a.effect == b.effect) {
+        classes
+            .entry(class[0].effect.needs())
+            .or_default()
+            .push(first..first + class.len());
+        first += class.len();
+    }
+    classes
+}
+
+/// For each of the `required` operations, whether it is a read that overlaps none of the others. They are in the order
+/// of their ends, and `starts` has their indices in the order of their starts.
+fn isolated_reads(required: &[Call<State>], starts: &[usize]) -> Vec<bool> {
+    required
+        .iter()
+        .enumerate()
+        .map(|(at, call)| {
+            matches!(call.effect, Effect::Read(_))
+                && (at == 0 || required[at - 1].end < call.start)
+                && starts
+                    .get(at + 1)
+                    .is_none_or(|next| call.end < required[*next].start)
+        })
+        .collect()
 }
 
 impl<'a> Search<'a> {
@@ -197,25 +237,11 @@ impl<'a> Search<'a> {
         required.sort_by_key(|call| call.end);
         optional.sort_by_key(|call| (call.effect, call.end, call.start));
 
-        let (mut classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
-        for class in optional.chunk_by(|a, b| a.effect == b.effect) {
-            classes
-                .entry(class[0].effect.needs())
-                .or_default()
-                .push(first..first + class.len());
-            first += class.len();
-        }
-
-        let state = states.of(solver.initial);
+        let classes = effect_classes(&optional);
+        let state = states.state_of(solver.initial);
         let count = required.len();
         let starts = order_by_start(&required);
-        let is_isolated_read = required.iter().enumerate().map(|(at, call)| {
-            matches!(call.effect, Effect::Read(_))
-                && (at == 0 || required[at - 1].end < call.start)
-                && starts
-                    .get(at + 1)
-                    .is_none_or(|next| call.end < required[*next].start)
-        });
+        let is_isolated_read = isolated_reads(&required, &starts);
 
         let producers = |calls: &[Call<State>], starts: &[usize]| {
             Lists::new(
@@ -237,7 +263,7 @@ impl<'a> Search<'a> {
         Self {
             mode,
             expiries,
-            is_isolated_read: is_isolated_read.collect(),
+            is_isolated_read,
             by_start: Lists::new(1, count, starts.iter().map(|at| (0, *at))),
             by_end: Lists::new(1, count, (0..count).map(|at| (0, at))),
             consumers: Lists::new(
@@ -280,16 +306,7 @@ impl<'a> Search<'a> {
             self.steps += 1;
             if self.steps >= next_poll {
                 next_poll = self.steps + POLL_INTERVAL;
-                let entries = self.visits.len() + stack.len() + self.states.cached();
-                let limits = [
-                    (
-                        Limit::Memory,
-                        entries * ENTRY_SIZE + 2 * size_of_val(&self.usages[..]) > budget.memory,
-                    ),
-                    (Limit::Time, (budget.is_expired)()),
-                    (Limit::Steps, self.steps > max_steps),
-                ];
-                if let Some((limit, _)) = limits.into_iter().find(|(_, is_reached)| *is_reached) {
+                if let Some(limit) = self.exceeded_limit(budget, max_steps, stack.len()) {
                     return Decision::Stopped { limit, ordered };
                 }
             }
@@ -317,12 +334,27 @@ impl<'a> Search<'a> {
                 self.visits.clear();
                 self.visited = FxHashMap::default();
             }
-            if self.is_new() {
+            if self.record_visit() {
                 ordered = ordered.max(self.current.taken);
                 self.list_required(&mut stack);
             }
         }
         Decision::Linearizable
+    }
+
+    fn exceeded_limit(&self, budget: &Budget<'_>, max_steps: u64, pending_moves: usize) -> Option<Limit> {
+        let entries = self.visits.len() + pending_moves + self.states.cached();
+        let memory = entries * ENTRY_SIZE + 2 * size_of_val(&self.usages[..]);
+        let is_expired = (budget.is_expired)();
+        if memory > budget.memory {
+            Some(Limit::Memory)
+        } else if is_expired {
+            Some(Limit::Time)
+        } else if self.steps > max_steps {
+            Some(Limit::Steps)
+        } else {
+            None
+        }
     }
 
     /// An operation can come next only if it has started by this time.
@@ -535,15 +567,16 @@ impl<'a> Search<'a> {
             })
     }
 
-    /// Records the current configuration, and returns whether it has to be explored.
-    fn is_new(&mut self) -> bool {
+    /// Records the current configuration, and returns whether it has to be explored. It does not if an earlier visit
+    /// had used only a subset of the optional operations that are used now.
+    fn record_visit(&mut self) -> bool {
         let key = self.current.hash
             ^ zobrist(
                 self.required.len() + 2 * self.current.state + usize::from(self.current.is_speculative),
             );
         let latest = self.visited.get(&key).copied();
-        for visit in std::iter::successors(latest, |visit| self.visits[*visit].1) {
-            let mut node = self.visits[visit].0;
+        for visit in std::iter::successors(latest, |visit| self.visits[*visit].previous) {
+            let mut node = self.visits[visit].usage;
             loop {
                 self.steps += 1;
                 let (parent, at) = self.usages[node];
@@ -556,7 +589,10 @@ impl<'a> Search<'a> {
             }
         }
         self.visited.insert(key, self.visits.len());
-        self.visits.push((self.current.usage, latest));
+        self.visits.push(Visit {
+            usage: self.current.usage,
+            previous: latest,
+        });
         true
     }
 }

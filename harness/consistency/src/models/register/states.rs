@@ -138,7 +138,7 @@ impl<'a> States<'a> {
             .map_or(0, |prefixes| prefixes.appended.len())
     }
 
-    pub(super) fn of(&mut self, value: Symbol) -> State {
+    pub(super) fn state_of(&mut self, value: Symbol) -> State {
         match &mut self.prefixes {
             Some(prefixes) => prefixes.state(&self.symbols.text(value)),
             None => self.by_symbol.get(&value).copied().unwrap_or(UNOBSERVED),
@@ -147,10 +147,10 @@ impl<'a> States<'a> {
 
     pub(super) fn effect(&mut self, effect: Effect<Symbol>) -> Effect<State> {
         match effect {
-            Effect::Read(value) => Effect::Read(self.of(value)),
-            Effect::Differs(value) => Effect::Differs(self.of(value)),
-            Effect::Write(value) => Effect::Write(self.of(value)),
-            Effect::Cas(expected, new) => Effect::Cas(self.of(expected), self.of(new)),
+            Effect::Read(value) => Effect::Read(self.state_of(value)),
+            Effect::Differs(value) => Effect::Differs(self.state_of(value)),
+            Effect::Write(value) => Effect::Write(self.state_of(value)),
+            Effect::Cas(expected, new) => Effect::Cas(self.state_of(expected), self.state_of(new)),
             Effect::Concat(suffix) => Effect::Concat(suffix),
         }
     }

@@ -97,12 +97,31 @@ struct Source {
     group: Option<usize>,
 }
 
+/// The start or the end of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Endpoint {
+    time: i64,
+    /// The id of the operation; none for the initial value.
+    op: Option<u64>,
+}
+
+impl Endpoint {
+    const INITIAL: Self = Self {
+        time: i64::MIN,
+        op: None,
+    };
+
+    const fn new(time: i64, op: u64) -> Self {
+        Self { time, op: Some(op) }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Group {
-    /// The earliest end in the group, and the id of that operation. The initial value has no operation.
-    first: (i64, Option<u64>),
-    /// The latest start in the group, and the id of that operation.
-    last: (i64, Option<u64>),
+    /// The earliest end in the group.
+    first: Endpoint,
+    /// The latest start in the group.
+    last: Endpoint,
     write: Option<u64>,
 }
 
@@ -130,15 +149,16 @@ impl Groups {
         self.all.len() - 1
     }
 
-    fn extend(&mut self, index: usize, last: (i64, Option<u64>)) {
+    fn extend(&mut self, index: usize, last: Endpoint) {
         self.all[index].last = last;
         let mut node = index + self.tree.len() / 2;
         while node > 0 {
-            self.tree[node] = self.tree[node].max((last.0, index));
+            self.tree[node] = self.tree[node].max((last.time, index));
             node /= 2;
         }
     }
 
+    /// The latest start among the groups `from..to`, and the index of its group.
     fn latest(&self, from: usize, to: usize) -> (i64, usize) {
         let leaves = self.tree.len() / 2;
         let (mut from, mut to, mut latest) = (from + leaves, to + leaves, Self::NONE);
@@ -156,9 +176,9 @@ impl Groups {
 
     /// Another group that must follow group `own`, and also precede an operation that begins at `start`.
     fn between(&self, own: usize, start: i64) -> Option<Group> {
-        let before = self.all.partition_point(|group| group.first.0 < start);
+        let before = self.all.partition_point(|group| group.first.time < start);
         let (last, index) = self.latest(0, before.min(own)).max(self.latest(own + 1, before));
-        (last > self.all[own].first.0).then(|| self.all[index])
+        (last > self.all[own].first.time).then(|| self.all[index])
     }
 }
 
@@ -225,8 +245,8 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
 
     let mut groups = Groups::with_capacity(accesses.len() + 1);
     groups.push(Group {
-        first: (i64::MIN, None),
-        last: (i64::MIN, None),
+        first: Endpoint::INITIAL,
+        last: Endpoint::INITIAL,
         write: None,
     });
 
@@ -253,7 +273,7 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             // The key has vanished, or has a value out of nowhere.
             match groups.between(0, access.start) {
                 Some(Group {
-                    first: (_, Some(newer)),
+                    first: Endpoint { op: Some(newer), .. },
                     ..
                 }) if access.value.is_none() => blame(Anomaly::Stale { newer }, &[Some(newer)]),
                 _ => blame(Anomaly::Unwritten, &[]),
@@ -266,8 +286,8 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             continue;
         }
 
-        let own_first = (access.end, Some(access.id));
-        let own_last = (access.start, Some(access.id));
+        let own_first = Endpoint::new(access.end, access.id);
+        let own_last = Endpoint::new(access.start, access.id);
         match source.group {
             // Each operation on an ambiguous value is a group of its own: it shows only that the value was there at some moment.
             _ if source.is_ambiguous => {
@@ -280,20 +300,26 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             None => {
                 let written = source
                     .write
-                    .map_or(own_last, |write| (write.start, Some(write.id)));
+                    .map_or(own_last, |write| Endpoint::new(write.start, write.id));
                 source.group = Some(groups.push(Group {
                     first: own_first,
                     last: own_last.max(written),
                     write,
                 }));
             }
-            Some(index) if access.start <= groups.all[index].last.0 => {}
+            Some(index) if access.start <= groups.all[index].last.time => {}
             Some(index) => match groups.between(index, access.start) {
                 None => groups.extend(index, own_last),
                 Some(other) => {
-                    let newer = other.first.1.unwrap_or(access.id);
+                    let newer = other.first.op.unwrap_or(access.id);
                     let own = groups.all[index];
-                    let ops = [own.write, own.first.1, other.write, other.first.1, other.last.1];
+                    let ops = [
+                        own.write,
+                        own.first.op,
+                        other.write,
+                        other.first.op,
+                        other.last.op,
+                    ];
                     blame(Anomaly::Stale { newer }, &ops);
                 }
             },
