@@ -1,4 +1,6 @@
-//! Handles the kernel's calls. Locks are left to the kernel, which keeps them itself for a file system that does not ask for them.
+//! Handles the FUSE requests of the kernel by passing them to the [`Volume`].
+//!
+//! File locks are not implemented here, so the kernel manages them itself.
 
 use std::ffi::OsStr;
 use std::io;
@@ -18,14 +20,18 @@ use tally_core::DiskCall;
 
 use crate::cache::evict;
 use crate::journal::Change;
+use crate::tree::MetadataChange;
 use crate::volume::Volume;
 
 /// How long the kernel may cache a reply. It sees every change except those of a power loss, which invalidates its caches.
 const REPLY_TTL: Duration = Duration::from_hours(1);
 
-/// The FUSE handler: the volume, and the notifier that invalidates the kernel's caches. The notifier is set once the
-/// volume is mounted.
-pub(crate) struct Calls(pub(crate) Arc<Volume>, pub(crate) Arc<OnceLock<Notifier>>);
+/// The FUSE handler.
+pub(crate) struct Calls {
+    pub(crate) volume: Arc<Volume>,
+    /// Invalidates the kernel's caches. It is set once the volume is mounted.
+    pub(crate) notifier: Arc<OnceLock<Notifier>>,
+}
 
 fn reply_with_entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
     match found {
@@ -73,15 +79,15 @@ impl Filesystem for Calls {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        reply_with_entry(reply, self.0.tree().look_up(parent, name));
+        reply_with_entry(reply, self.volume.tree().look_up(parent, name));
     }
 
     fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
-        self.0.tree().forget(number, lookups);
+        self.volume.tree().forget(number, lookups);
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        reply_with_attributes(reply, self.0.tree().inode(number).map(|inode| inode.stat()));
+        reply_with_attributes(reply, self.volume.tree().inode(number).map(|inode| inode.stat()));
     }
 
     fn setattr(
@@ -103,10 +109,10 @@ impl Filesystem for Calls {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let resized = size.map_or(Ok(()), |size| self.0.truncate(number, size));
+        let resized = size.map_or(Ok(()), |size| self.volume.truncate(number, size));
         let changed = resized.and_then(|()| {
-            let mut tree = self.0.tree();
-            tree.join_transaction(number, false)?;
+            let mut tree = self.volume.tree();
+            tree.join_transaction(number, MetadataChange::AttributesOnly)?;
             let inode = tree.inode(number)?;
             let old = inode.attributes;
             inode.attributes = FileAttr {
@@ -123,7 +129,7 @@ impl Filesystem for Calls {
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
-        match self.0.tree().inode(number) {
+        match self.volume.tree().inode(number) {
             Ok(inode) => reply.data(inode.target.as_os_str().as_bytes()),
             Err(error) => reply.error(error.into()),
         }
@@ -148,7 +154,8 @@ impl Filesystem for Calls {
         };
         reply_with_entry(
             reply,
-            self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))),
+            self.volume
+                .add(parent, name, |tree| Ok(tree.make(kind, mode, owner))),
         );
     }
 
@@ -165,8 +172,8 @@ impl Filesystem for Calls {
         reply_with_entry(
             reply,
             // Unlike an empty file, a directory needs a block.
-            self.0.health.before_write().and_then(|()| {
-                self.0.add(parent, name, |tree| {
+            self.volume.health.before_write().and_then(|()| {
+                self.volume.add(parent, name, |tree| {
                     Ok(tree.make(FileType::Directory, mode, owner))
                 })
             }),
@@ -182,7 +189,7 @@ impl Filesystem for Calls {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let attributes = self.0.add(parent, name, |tree| {
+        let attributes = self.volume.add(parent, name, |tree| {
             let link = tree.make(FileType::Symlink, 0o777, owner);
             link.target = target.to_owned();
             Ok(link)
@@ -191,7 +198,7 @@ impl Filesystem for Calls {
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        reply_with_entry(reply, self.0.add(parent, name, |tree| tree.inode(number)));
+        reply_with_entry(reply, self.volume.add(parent, name, |tree| tree.inode(number)));
     }
 
     fn create(
@@ -207,9 +214,12 @@ impl Filesystem for Calls {
         reply: ReplyCreate,
     ) {
         let kind = FileType::RegularFile;
-        match self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))) {
+        match self
+            .volume
+            .add(parent, name, |tree| Ok(tree.make(kind, mode, owner)))
+        {
             Ok(attributes) => {
-                let handle = self.0.tree().sync_errors.open().unwrap_or(FileHandle(0));
+                let handle = self.volume.tree().sync_errors.open().unwrap_or(FileHandle(0));
                 reply.created(
                     &REPLY_TTL,
                     &attributes,
@@ -225,7 +235,7 @@ impl Filesystem for Calls {
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         reply_with_status(
             reply,
-            self.0
+            self.volume
                 .change_name(DiskCall::Remove, parent, name, |tree| tree.remove(parent, name)),
         );
     }
@@ -233,7 +243,7 @@ impl Filesystem for Calls {
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         reply_with_status(
             reply,
-            self.0
+            self.volume
                 .change_name(DiskCall::Remove, parent, name, |tree| tree.remove(parent, name)),
         );
     }
@@ -249,12 +259,13 @@ impl Filesystem for Calls {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
+        // `RENAME_NOREPLACE` is the only supported flag, and the kernel enforces it.
         if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
             return reply.error(Errno::EINVAL);
         }
         reply_with_status(
             reply,
-            self.0
+            self.volume
                 .change_name(DiskCall::Rename, new_parent, new_name, |tree| {
                     tree.rename((parent, name), (new_parent, new_name))
                 }),
@@ -263,7 +274,7 @@ impl Filesystem for Calls {
 
     /// `ENOSYS` tells the kernel to open and close files without asking, and to keep their cached pages.
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let handle = self.0.tree().sync_errors.open();
+        let handle = self.volume.tree().sync_errors.open();
         match handle {
             Some(handle) => reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE),
             None => reply.error(Errno::ENOSYS),
@@ -282,7 +293,7 @@ impl Filesystem for Calls {
         reply: ReplyData,
     ) {
         let read = self
-            .0
+            .volume
             .tree()
             .inode(number)
             .and_then(|inode| inode.content.read(offset, size.into()));
@@ -305,9 +316,9 @@ impl Filesystem for Calls {
         reply: ReplyWrite,
     ) {
         let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let written = self.0.write(number, offset, bytes, is_write_back);
+        let written = self.volume.write(number, offset, bytes, is_write_back);
         let stored = written.as_ref().map_or(0, |length| *length);
-        if let Ok(inode) = self.0.tree().inode(number) {
+        if let Ok(inode) = self.volume.tree().inode(number) {
             // `O_SYNC` includes this bit, and the kernel sets it for `RWF_DSYNC` and `RWF_SYNC` too.
             let is_synchronous = open_flags.0 & nix::libc::O_DSYNC != 0;
             if is_write_back {
@@ -328,10 +339,11 @@ impl Filesystem for Calls {
             Err(error) => reply.error(error.into()),
         };
 
-        match self.1.get() {
+        // Bytes that were not stored must not stay readable in the page cache.
+        match self.notifier.get() {
             Some(kernel) if stored < bytes.len() && !is_write_back => {
                 let length = self
-                    .0
+                    .volume
                     .tree()
                     .inode(number)
                     .map_or(0, |inode| inode.content.length());
@@ -358,11 +370,11 @@ impl Filesystem for Calls {
         } else {
             offset + length
         };
-        let punch = || self.0.change(number, Change::Punch { offset, length }, None);
+        let punch = || self.volume.change(number, Change::Punch { offset, length }, None);
         let result = match mode - FallocateFlags::KEEP_SIZE {
             FallocateFlags::PUNCH_HOLE => punch(),
-            FallocateFlags::ZERO_RANGE => self.0.allocate(number, min_length).and_then(|()| punch()),
-            mode if mode.is_empty() => self.0.allocate(number, min_length),
+            FallocateFlags::ZERO_RANGE => self.volume.allocate(number, min_length).and_then(|()| punch()),
+            mode if mode.is_empty() => self.volume.allocate(number, min_length),
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
         reply_with_status(reply, result);
@@ -379,7 +391,11 @@ impl Filesystem for Calls {
         reply: ReplyEmpty,
     ) {
         let flags = XattrFlags::from_bits_retain(flags as u32);
-        let tree = self.0.health.before_write().and_then(|()| self.0.writable());
+        let tree = self
+            .volume
+            .health
+            .before_write()
+            .and_then(|()| self.volume.writable());
         reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.set(name.as_bytes(), value, flags)),
@@ -390,7 +406,7 @@ impl Filesystem for Calls {
         reply_with_xattr(
             reply,
             size,
-            self.0
+            self.volume
                 .tree()
                 .inode(number)
                 .and_then(|inode| inode.xattrs.get(name.as_bytes())),
@@ -401,12 +417,12 @@ impl Filesystem for Calls {
         reply_with_xattr(
             reply,
             size,
-            self.0.tree().inode(number).map(|inode| inode.xattrs.list()),
+            self.volume.tree().inode(number).map(|inode| inode.xattrs.list()),
         );
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let tree = self.0.writable();
+        let tree = self.volume.writable();
         reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.remove(name.as_bytes())),
@@ -429,16 +445,16 @@ impl Filesystem for Calls {
     ) {
         reply_with_status(
             reply,
-            self.0.sync_file(number, handle, request.pid(), is_data_only),
+            self.volume.sync_file(number, handle, request.pid(), is_data_only),
         );
     }
 
     fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply_with_status(reply, self.0.sync(number, request.pid(), false));
+        reply_with_status(reply, self.volume.sync(number, request.pid(), false));
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        reply.opened(self.0.open_listing(), FopenFlags::empty());
+        reply.opened(self.volume.open_listing(), FopenFlags::empty());
     }
 
     fn readdir(
@@ -449,7 +465,7 @@ impl Filesystem for Calls {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let listing = match self.0.listing(number, handle, offset == 0) {
+        let listing = match self.volume.listing(number, handle, offset == 0) {
             Ok(listing) => listing,
             Err(error) => return reply.error(error.into()),
         };
@@ -463,15 +479,19 @@ impl Filesystem for Calls {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.0.close_listing(handle);
+        self.volume.close_listing(handle);
         reply.ok();
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let Ok(real) = rustix::fs::fstatvfs(&self.0.backing) else {
+        let Ok(real) = rustix::fs::fstatvfs(&self.volume.backing) else {
             return reply.error(Errno::EIO);
         };
-        let free = if self.0.health.is_full() { 0 } else { real.f_bavail };
+        let free = if self.volume.health.is_full() {
+            0
+        } else {
+            real.f_bavail
+        };
         let (block, longest_name) = (real.f_frsize as u32, real.f_namemax as u32);
         reply.statfs(
             real.f_blocks,

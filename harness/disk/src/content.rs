@@ -1,7 +1,8 @@
-//! The bytes of one file, as they are and as they were at its last sync.
+//! The content of one file, which can be rolled back to its last sync.
 //!
-//! Before a synced page is changed for the first time, it is copied to the same offset of a second, sparse file. Appending copies nothing.
-//! Nor does removing a hole: a page that is not copied has its synced bytes in the first file, or lies beyond its end and had zeros.
+//! The current bytes are in a *backing file* on the real disk. Before a synced page is first changed, it is copied to the
+//! same offset of a sparse *undo file*. Appended pages and large holes need no copy: a page without a copy either still
+//! has its synced bytes in the backing file, or lies beyond the end of that file and held zeros.
 //!
 //! A failed sync marks its pages clean, as ext4, XFS and Btrfs do (Rebello et al., "Can Applications Recover from fsync Failures?",
 //! ATC 2020): later syncs skip them until they are written again. Reads still return them, as the page cache does on ext4 and XFS.
@@ -274,26 +275,43 @@ impl Content {
         Ok(())
     }
 
-    /// Makes the pages of `bytes` survive a power loss, with the length that it takes to read them, and with all truncations and
-    /// holes: Linux limits only the data of a sync to its range. Returns the bytes that are durable now; none if all are.
+    /// Makes the pages of `bytes` durable, together with the file length needed to read them. All truncations and holes
+    /// become durable too, because Linux limits only the data of a sync to its range.
+    ///
+    /// Returns the byte range that became durable, or `None` if the whole file did.
     pub(crate) fn sync_range(&mut self, bytes: &Range<u64>) -> io::Result<Option<Range<u64>>> {
         let pages = pages_touched(bytes);
         let last_dirty = self.dirty.range(pages.clone()).next_back();
-        let written_back = last_dirty.map_or(0, |(page, _)| bytes.end.min((page + 1) * PAGE));
-        // The zeros between the last written byte and a later append need no length.
-        let needed = self
+        let written_back_end = last_dirty.map_or(0, |(page, _)| bytes.end.min((page + 1) * PAGE));
+        // The durable length must reach the last appended byte that this sync writes, but not the zeros after it.
+        let needed_length = self
             .extension
-            .end_within(pages.start * PAGE..written_back)
+            .end_within(pages.start * PAGE..written_back_end)
             .unwrap_or(0);
-        let length = self.set_length.unwrap_or(self.synced_length).max(needed);
+        let length = self.set_length.unwrap_or(self.synced_length).max(needed_length);
         if length == self.length && self.dirty.keys().all(|page| pages.contains(page)) {
             return self.sync().map(|()| None);
         }
 
-        // The disk now has zeros wherever the file was truncated, punched or extended, unless this sync writes the page.
-        let tail = self.intact_length / PAGE;
-        let extension = tail..length.div_ceil(PAGE);
-        let mut zeroed: BTreeSet<u64> = self.saved.range(tail..).copied().collect();
+        self.zero_undo_pages(length)?;
+        self.settle_metadata(length);
+        for (page, written) in self.take_dirty(pages.clone()) {
+            self.saved.remove(&page);
+            self.note_allocation(page, written);
+            // What it holds beyond the durable length can still be lost.
+            if self.length.min((page + 1) * PAGE) > length {
+                self.dirty.insert(page, 0);
+            }
+        }
+        Ok(Some(pages.start * PAGE..length.min(pages.end * PAGE)))
+    }
+
+    /// Updates the undo file for a range sync that makes `length` durable. The disk then has zeros wherever the file was
+    /// truncated, punched or extended, so a rollback must restore zeros in those of the pages that are still unwritten.
+    fn zero_undo_pages(&mut self, length: u64) -> io::Result<()> {
+        let first_affected_page = self.intact_length / PAGE;
+        let extension = first_affected_page..length.div_ceil(PAGE);
+        let mut zeroed: BTreeSet<u64> = self.saved.range(first_affected_page..).copied().collect();
         zeroed.extend(self.discarded.iter().flat_map(|hole| self.saved.range(hole)));
         zeroed.extend(self.dirty.range(extension.clone()).map(|(page, _)| page));
         zeroed.extend(self.dropped.range(extension).map(|(page, _)| page));
@@ -311,17 +329,7 @@ impl Content {
                 self.saved.remove(&page);
             }
         }
-
-        self.settle_metadata(length);
-        for (page, written) in self.take_dirty(pages.clone()) {
-            self.saved.remove(&page);
-            self.note_allocation(page, written);
-            // What it holds beyond the durable length can still be lost.
-            if self.length.min((page + 1) * PAGE) > length {
-                self.dirty.insert(page, 0);
-            }
-        }
-        Ok(Some(pages.start * PAGE..length.min(pages.end * PAGE)))
+        Ok(())
     }
 
     /// Makes the undo file's copy of a page its synced bytes below the offset `intact`, and zeros from there on.

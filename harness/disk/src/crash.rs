@@ -1,4 +1,7 @@
 //! Puts a tree into a state that a power loss could leave, and lists what each file lost.
+//!
+//! Directory operations are undone first. Then each file is rolled back to its last sync, and a seeded part of its
+//! later changes is redone. The result also says whether a real ext4 is known to leave such a state.
 
 use std::io;
 
@@ -6,16 +9,17 @@ use fuser::INodeNo;
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use tally_core::{CrashState, DataState, DiskCall};
+use tally_core::{CrashState, DataState};
 
 use crate::ext4::OnExt4;
 use crate::journal::Kept;
 use crate::names::{Entry, Operation};
 use crate::redo::{redo, redo_with_tear};
 use crate::tree::{Tree, Unsynced};
+use crate::trigger::StruckCall;
 
 /// The most entries of [`Loss::damage`]; the totals cover all.
-const MAX_LISTED: usize = 1000;
+const MAX_DAMAGE_ENTRIES: usize = 1000;
 
 /// What a power loss discarded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,22 +59,23 @@ pub struct Damage {
     pub detail: String,
 }
 
-/// Applies a power loss to `tree`. `struck` is the call at which the power failed, with its inode and path. Returns
+/// Applies a power loss to `tree`. `struck` is the call at which the power failed. Returns
 /// what was lost, and the directory entries that changed.
 pub(crate) fn crash(
     tree: &mut Tree,
     state: CrashState,
     seed: u64,
-    struck: Option<&(DiskCall, INodeNo, String)>,
+    struck: Option<&StruckCall>,
 ) -> io::Result<(Loss, Vec<Entry>)> {
     let mut loss = Loss {
         written: tree.written,
-        struck: struck.map(|(.., path)| path.clone()),
+        struck: struck.map(|struck| struck.path.clone()),
         calls: tree
             .trace
             .take(|number| tree.names.is_durable(number, state.names)),
         ..Loss::default()
     };
+    // Only the process died, so the page cache keeps everything.
     if state.data == DataState::Cached {
         return Ok((loss, Vec::new()));
     }
@@ -78,11 +83,13 @@ pub(crate) fn crash(
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     loss.doubtful_sync = tree.doubtful_sync.take().map(|path| path.display().to_string());
     let names_before = tree.names.clone();
-    let (numbers, undone): (Vec<_>, Vec<_>) = tree.names.crash(state, &mut random).into_iter().unzip();
+    let (undone_numbers, undone): (Vec<_>, Vec<_>) = tree.names.crash(state, &mut random).into_iter().unzip();
     loss.names = undone.len() as u64;
 
     // A journal keeps all operations up to one number, and none after it.
-    let last_kept = numbers.last().map_or(tree.names.latest, |oldest| oldest - 1);
+    let last_kept = undone_numbers
+        .last()
+        .map_or(tree.names.latest, |oldest| oldest - 1);
     let is_journal_order = last_kept >= names_before.committed && last_kept + loss.names == tree.names.latest;
 
     let mut name_damage = Vec::new();
@@ -91,97 +98,131 @@ pub(crate) fn crash(
         tree.undo(operation)?;
     }
     tree.collect_garbage()?;
-    if !names_before.ever_were(|entry| tree.has_entry(entry)) {
+    if !names_before.matches_some_prefix(|entry| tree.has_entry(entry)) {
         loss.on_ext4 = OnExt4::Avoided;
     } else if !is_journal_order {
         loss.on_ext4 = OnExt4::Unknown;
     }
 
     for number in tree.numbers() {
-        tree.sync_errors.forget(number);
-        let changes = tree.journal.take(number.0);
-        let inode = tree.inode(number)?;
-        let history = std::mem::take(&mut inode.unsynced);
-        inode.announced.cancel_all();
-        if inode.attributes.nlink == 0 || inode.content.is_clean() {
+        let Some(outcome) = crash_file(tree, number, state, struck, &mut random)? else {
             continue;
-        }
-        let content = &mut inode.content;
-        let (before, has_dropped_pages) = (content.length(), content.has_dropped_pages());
-        // The journal also has the writes that a truncation has removed since.
-        let unsynced = content
-            .roll_back()?
-            .max(changes.iter().map(|change| change.written() as u64).sum());
-        let synced = content.length();
-        let call = struck.and_then(|(call, inode, _)| (*inode == number).then_some(*call));
-        let kept = match state.tear {
-            // A numbered tear applies only to the file whose call triggered the power loss.
-            Some(tear) if call.is_some() => redo_with_tear(&changes, content, state.data, tear)?,
-            _ => redo(&changes, content, state.data, call, &mut random)?,
         };
-        content.sync()?;
-        let (bytes, after) = (unsynced - kept.bytes, content.length());
-
-        let outcome = FileOutcome {
-            history,
-            kept: &kept,
-            lost_bytes: bytes,
-            synced_length: synced,
-            length_before: before,
-            length_after: after,
-        };
-        // The comparison with ext4 injects no errors.
-        if has_dropped_pages || !outcome.is_observed_on_ext4(last_kept, names_before.transaction) {
+        // The comparison with ext4 injects no errors, so it says nothing about a file whose sync failed.
+        if outcome.has_dropped_pages || !outcome.is_observed_on_ext4(last_kept, names_before.transaction) {
             loss.on_ext4 = loss.on_ext4.max(OnExt4::Unknown);
         }
-
-        if kept.is_all && bytes == 0 && before == after {
+        if outcome.is_intact() {
             continue;
         }
-        let mut details = vec![match bytes {
-            0 => "an unsynced change of its size or allocation".to_owned(),
-            _ => format!("{bytes} of {unsynced} unsynced bytes"),
-        }];
-        details.extend(kept.detail);
-        if before != after {
-            details.push(format!("its size went from {before} to {after}"));
-        }
-        loss.bytes += bytes;
+        loss.bytes += outcome.lost_bytes;
         loss.files += 1;
         loss.damage.push(Damage {
             path: tree.path(number).display().to_string(),
-            bytes,
-            detail: details.join("; "),
+            bytes: outcome.lost_bytes,
+            detail: outcome.describe_loss(),
         });
     }
 
     loss.damage.extend(name_damage.into_iter().rev());
-    loss.damage.truncate(MAX_LISTED);
+    loss.damage.truncate(MAX_DAMAGE_ENTRIES);
     Ok((
         loss,
         undone.iter().flat_map(Operation::entries).cloned().collect(),
     ))
 }
 
+/// Rolls a file back to its last sync, and redoes the changes that survive. Returns `None` if the file is unlinked or has
+/// nothing to lose.
+fn crash_file(
+    tree: &mut Tree,
+    number: INodeNo,
+    state: CrashState,
+    struck: Option<&StruckCall>,
+    random: &mut ChaCha8Rng,
+) -> io::Result<Option<FileOutcome>> {
+    tree.sync_errors.forget(number);
+    let changes = tree.journal.take(number.0);
+    let inode = tree.inode(number)?;
+    let history = std::mem::take(&mut inode.unsynced);
+    inode.announced.cancel_all();
+    if inode.attributes.nlink == 0 || inode.content.is_clean() {
+        return Ok(None);
+    }
+
+    let content = &mut inode.content;
+    let length_before = content.length();
+    let has_dropped_pages = content.has_dropped_pages();
+    // The journal also has the writes that a truncation has removed since.
+    let journaled_bytes: u64 = changes.iter().map(|change| change.written() as u64).sum();
+    let unsynced_bytes = content.roll_back()?.max(journaled_bytes);
+    let synced_length = content.length();
+
+    let call = struck
+        .filter(|struck| struck.inode == number)
+        .map(|struck| struck.call);
+    let kept = match state.tear {
+        // A numbered tear applies only to the file whose call triggered the power loss.
+        Some(tear) if call.is_some() => redo_with_tear(&changes, content, state.data, tear)?,
+        _ => redo(&changes, content, state.data, call, random)?,
+    };
+    content.sync()?;
+
+    let lost_bytes = unsynced_bytes - kept.bytes;
+    Ok(Some(FileOutcome {
+        history,
+        kept,
+        has_dropped_pages,
+        unsynced_bytes,
+        lost_bytes,
+        synced_length,
+        length_before,
+        length_after: content.length(),
+    }))
+}
+
 /// What a power loss made of one file.
-struct FileOutcome<'a> {
+struct FileOutcome {
     history: Unsynced,
-    kept: &'a Kept,
+    kept: Kept,
+    /// Whether a failed sync had left pages unwritten.
+    has_dropped_pages: bool,
+    unsynced_bytes: u64,
     lost_bytes: u64,
     synced_length: u64,
     length_before: u64,
     length_after: u64,
 }
 
-impl FileOutcome<'_> {
+impl FileOutcome {
+    const fn is_intact(&self) -> bool {
+        self.kept.is_all && self.lost_bytes == 0 && self.length_before == self.length_after
+    }
+
+    fn describe_loss(&self) -> String {
+        let mut details = vec![match self.lost_bytes {
+            0 => "an unsynced change of its size or allocation".to_owned(),
+            bytes => format!("{bytes} of {} unsynced bytes", self.unsynced_bytes),
+        }];
+        details.extend(self.kept.detail.clone());
+        if self.length_before != self.length_after {
+            details.push(format!(
+                "its size went from {} to {}",
+                self.length_before, self.length_after
+            ));
+        }
+        details.join("; ")
+    }
+
     /// Whether ext4 has been seen to leave such a file. `last_kept` is the last directory operation that survived, and `running`
     /// the journal transaction that was open.
     fn is_observed_on_ext4(&self, last_kept: u64, running: u64) -> bool {
         let Self { history, kept, .. } = self;
         let has_new_length = self.length_after != self.synced_length;
+        // The new length survived although an earlier directory operation was lost.
         let has_overtaken_a_name = has_new_length && history.resized.is_some_and(|at| at > last_kept);
 
-        // A truncation, preallocation or hole is in the journal, in its place among the names.
+        // ext4 journals a truncation, preallocation or hole in order with the directory operations.
         let is_reshaped_in_order = history.reshaped.is_none_or(|(at, transaction)| {
             if kept.is_all {
                 return at <= last_kept;

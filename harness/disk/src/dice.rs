@@ -1,4 +1,7 @@
-//! The choices of a power loss. A seed draws them; the comparison with real file systems tries them all.
+//! The source of the random choices in a power loss.
+//!
+//! A run draws them from a seeded generator. The tests that compare this disk with real file systems enumerate every
+//! choice instead.
 
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;

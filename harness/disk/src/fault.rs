@@ -54,7 +54,7 @@ pub(crate) struct Health {
 struct State {
     fault: Option<DiskFault>,
     /// How many calls the current fault has failed or delayed.
-    hits: u64,
+    affected_calls: u64,
     /// The calls that matched a [`CallError`], failed or not.
     matching_calls: u32,
     power: Power,
@@ -71,7 +71,7 @@ impl Health {
         state.fault = fault;
         state.matching_calls = 0;
         self.changed.notify_all();
-        std::mem::take(&mut state.hits)
+        std::mem::take(&mut state.affected_calls)
     }
 
     pub(crate) fn set_power(&self, power: Power) {
@@ -97,23 +97,24 @@ impl Health {
     /// Counts a call, and says how it fails if the fault is aimed at it.
     pub(crate) fn refusal(&self, call: DiskCall, path: &str, moment: Option<Moment>) -> Option<Refusal> {
         let state = &mut *self.state();
-        let Some(DiskFault::Calls(aim)) = &state.fault else {
+        let Some(DiskFault::Calls(selector)) = &state.fault else {
             return None;
         };
-        let is_due = aim.during == Moment::Load || moment == Some(aim.during);
-        if !is_due || aim.call != call || !selects(aim.file.as_deref(), path) {
+        // Only a fault for a phase other than the load is restricted to its phase.
+        let is_in_phase = selector.during == Moment::Load || moment == Some(selector.during);
+        if !is_in_phase || selector.call != call || !selects(selector.file.as_deref(), path) {
             return None;
         }
 
         state.matching_calls = state.matching_calls.saturating_add(1);
-        if aim.nth.is_some_and(|nth| nth != state.matching_calls) {
+        if selector.nth.is_some_and(|nth| nth != state.matching_calls) {
             return None;
         }
 
-        state.hits += 1;
+        state.affected_calls += 1;
         Some(Refusal {
-            error: if aim.is_full { Errno::NOSPC } else { Errno::IO },
-            is_short: aim.is_short && state.hits == 1,
+            error: if selector.is_full { Errno::NOSPC } else { Errno::IO },
+            is_short: selector.is_short && state.affected_calls == 1,
         })
     }
 
@@ -123,7 +124,7 @@ impl Health {
         if state.fault != Some(DiskFault::Full) {
             return Ok(());
         }
-        state.hits += 1;
+        state.affected_calls += 1;
         Err(Errno::NOSPC.into())
     }
 
@@ -133,11 +134,11 @@ impl Health {
         let mut state = self.state();
         match state.fault {
             Some(DiskFault::Fail) => {
-                state.hits += 1;
+                state.affected_calls += 1;
                 Err(Errno::IO.into())
             }
             Some(DiskFault::Slow(delay)) => {
-                state.hits += 1;
+                state.affected_calls += 1;
                 drop(
                     self.changed.wait_timeout_while(state, delay, |state| {
                         state.fault == Some(DiskFault::Slow(delay))

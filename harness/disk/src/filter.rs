@@ -30,6 +30,7 @@ const SYSCALL_NUMBERS: [(HeldCall, u32, libc::c_long); 11] = [
     (HeldCall::Msync, ARM, 144),
 ];
 
+/// A system call that the filter suspends until Tally's listener has answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeldCall {
     Sync,
@@ -42,7 +43,7 @@ pub(crate) enum HeldCall {
 }
 
 impl HeldCall {
-    pub(crate) fn of(call: &SeccompNotif) -> Option<Self> {
+    pub(crate) fn from_notification(call: &SeccompNotif) -> Option<Self> {
         let wanted = (call.data.arch, libc::c_long::from(call.data.nr));
         let row = SYSCALL_NUMBERS
             .iter()
@@ -81,6 +82,7 @@ fn compile(holds_execve: bool) -> Option<Vec<BpfInstruction>> {
             conditions.push((load_input(Size::Word, offset as u32), has_flag));
         }
 
+        // Nest the conditions from the inside out, so that the listener is notified only if all hold.
         let mut rule = vec![return_action(FilterAction::UserNotif)];
         for (load, condition) in conditions.into_iter().rev() {
             rule = if_statement(condition, rule)?;

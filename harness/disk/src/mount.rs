@@ -1,4 +1,7 @@
 //! Mounts a disk, injects faults into it, and unmounts it.
+//!
+//! A power loss can be tied to a call, such as the third sync of a log file. [`Disk::arm`] sets that *trigger*, which
+//! *strikes* when the call arrives. After the program has been killed, [`Disk::lose_power`] discards unsynced changes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -67,7 +70,10 @@ impl Disk {
 
         let kernel = Arc::new(OnceLock::new());
         let session = fuser::spawn_mount(
-            Calls(Arc::clone(&volume), Arc::clone(&kernel)),
+            Calls {
+                volume: Arc::clone(&volume),
+                notifier: Arc::clone(&kernel),
+            },
             directory,
             &config,
         )?;
@@ -167,7 +173,7 @@ impl Disk {
         self.volume.tree().sites.enter(moment);
     }
 
-    /// The sites that the program has reached.
+    /// The calls that the program has made, counted by call type, file pattern and phase.
     pub fn sites(&self) -> SiteTable {
         self.volume.tree().sites.table()
     }

@@ -1,6 +1,9 @@
 //! The directory operations that are not yet durable, and which of them a power loss undoes.
 //!
 //! Each operation is atomic, and is kept only together with the earlier ones that it depends on.
+//!
+//! `NameState::Kept` loses no operation. `Ordered` loses the newest ones, back to the last journal commit at most.
+//! `Any` can lose every operation whose directory was not synced.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsString;
@@ -38,6 +41,7 @@ impl Operation {
     }
 }
 
+/// The log of pending directory operations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     /// Oldest first, each with its sequence number.
@@ -70,7 +74,7 @@ impl Names {
 
     /// Whether some prefix of the pending operations leaves exactly the entries that `is_present` reports. `is_present` returns
     /// none for an entry whose directory is gone.
-    pub(crate) fn ever_were(&self, is_present: impl Fn(&Entry) -> Option<bool>) -> bool {
+    pub(crate) fn matches_some_prefix(&self, is_present: impl Fn(&Entry) -> Option<bool>) -> bool {
         // Going backwards leaves each entry as it was before its first pending operation.
         let mut before: BTreeMap<&Entry, bool> = BTreeMap::new();
         for (_, operation) in self.pending.iter().rev() {
@@ -82,6 +86,7 @@ impl Names {
             );
             before.extend(operation.from.iter().map(|entry| (entry, true)));
         }
+        // Keep the entries whose presence now differs from that initial state.
         before.retain(|entry, was_present| is_present(entry) == Some(!*was_present));
 
         // Replay the operations until no entry differs.
@@ -130,14 +135,17 @@ impl Names {
             self.committed
         };
         let committed = self.committed;
-        let last_kept = state.lost_names.map(|count| {
+        // `lost_names` asks to lose that many of the newest operations, and overrides the draw.
+        let requested_last_kept = state.lost_names.map(|count| {
             let kept = self.pending.iter().nth_back(count as usize);
             kept.map_or(0, |(number, _)| *number)
         });
 
-        self.persist(|number, _| match (state.names, last_kept) {
+        self.persist(|number, _| match (state.names, requested_last_kept) {
             (NameState::Kept, _) => true,
-            (NameState::Ordered, _) => number <= last_kept.unwrap_or(drawn_last_kept).max(committed),
+            (NameState::Ordered, _) => {
+                number <= requested_last_kept.unwrap_or(drawn_last_kept).max(committed)
+            }
             (NameState::Any, Some(last)) => number <= last,
             (NameState::Any, None) => keeps_some && dice.chance(0.5),
         });

@@ -2,11 +2,12 @@
 //! matches the same file in the next run: `wal/000123.log` becomes `./wal/#.log`.
 
 /// The length of the random part of a name from `mkstemp`.
-const RANDOM_SUFFIX: usize = 6;
+const MKSTEMP_RANDOM_LENGTH: usize = 6;
 /// The length of the random part of a name from Python's `tempfile`. It follows `tmp` and may have underscores.
-const PYTHON_RANDOM: usize = 8;
+const PYTHON_RANDOM_LENGTH: usize = 8;
 
-/// Whether the key `file` selects `path`. A pattern that begins with `./` is for the whole path, and `#` in it for a number.
+/// Whether `pattern`, the `file` key of a fault, matches `path`. `None` matches every path. A pattern that begins with
+/// `./` must match the whole path, with `#` for a number; any other matches the last components.
 pub(crate) fn selects(pattern: Option<&str>, path: &str) -> bool {
     let Some(pattern) = pattern else { return true };
     if pattern != "." && !pattern.starts_with("./") {
@@ -68,13 +69,13 @@ fn printable(c: char) -> char {
 /// Masks what `mkstemp` appends to a name such as `upload-XXXXXX`, unless it is spelled like a word.
 fn mask_random_suffix(name: &str) -> String {
     let first_word = name.split('.').next().unwrap_or(name);
-    if first_word.starts_with("tmp") && first_word.len() == "tmp".len() + PYTHON_RANDOM {
+    if first_word.starts_with("tmp") && first_word.len() == "tmp".len() + PYTHON_RANDOM_LENGTH {
         return format!("#{}", &name[first_word.len()..]);
     }
 
     let stem = name.trim_end_matches(|c: char| c.is_ascii_alphanumeric());
     let suffix = &name[stem.len()..];
-    if stem.is_empty() || suffix.len() != RANDOM_SUFFIX {
+    if stem.is_empty() || suffix.len() != MKSTEMP_RANDOM_LENGTH {
         return name.to_owned();
     }
 
@@ -94,7 +95,7 @@ fn mask_numbers(path: &str) -> String {
     for piece in tally_secrets::mask(path).split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
         // Mask a long word that follows `tmp` or `temp` in the same name, and any directory named after a hash byte.
-        if is_temporary && word.len() >= RANDOM_SUFFIX || is_fan_out(piece) {
+        if is_temporary && word.len() >= MKSTEMP_RANDOM_LENGTH || is_hash_directory(piece) {
             pattern.push('#');
         } else {
             pattern += &without_numbers(word);
@@ -107,12 +108,12 @@ fn mask_numbers(path: &str) -> String {
 }
 
 /// Whether `piece` is a directory named after one byte of a hash. `db` is far more often a word.
-fn is_fan_out(piece: &str) -> bool {
+fn is_hash_directory(piece: &str) -> bool {
     piece != "db/"
         && matches!(piece.as_bytes(), [high, low, b'/'] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit())
 }
 
-/// Hashes and random names count as numbers, because they differ in the next run.
+/// Replaces each run of digits with `#`. A hash or a random name is replaced whole, because it differs in the next run.
 fn without_numbers(word: &str) -> String {
     let mut masked: Vec<char> = word
         .chars()
@@ -138,6 +139,7 @@ pub(crate) fn ends_with(path: &str, pattern: &str) -> bool {
         .all(|pattern| names.next().is_some_and(|name| matches(name, pattern)))
 }
 
+/// Whether one path component matches `pattern`, in which `*` stands for any text.
 fn matches(name: &str, pattern: &str) -> bool {
     let mut parts = pattern.split('*');
     let (Some(first), Some(last)) = (parts.next(), parts.next_back()) else {

@@ -1,4 +1,7 @@
-//! The part of a file's unsynced changes that a power loss keeps.
+//! Chooses the unsynced changes of a file that survive a power loss, and applies them again to its synced content.
+//!
+//! A *torn* file keeps its changes up to some point, which may lie inside a write. In a *reordered* file, any block may
+//! miss a write although other blocks have later ones.
 //!
 //! A sector is written whole or not at all, and never holds a later write without the earlier ones to that sector, because the
 //! kernel writes it from one cached page. Nothing else is promised before a sync (Pillai et al., OSDI 2014).
@@ -63,7 +66,7 @@ pub(crate) fn redo(
                 dice.chance(loss_probability)
             })?
         }
-        // A trigger on a write asks for that write to be torn.
+        // Sometimes stop between two changes, unless the power failed at a write, which is then meant to be torn.
         _ if changes.len() > 1 && struck != Some(DiskCall::Write) && dice.chance(1.0 / 3.0) => {
             keep_whole(&changes[..=dice.below(changes.len() - 1)], content)?
         }
@@ -73,7 +76,8 @@ pub(crate) fn redo(
     Ok(kept)
 }
 
-/// Like [`redo`], but leaves the state with this `number`, from 1. Beyond the last one, counting starts over.
+/// Like [`redo`], but `number` selects the damage instead of a random draw: which written page is lost if `state` is
+/// reordered, and otherwise at which boundary the last write is cut. It counts from 1 and wraps around.
 pub(crate) fn redo_with_tear(
     changes: &[Change],
     content: &mut Content,
@@ -100,7 +104,7 @@ pub(crate) fn redo_with_tear(
     if let Change::Write { offset, bytes } = last {
         let cuts = cut_points(*offset, bytes.len(), PAGE);
         if !cuts.is_empty() {
-            keep_start(*offset, bytes, cuts[index % cuts.len()], content, &mut kept)?;
+            keep_write_prefix(*offset, bytes, cuts[index % cuts.len()], content, &mut kept)?;
         }
     }
     Ok(kept)
@@ -113,7 +117,7 @@ fn cut_points(offset: u64, length: usize, unit: u64) -> Vec<usize> {
 }
 
 /// Keeps the first `cut` bytes of a write.
-fn keep_start(
+fn keep_write_prefix(
     offset: u64,
     bytes: &[u8],
     cut: usize,
@@ -166,7 +170,7 @@ fn tear_last_change(
         let cuts = cut_points(*offset, bytes.len(), unit);
         if !cuts.is_empty() {
             let cut = cuts[dice.below(cuts.len())];
-            keep_start(*offset, bytes, cut, content, &mut kept)?;
+            keep_write_prefix(*offset, bytes, cut, content, &mut kept)?;
             return Ok(kept);
         }
     }
@@ -206,7 +210,7 @@ fn reorder_past_length(
         file.redo(change, &mut |_| dice.chance(0.5))?;
     }
 
-    let lengths = lengths_on_the_way(file.length(), later);
+    let lengths = intermediate_lengths(file.length(), later);
     file.grow(lengths[dice.below(lengths.len())])?;
 
     for change in later {
@@ -216,7 +220,7 @@ fn reorder_past_length(
 }
 
 /// The lengths from `start` on that a file can have on the disk before the first of `changes` has extended it fully.
-fn lengths_on_the_way(start: u64, changes: &[Change]) -> Vec<u64> {
+fn intermediate_lengths(start: u64, changes: &[Change]) -> Vec<u64> {
     let mut lengths = vec![start];
     // Write-back extends a file page by page.
     if let Some(Change::Write { offset, bytes }) = changes.first() {
@@ -299,7 +303,7 @@ mod tests {
             offset: 1 << 32,
             bytes: vec![1],
         };
-        assert_eq!(lengths_on_the_way(0, &[far]).len() as u64, MAX_GAP_PAGES + 2);
+        assert_eq!(intermediate_lengths(0, &[far]).len() as u64, MAX_GAP_PAGES + 2);
     }
 
     #[test]

@@ -1,4 +1,7 @@
-//! Redoes changes as write-back can leave them: each block of a file in any version that it has had.
+//! Applies a file's unsynced changes as if its blocks had reached the disk in any order before a power loss.
+//!
+//! Each block ends in one of the versions that it has had. After writes A and B to the same two blocks, for example,
+//! the first block may hold B while the second still holds A, or the bytes from before A.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,13 +19,14 @@ pub(crate) struct Reordering<'a> {
     /// The blocks that have lost a write.
     stale: BTreeSet<u64>,
     /// The pages whose truncation or hole is lost. What is written to them later goes to other blocks of the device.
-    frozen: RangeSet,
+    frozen_pages: RangeSet,
     /// The pages that have kept a write.
-    updated: BTreeSet<u64>,
+    updated_pages: BTreeSet<u64>,
     kept_bytes: u64,
     has_lost_metadata: bool,
 }
 
+/// Decides whether the block with this index misses the current change.
 type IsLost<'a> = &'a mut dyn FnMut(u64) -> bool;
 
 impl<'a> Reordering<'a> {
@@ -31,8 +35,8 @@ impl<'a> Reordering<'a> {
             content,
             unit,
             stale: BTreeSet::new(),
-            frozen: RangeSet::default(),
-            updated: BTreeSet::new(),
+            frozen_pages: RangeSet::default(),
+            updated_pages: BTreeSet::new(),
             kept_bytes: 0,
             has_lost_metadata: false,
         }
@@ -79,7 +83,7 @@ impl<'a> Reordering<'a> {
             Change::Allocate(_) => return Ok(()),
         };
         self.has_lost_metadata = true;
-        self.frozen.insert(pages_filled(&removed));
+        self.frozen_pages.insert(pages_filled(&removed));
         self.zero_edges(&removed, is_lost)
     }
 
@@ -111,14 +115,14 @@ impl<'a> Reordering<'a> {
         let mut kept_bytes = 0;
         for block in offset / unit..end.div_ceil(unit) {
             let page = block * unit / PAGE;
-            if self.stale.contains(&block) || self.frozen.contains(page) || is_lost(block) {
+            if self.stale.contains(&block) || self.frozen_pages.contains(page) || is_lost(block) {
                 self.stale.insert(block);
             } else {
                 let part = (block * unit).saturating_sub(offset) as usize
                     ..(end.min((block + 1) * unit) - offset) as usize;
                 kept_bytes += part.len() as u64;
                 merged[part.clone()].copy_from_slice(&bytes[part]);
-                self.updated.insert(page);
+                self.updated_pages.insert(page);
             }
         }
         self.content.write(offset, &merged)?;
@@ -138,7 +142,7 @@ impl<'a> Reordering<'a> {
                     first * unit
                 )
             }),
-            has_split_page: *unit < PAGE && stale_pages.any(|page| self.updated.contains(&page)),
+            has_split_page: *unit < PAGE && stale_pages.any(|page| self.updated_pages.contains(&page)),
         }
     }
 }

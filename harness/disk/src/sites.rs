@@ -23,7 +23,7 @@ const BURST_MILLIS: u64 = 50;
 /// One type of call, for one family of files, at one moment of a program's life.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Site {
-    /// The moment.
+    /// The phase of the program's life, such as the load or the recovery.
     pub during: Moment,
     /// The call.
     pub on: DiskCall,
@@ -52,7 +52,8 @@ pub struct SiteStats {
     pub times: Vec<u64>,
     /// The most directory operations that a journal could have lost there.
     pub pending_names: u64,
-    /// The most values of `tear` that differ there: the boundaries within a write, or the pages of a sync.
+    /// The most ways in which a power loss could tear a call there: the boundaries within a write, or the pages of a
+    /// sync.
     #[serde(default)]
     pub tears: usize,
     /// Whether a crash or an error was aimed at it, and hit.
@@ -60,7 +61,7 @@ pub struct SiteStats {
 }
 
 impl SiteStats {
-    fn absorb(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         self.calls += other.calls;
         self.pending_names = self.pending_names.max(other.pending_names);
         self.tears = self.tears.max(other.tears);
@@ -83,6 +84,7 @@ pub struct SiteTable {
     pub is_truncated: bool,
 }
 
+/// Collects the sites of a disk while its program runs.
 #[derive(Debug, Default)]
 pub(crate) struct Sites {
     /// None while no fault can strike, as during `setup`.
@@ -98,11 +100,15 @@ pub(crate) struct Sites {
 
 impl Sites {
     pub(crate) fn enter(&mut self, moment: Option<Moment>) {
-        self.load_start = (self.moment.is_none() && moment == Some(Moment::Load)).then(Instant::now);
-        self.has_failed &= moment != Some(Moment::Recovery);
+        let load_begins = self.moment.is_none() && moment == Some(Moment::Load);
+        self.load_start = load_begins.then(Instant::now);
+        if moment == Some(Moment::Recovery) {
+            self.has_failed = false;
+        }
         self.moment = moment;
     }
 
+    /// Counts a call at its site. The last three arguments update the [`SiteStats`] fields of the same names.
     pub(crate) fn count(
         &mut self,
         on: DiskCall,
@@ -152,7 +158,7 @@ impl Sites {
         let is_replaced = |site: &Site, _: &mut SiteStats| replaced.contains(&site.file);
         for (site, stats) in self.table.extract_if(.., is_replaced).collect::<Vec<_>>() {
             let file = pattern.clone();
-            self.table.entry(Site { file, ..site }).or_default().absorb(stats);
+            self.table.entry(Site { file, ..site }).or_default().merge(stats);
         }
     }
 

@@ -14,7 +14,7 @@ struct Failure {
     /// The newest handle at that time.
     newest_handle: u64,
     /// The handles to which this failure has been reported.
-    told: BTreeSet<u64>,
+    reported_to: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl SyncErrors {
         if self.is_enabled {
             let failure = Failure {
                 newest_handle: self.newest_handle,
-                told: BTreeSet::new(),
+                reported_to: BTreeSet::new(),
             };
             self.failures.insert(file.0, failure);
         }
@@ -52,10 +52,12 @@ impl SyncErrors {
     /// Returns whether a sync on `handle` has to report an earlier failure, and marks it as reported. Each descriptor
     /// that was open at the failure gets it once. A newer descriptor gets it only if no other has, as after a failed
     /// `sync`.
-    pub(crate) fn tell(&mut self, file: INodeNo, handle: FileHandle) -> bool {
-        self.failures.get_mut(&file.0).is_some_and(|failure| {
-            (handle.0 <= failure.newest_handle || failure.told.is_empty()) && failure.told.insert(handle.0)
-        })
+    pub(crate) fn take_unreported(&mut self, file: INodeNo, handle: FileHandle) -> bool {
+        let Some(failure) = self.failures.get_mut(&file.0) else {
+            return false;
+        };
+        let was_open_at_failure = handle.0 <= failure.newest_handle;
+        (was_open_at_failure || failure.reported_to.is_empty()) && failure.reported_to.insert(handle.0)
     }
 
     /// Forgets the failure of a file that is gone, or has lost its cache.

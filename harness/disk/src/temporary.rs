@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use crate::pattern::{generalize, split_numbered};
 
 /// The shortest random part, which is that of `mkstemp`.
-const MIN_RANDOM: usize = 6;
+const MIN_RANDOM_LENGTH: usize = 6;
 /// How many of the latest names are compared with a new one.
 const MAX_REMEMBERED: usize = 64;
 /// The most shapes that are learned.
@@ -25,7 +25,7 @@ struct Shape {
 
 impl Shape {
     /// What `names` have in common, if the rest of each can be random.
-    fn of(directory: &str, names: &[&str]) -> Option<Self> {
+    fn common_to(directory: &str, names: &[&str]) -> Option<Self> {
         let first = names.first()?.as_bytes();
         if names.iter().any(|name| name.len() != first.len()) {
             return None;
@@ -40,7 +40,7 @@ impl Shape {
             random_length: last + 1 - start,
         };
         let is_random =
-            shape.random_length >= MIN_RANDOM && names.iter().all(|name| shape.fits(directory, name));
+            shape.random_length >= MIN_RANDOM_LENGTH && names.iter().all(|name| shape.fits(directory, name));
         is_random.then_some(shape)
     }
 
@@ -99,6 +99,28 @@ impl TemporaryNames {
         generalize(path)
     }
 
+    /// The shape that `name` shares with the two retired names of its directory that differ from it in the shortest stretch.
+    /// `pattern` is the pattern that its spelling alone gives.
+    fn infer_shape(&self, directory: &str, name: &str, pattern: &str) -> Option<Shape> {
+        let neighbours = self.retired.iter().filter(|old| old.directory == directory);
+        let mut alike: Vec<_> = neighbours
+            .filter_map(|old| {
+                Some((
+                    Shape::common_to(directory, &[name, &old.name])?.random_length,
+                    old,
+                ))
+            })
+            .collect();
+        alike.sort_by_key(|(random_length, _)| *random_length);
+        match alike.as_slice() {
+            // Names that are recognised by their spelling need no shape.
+            [(_, closest), (_, second), ..] if closest.pattern != pattern || second.pattern != pattern => {
+                Shape::common_to(directory, &[name, &closest.name, &second.name])
+            }
+            _ => None,
+        }
+    }
+
     /// Notes that a name is gone. If that reveals a shape, returns its pattern, and the earlier patterns that it replaces.
     pub(crate) fn retire(&mut self, path: &str) -> Option<(String, Vec<String>)> {
         let (directory, name) = split_numbered(path);
@@ -111,20 +133,8 @@ impl TemporaryNames {
             return None;
         }
 
-        // Find the two retired names of this directory that differ from `name` in the shortest stretch.
-        let neighbours = self.retired.iter().filter(|old| old.directory == directory);
-        let mut alike: Vec<_> = neighbours
-            .filter_map(|old| Some((Shape::of(&directory, &[&name, &old.name])?.random_length, old)))
-            .collect();
-        alike.sort_by_key(|(random_length, _)| *random_length);
         let pattern = generalize(path);
-        let shape = match alike.as_slice() {
-            // Names that are recognised by their spelling need no shape.
-            [(_, one), (_, other), ..] if one.pattern != pattern || other.pattern != pattern => {
-                Shape::of(&directory, &[&name, &one.name, &other.name])
-            }
-            _ => None,
-        };
+        let shape = self.infer_shape(&directory, &name, &pattern);
 
         if self.retired.len() == MAX_REMEMBERED {
             self.retired.pop_front();

@@ -17,7 +17,7 @@ pub(crate) enum Fate {
     /// Its inode has had a sync of a range, which may have covered it.
     PartlySynced(u64),
     /// It is the directory operation with this sequence number.
-    Named(u64),
+    DirectoryOperation(u64),
     Synced,
     /// Its sync failed.
     Dropped,
@@ -58,8 +58,9 @@ impl Trace {
     /// Notes the result of a sync of `inode`.
     pub(crate) fn settle(&mut self, inode: u64, fate: Fate) {
         for entry in &mut self.0 {
-            let is_open_write = entry.call == DiskCall::Write && entry.fate == Fate::PartlySynced(inode);
-            if is_open_write || entry.fate == Fate::Unsynced(inode) {
+            let is_partly_synced_write =
+                entry.call == DiskCall::Write && entry.fate == Fate::PartlySynced(inode);
+            if is_partly_synced_write || entry.fate == Fate::Unsynced(inode) {
                 entry.fate = fate;
             }
         }
@@ -92,8 +93,8 @@ impl Trace {
                 Fate::PartlySynced(_) if entry.call == DiskCall::Sync => "completed, for its range only",
                 Fate::PartlySynced(_) => "durable only within a synced range",
                 Fate::Synced => "durable",
-                Fate::Named(number) if is_durable(number) => "durable",
-                Fate::Unsynced(_) | Fate::Named(_) => "not durable",
+                Fate::DirectoryOperation(number) if is_durable(number) => "durable",
+                Fate::Unsynced(_) | Fate::DirectoryOperation(_) => "not durable",
                 Fate::Dropped => "its sync failed",
                 Fate::Failed => "failed",
             };

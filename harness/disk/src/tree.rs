@@ -1,7 +1,11 @@
-//! Inodes and their names.
+//! The in-memory file system: inodes, directory entries, and the record of what is not yet durable.
 //!
-//! The kernel checks permissions, file types and loops before it calls (`fs/namei.c`), so only what it cannot know is checked
-//! here.
+//! It imitates ext4, where every metadata change joins the running *transaction* of the file system's journal, and a
+//! sync that needs one of those changes commits them all. The field `journal` is something else: the list of unsynced
+//! changes to file contents.
+//!
+//! The kernel checks permissions, file types and loops before it calls (`fs/namei.c`), so those checks are not
+//! repeated.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -26,6 +30,15 @@ use crate::xattr::Xattrs;
 
 /// The most names in a path that is shown or matched. It also ends the walk up from an unlinked inode, whose parents may be stale.
 const MAX_DEPTH: usize = 256;
+
+/// The kind of a change to an inode's metadata, which determines the syncs that commit it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MetadataChange {
+    /// A change of times, mode or owner, which `fdatasync` ignores.
+    AttributesOnly,
+    /// A change of name, size or blocks, which both `fsync` and `fdatasync` commit.
+    AffectsData,
+}
 
 /// What happened to a file since its last sync. Each event is dated by the sequence number of the latest directory
 /// operation at that time.
@@ -61,10 +74,11 @@ pub(crate) struct Inode {
     sync_transaction: Option<u64>,
     /// The one that `fdatasync` commits: the last that changed its name, size or blocks (fs/ext4/fsync.c).
     datasync_transaction: Option<u64>,
+    /// The byte ranges to which its next syncs are limited.
     pub(crate) announced: Announced,
     pub(crate) unsynced: Unsynced,
     /// How many pending directory operations refer to it. Undoing one may give it a name again.
-    holds: u64,
+    pending_operations: u64,
     /// The kernel's reference count. An unlinked file lives until it drops to zero.
     lookups: u64,
 }
@@ -94,13 +108,16 @@ pub(crate) struct Tree {
     /// Bytes that were ever written.
     pub(crate) written: u64,
     pub(crate) journal: Journal,
+    /// The directory operations that are not yet durable.
     pub(crate) names: Names,
+    /// Counts of the program's calls, by call type, file pattern and phase.
     pub(crate) sites: Sites,
     pub(crate) trace: Trace,
     pub(crate) sync_errors: SyncErrors,
     /// Whether the range of every `msync` is announced.
     pub(crate) sees_msync: bool,
-    /// A file of which a sync may have covered less than the disk made durable, since the last power loss.
+    /// A file that was made durable as a whole since the last power loss, although the sync may have been an `msync` of
+    /// a part.
     pub(crate) doubtful_sync: Option<PathBuf>,
     pub(crate) interference: Option<Interference>,
 }
@@ -172,7 +189,7 @@ impl Tree {
             datasync_transaction: None,
             announced: Announced::default(),
             unsynced: Unsynced::default(),
-            holds: 0,
+            pending_operations: 0,
         })
     }
 
@@ -188,17 +205,18 @@ impl Tree {
         Ok(inode.stat())
     }
 
-    /// The kernel gives up references.
+    /// Subtracts `lookups` from the kernel's reference count, and frees the inode if nothing refers to it any more.
     pub(crate) fn forget(&mut self, number: INodeNo, lookups: u64) {
         let Ok(inode) = self.inode(number) else { return };
         inode.lookups = inode.lookups.saturating_sub(lookups);
-        if inode.lookups == 0 && inode.attributes.nlink == 0 && inode.holds == 0 {
+        if inode.lookups == 0 && inode.attributes.nlink == 0 && inode.pending_operations == 0 {
             self.inodes.remove(&number.0);
             self.sync_errors.forget(number);
             self.journal.take(number.0);
         }
     }
 
+    /// The numbers of all inodes.
     pub(crate) fn numbers(&self) -> Vec<INodeNo> {
         self.inodes.keys().copied().map(INodeNo).collect()
     }
@@ -255,7 +273,7 @@ impl Tree {
     /// Removes the name of a file or of an empty directory.
     pub(crate) fn remove(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<()> {
         let number = self.find(parent, name)?;
-        let is_barrier = self.removable(number)? == FileType::Directory;
+        let is_barrier = self.require_removable(number)? == FileType::Directory;
         self.perform(Operation {
             inode: number.0,
             from: Some((parent.0, name.to_owned())),
@@ -265,18 +283,20 @@ impl Tree {
     }
 
     /// The type of an inode, unless it is a directory with entries.
-    fn removable(&mut self, number: INodeNo) -> io::Result<FileType> {
+    fn require_removable(&mut self, number: INodeNo) -> io::Result<FileType> {
         let inode = self.inode(number)?;
-        Ok(inode
-            .entries
-            .is_empty()
-            .then_some(inode.attributes.kind)
-            .ok_or(Errno::NOTEMPTY)?)
+        if !inode.entries.is_empty() {
+            return Err(Errno::NOTEMPTY.into());
+        }
+        Ok(inode.attributes.kind)
     }
 
+    /// Renames an entry. `from` and `to` are each a directory and a name in it.
     pub(crate) fn rename(&mut self, from: (INodeNo, &OsStr), to: (INodeNo, &OsStr)) -> io::Result<()> {
         let (number, replaced) = (self.find(from.0, from.1)?, self.find(to.0, to.1).ok());
-        let removed = replaced.map(|replaced| self.removable(replaced)).transpose()?;
+        let removed = replaced
+            .map(|replaced| self.require_removable(replaced))
+            .transpose()?;
         let entry = |(parent, name): (INodeNo, &OsStr)| Some((parent.0, name.to_owned()));
         self.perform(Operation {
             inode: number.0,
@@ -287,12 +307,13 @@ impl Tree {
         })
     }
 
+    /// Applies a directory operation, and records it so that a power loss can undo it.
     fn perform(&mut self, operation: Operation) -> io::Result<()> {
         self.set_entry(operation.to.as_ref(), Some(operation.inode))?;
         self.set_entry(operation.from.as_ref(), None)?;
         for number in operation.inodes().map(INodeNo) {
-            self.inode(number)?.holds += 1;
-            self.join_transaction(number, true)?;
+            self.inode(number)?.pending_operations += 1;
+            self.join_transaction(number, MetadataChange::AffectsData)?;
         }
         if let Some((parent, name)) = &operation.from {
             let path = self.path(INodeNo(*parent)).join(name);
@@ -338,7 +359,7 @@ impl Tree {
     /// Frees the inodes that were kept only to undo operations that are now durable.
     fn release(&mut self, durable: &[Operation]) -> io::Result<()> {
         for number in durable.iter().flat_map(Operation::inodes).map(INodeNo) {
-            self.inode(number)?.holds -= 1;
+            self.inode(number)?.pending_operations -= 1;
             self.forget(number, 0);
         }
         Ok(())
@@ -347,7 +368,7 @@ impl Tree {
     /// Frees everything that cannot be reached from the root. No operation may be pending.
     pub(crate) fn collect_garbage(&mut self) -> io::Result<()> {
         for inode in self.inodes.values_mut() {
-            (inode.attributes.nlink, inode.holds) = (0, 0);
+            (inode.attributes.nlink, inode.pending_operations) = (0, 0);
         }
         let mut unvisited = vec![(INodeNo::ROOT, OsString::new(), INodeNo::ROOT)];
         while let Some((parent, name, number)) = unvisited.pop() {
@@ -368,11 +389,11 @@ impl Tree {
     }
 
     /// Notes a change of an inode's metadata, which joins the journal's running transaction.
-    pub(crate) fn join_transaction(&mut self, number: INodeNo, affects_data: bool) -> io::Result<()> {
+    pub(crate) fn join_transaction(&mut self, number: INodeNo, change: MetadataChange) -> io::Result<()> {
         let running = Some(self.names.transaction);
         let inode = self.inode(number)?;
         inode.sync_transaction = running;
-        if affects_data {
+        if change == MetadataChange::AffectsData {
             inode.datasync_transaction = running;
         }
         Ok(())
@@ -394,7 +415,12 @@ impl Tree {
         if !is_write && change != Change::Resize(length) {
             inode.unsynced.reshaped.get_or_insert((latest, running));
         }
-        self.join_transaction(number, is_resized || !is_write)?;
+        let metadata_change = if is_resized || !is_write {
+            MetadataChange::AffectsData
+        } else {
+            MetadataChange::AttributesOnly
+        };
+        self.join_transaction(number, metadata_change)?;
 
         self.written += change.written() as u64;
         if may_survive {
@@ -420,24 +446,24 @@ impl Tree {
         let running = Some(self.names.transaction);
         let inode = self.inode(number)?;
         let is_directory = inode.attributes.kind == FileType::Directory;
-        let awaited = if scope.is_data_only {
+        let awaited_transaction = if scope.is_data_only {
             inode.datasync_transaction
         } else {
             inode.sync_transaction
         };
         // ext4 forces a commit for any directory. It allocates blocks only when it writes pages back, which is now.
-        let commits = is_directory || awaited == running || inode.content.needs_metadata();
+        let commits = is_directory || awaited_transaction == running || inode.content.needs_metadata();
 
         let changed = if inode.content.is_clean() {
             None
         } else {
             Some(inode.content.backing_file()?)
         };
-        let part = match &scope.bytes {
+        let synced_range = match &scope.bytes {
             Some(bytes) => inode.content.sync_range(bytes)?,
             None => inode.content.sync().map(|()| None)?,
         };
-        if let Some(bytes) = part {
+        if let Some(bytes) = synced_range {
             inode.unsynced.reshaped = None;
             self.trace.settle_range(number.0);
             self.journal.settle(number.0, bytes);

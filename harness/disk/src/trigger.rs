@@ -2,9 +2,18 @@
 
 use std::fmt;
 
+use fuser::INodeNo;
 use tally_core::{DiskCall, Moment, Trigger};
 
 use crate::pattern::selects;
+
+/// The call at which the power failed.
+#[derive(Debug)]
+pub(crate) struct StruckCall {
+    pub(crate) call: DiskCall,
+    pub(crate) inode: INodeNo,
+    pub(crate) path: String,
+}
 
 /// A trigger that waits for its call. `on_strike` runs when the power fails.
 pub(crate) struct Armed {

@@ -1,4 +1,8 @@
-//! What the threads of a disk share: its files, its health, and the directories that are being listed.
+//! The state that the FUSE threads of a disk share, and the file operations with the faults applied to them.
+//!
+//! An operation first checks whether an injected fault makes it fail. Otherwise it is applied to the [`Tree`] and
+//! counted towards the *trigger*, which names the call at which the power is to fail. Once the trigger has *struck*,
+//! changes and syncs hang until the program is killed.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -17,8 +21,8 @@ use crate::journal::Change;
 use crate::redo::tear_count;
 use crate::scope::Scope;
 use crate::trace::Fate;
-use crate::tree::{Inode, Tree};
-use crate::trigger::Armed;
+use crate::tree::{Inode, MetadataChange, Tree};
+use crate::trigger::{Armed, StruckCall};
 
 type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
 
@@ -26,8 +30,8 @@ type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
 #[derive(Debug, Default)]
 pub(crate) struct Strike {
     pub(crate) armed: Option<Armed>,
-    /// The call at which the power failed, with its inode and path. The disk accepts no further change.
-    pub(crate) struck: Option<(DiskCall, INodeNo, String)>,
+    /// The call at which the power failed. The disk accepts no further change.
+    pub(crate) struck: Option<StruckCall>,
     /// Whether only the process dies, so that the pages which the kernel still writes back are kept.
     pub(crate) keeps_cache: bool,
 }
@@ -71,8 +75,17 @@ impl Volume {
         self.whole_sync.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a call, and cuts the power if the trigger waits for it.
-    fn count(&self, tree: &mut Tree, call: DiskCall, number: INodeNo, path: &str, fate: Fate, tears: usize) {
+    /// Records a call, and cuts the power if the trigger waits for it. `tears` is the number of ways in which a power
+    /// loss can leave the call partly done.
+    fn record_call(
+        &self,
+        tree: &mut Tree,
+        call: DiskCall,
+        number: INodeNo,
+        path: &str,
+        fate: Fate,
+        tears: usize,
+    ) {
         let mut strike = self.strike();
         if strike.struck.is_some() {
             return;
@@ -87,7 +100,11 @@ impl Volume {
         tree.trace.record(call, path, fate);
 
         if let Some(armed) = armed {
-            strike.struck = Some((call, number, path.to_owned()));
+            strike.struck = Some(StruckCall {
+                call,
+                inode: number,
+                path: path.to_owned(),
+            });
             self.health.set_power(Power::Failing);
             (armed.on_strike)();
         }
@@ -97,13 +114,14 @@ impl Volume {
     fn refusal(&self, call: DiskCall, path: &str) -> Option<Refusal> {
         let mut tree = self.tree();
         let refusal = self.health.refusal(call, path, tree.sites.moment)?;
-        tree.sites.count(call, path, 0, 0, true);
+        let (pending_names, tears, is_struck) = (0, 0, true);
+        tree.sites.count(call, path, pending_names, tears, is_struck);
         tree.sites.has_failed = true;
         Some(refusal)
     }
 
     /// Records that a call fails.
-    fn fail(&self, call: DiskCall, path: &str, error: io::Error) -> io::Error {
+    fn record_failure(&self, call: DiskCall, path: &str, error: io::Error) -> io::Error {
         let mut tree = self.tree();
         tree.sites.has_failed = true;
         tree.trace.record(call, path, Fate::Failed);
@@ -111,9 +129,9 @@ impl Volume {
     }
 
     /// Fails if an error is aimed at this call.
-    fn admit(&self, call: DiskCall, path: &str) -> io::Result<()> {
+    fn check_injected_error(&self, call: DiskCall, path: &str) -> io::Result<()> {
         match self.refusal(call, path) {
-            Some(refusal) => Err(self.fail(call, path, refusal.error.into())),
+            Some(refusal) => Err(self.record_failure(call, path, refusal.error.into())),
             None => Ok(()),
         }
     }
@@ -164,12 +182,12 @@ impl Volume {
         operation: impl FnOnce(&mut Tree) -> io::Result<T>,
     ) -> io::Result<T> {
         let path = self.tree().path(parent).join(name).display().to_string();
-        self.admit(call, &path)?;
+        self.check_injected_error(call, &path)?;
 
         let mut tree = self.writable()?;
         let result = operation(&mut tree)?;
-        let fate = Fate::Named(tree.names.latest);
-        self.count(&mut tree, call, parent, &path, fate, 0);
+        let fate = Fate::DirectoryOperation(tree.names.latest);
+        self.record_call(&mut tree, call, parent, &path, fate, 0);
         drop(tree);
 
         // The operation took effect, so it succeeds even after a strike: the kernel's cache of names must agree with the tree.
@@ -197,7 +215,7 @@ impl Volume {
             return Err(error);
         }
         if let Some((call, path)) = call {
-            self.count(&mut tree, call, number, path, Fate::Unsynced(number.0), tears);
+            self.record_call(&mut tree, call, number, path, Fate::Unsynced(number.0), tears);
         }
         drop(tree);
 
@@ -208,7 +226,7 @@ impl Volume {
 
     pub(crate) fn truncate(&self, number: INodeNo, length: u64) -> io::Result<()> {
         let path = self.path(number);
-        self.admit(DiskCall::Truncate, &path)?;
+        self.check_injected_error(DiskCall::Truncate, &path)?;
         self.change(number, Change::Resize(length), Some((DiskCall::Truncate, &path)))
     }
 
@@ -226,7 +244,7 @@ impl Volume {
             Some(refusal) => Err(refusal.error.into()),
             None => self.health.before_write().map(|()| bytes.len()),
         };
-        let length = length.map_err(|error| self.fail(DiskCall::Write, &path, error))?;
+        let length = length.map_err(|error| self.record_failure(DiskCall::Write, &path, error))?;
 
         let bytes = bytes[..length].to_vec();
         self.change(
@@ -241,7 +259,7 @@ impl Volume {
     pub(crate) fn allocate(&self, number: INodeNo, min_length: u64) -> io::Result<()> {
         self.health.before_write()?;
         let mut tree = self.tree();
-        tree.join_transaction(number, true)?;
+        tree.join_transaction(number, MetadataChange::AffectsData)?;
         let content = &tree.inode(number)?.content;
         let change = if min_length > content.length() {
             Change::Resize(min_length)
@@ -275,7 +293,7 @@ impl Volume {
     ) -> io::Result<()> {
         let synced = self.sync(number, thread, is_data_only);
         let mut tree = self.tree();
-        if tree.sync_errors.tell(number, handle) && synced.is_ok() {
+        if tree.sync_errors.take_unreported(number, handle) && synced.is_ok() {
             tree.sync_errors.last_repeated = Some(Instant::now());
             tree.inode(number)?.announced.cancel(thread);
             return Err(Errno::IO.into());
@@ -296,27 +314,17 @@ impl Volume {
         let allowed = self
             .health
             .before_sync()
-            .map_err(|error| self.fail(DiskCall::Sync, &path, error));
-        let allowed = allowed.and_then(|()| self.admit(DiskCall::Sync, &path));
+            .map_err(|error| self.record_failure(DiskCall::Sync, &path, error));
+        let allowed = allowed.and_then(|()| self.check_injected_error(DiskCall::Sync, &path));
 
         let mut tree = self.tree();
         if allowed.is_err() {
-            for &file in files {
-                // A removed file may have been freed meanwhile.
-                if let Ok(inode) = tree.inode(file) {
-                    let dirty_pages = inode.content.dirty_pages();
-                    inode.content.fail_sync(scope.bytes.as_ref());
-                    if inode.content.dirty_pages() < dirty_pages {
-                        tree.sync_errors.fail(file);
-                    }
-                    tree.trace.settle(file.0, Fate::Dropped);
-                }
-            }
+            drop_dirty_pages(&mut tree, files, scope);
             return allowed;
         }
 
         let pages = tree.inode(number)?.content.dirty_pages();
-        self.count(
+        self.record_call(
             &mut tree,
             DiskCall::Sync,
             number,
@@ -356,5 +364,20 @@ impl Volume {
 
     pub(crate) fn close_listing(&self, handle: FileHandle) {
         self.listings().remove(&handle.0);
+    }
+}
+
+/// Applies a failed sync to `files`: their dirty pages within `scope` are marked clean without being written.
+fn drop_dirty_pages(tree: &mut Tree, files: &[INodeNo], scope: &Scope) {
+    for &file in files {
+        // A removed file may have been freed meanwhile.
+        if let Ok(inode) = tree.inode(file) {
+            let dirty_pages = inode.content.dirty_pages();
+            inode.content.fail_sync(scope.bytes.as_ref());
+            if inode.content.dirty_pages() < dirty_pages {
+                tree.sync_errors.fail(file);
+            }
+            tree.trace.settle(file.0, Fate::Dropped);
+        }
     }
 }

@@ -1,8 +1,10 @@
-//! Sees what FUSE does not pass on: `sync`, `syncfs`, and the range of an `msync`.
+//! Intercepts the syncs that FUSE does not pass on: `sync`, `syncfs`, and the range of an `msync`.
 //!
-//! Programs are started with a seccomp [`filter`], and what that does to them beyond a short wait is noted as an [`Interference`].
-//! Without `CAP_SYS_ADMIN` a filter needs `no_new_privs`, and neither can be taken back. So a thread of its own has both and starts
-//! the programs, and the rest of this process can still run `fusermount3`, which is setuid.
+//! Programs run under a seccomp [`filter`] that *holds* these calls until a listener thread has applied them to the
+//! disk. Any other effect of the filter on a program is recorded as an [`Interference`].
+//!
+//! Without `CAP_SYS_ADMIN` a filter needs `no_new_privs`, and neither can be undone. So a dedicated launcher thread
+//! takes on both and starts the programs, while the rest of this process can still run the setuid `fusermount3`.
 
 use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr};
@@ -114,7 +116,7 @@ impl Listener {
             let call = match receive_notification(descriptor) {
                 Ok(call) => call,
                 Err(ReceiveNotificationError::Interrupted) => {
-                    self.note(Interference::InterruptedCall);
+                    self.note_interference(Interference::InterruptedCall);
                     continue;
                 }
                 Err(ReceiveNotificationError::Unknown(libc::EINTR)) => continue,
@@ -124,7 +126,9 @@ impl Listener {
             loop {
                 match send_response(descriptor, response) {
                     Ok(()) => {}
-                    Err(SendResponseError::Interrupted) => self.note(Interference::InterruptedCall),
+                    Err(SendResponseError::Interrupted) => {
+                        self.note_interference(Interference::InterruptedCall);
+                    }
                     Err(SendResponseError::Unknown(libc::EINTR)) => continue,
                     // Before Linux 5.5 a call cannot be continued. Without a listener it fails, and so does `start`.
                     Err(SendResponseError::Unknown(_)) => return,
@@ -134,21 +138,25 @@ impl Listener {
         }
     }
 
-    fn note(&self, interference: Interference) {
+    fn note_interference(&self, interference: Interference) {
         self.volume.tree().note_interference(interference);
     }
 
     fn respond(&self, call: SeccompNotif) -> SeccompNotifResponse {
-        let [first, second, third, ..] = call.data.args;
-        match HeldCall::of(&call) {
-            // msync(address, length, flags) syncs nothing without `MS_SYNC` and an aligned address.
-            Some(HeldCall::Msync)
-                if third as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC && first.is_multiple_of(PAGE) =>
-            {
-                self.announce_msync(call.pid, &(first..first.saturating_add(second)));
+        let arguments = call.data.args;
+        match HeldCall::from_notification(&call) {
+            Some(HeldCall::Msync) => {
+                let [address, length, flags, ..] = arguments;
+                // `msync` syncs nothing without `MS_SYNC` and an aligned address.
+                if flags as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC && address.is_multiple_of(PAGE) {
+                    self.announce_msync(call.pid, &(address..address.saturating_add(length)));
+                }
             }
-            Some(HeldCall::Syncfs) if self.syncs_disk(call.pid, first as i32) => {
-                if let Err(error) = self.sync_all() {
+            Some(HeldCall::Syncfs) => {
+                let [descriptor, ..] = arguments;
+                if self.syncs_disk(call.pid, descriptor as i32)
+                    && let Err(error) = self.sync_all()
+                {
                     return fail_syscall(call, error.raw_os_error().unwrap_or(libc::EIO) as u16);
                 }
             }
@@ -156,17 +164,23 @@ impl Listener {
                 let _sync_reports_no_errors = self.sync_all();
             }
             Some(HeldCall::Execve) => {
+                let [path_address, ..] = arguments;
                 // The disk is mounted `nosuid`, and this process must not wait for its own file system.
-                if let Some(path) = path_argument(call.pid, first)
+                if let Some(path) = path_argument(call.pid, path_address)
                     && !path.starts_with(&self.directory)
                     && grants_privileges(&path)
                 {
-                    self.note(Interference::DeniedPrivileges(path));
+                    self.note_interference(Interference::DeniedPrivileges(path));
                 }
             }
-            // Without a filter, the program only asks whether the kernel knows the flag.
-            Some(HeldCall::NewListener) if third != 0 => self.note(Interference::DeniedListener),
-            _ => {}
+            Some(HeldCall::NewListener) => {
+                let [_operation, _flags, filter_address, ..] = arguments;
+                // Without a filter, the program only asks whether the kernel knows the flag.
+                if filter_address != 0 {
+                    self.note_interference(Interference::DeniedListener);
+                }
+            }
+            None => {}
         }
         continue_syscall(call)
     }
@@ -192,6 +206,7 @@ impl Listener {
         }
     }
 
+    /// Tells each file that is mapped at `addresses` which of its bytes the coming sync of `thread` covers.
     fn announce_msync(&self, thread: u32, addresses: &Range<u64>) {
         let maps = std::fs::read(format!("/proc/{thread}/maps"));
         let mut tree = self.volume.tree();
@@ -239,6 +254,7 @@ fn grants_privileges(path: &Path) -> bool {
 fn mapped_ranges(maps: &str, directory: &Path, addresses: &Range<u64>) -> BTreeMap<u64, Vec<Range<u64>>> {
     let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
     let parse = |line: &str| {
+        // The fields are: start-end, permissions, offset, device, inode, path.
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let (start, end) = (hex(start)?, hex(end)?);
