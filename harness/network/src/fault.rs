@@ -1,4 +1,6 @@
 //! A fault: which packets it affects, when they arrive, and what it has counted.
+//!
+//! A *probe* is Tally's own connection attempt to a closed port, which tests whether a fault is in effect.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -10,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::flows::Path;
 
-/// A link of limited bandwidth queues what it can send in this time, but at least [`MIN_BACKLOG`]. It drops the rest, as a router does.
+/// A link of limited bandwidth queues what it can send in this time, but at least [`MIN_BACKLOG_BYTES`]. It drops the rest, as a router does.
 const MAX_BACKLOG_TIME: Duration = Duration::from_millis(200);
 /// In bytes: more than TCP's initial window of ten packets.
-const MIN_BACKLOG: u64 = 1 << 20;
+const MIN_BACKLOG_BYTES: u64 = 1 << 20;
 /// Flows are hashed by their ports into this many *lanes*. Jitter never reorders the packets of one lane, so each
 /// flow stays in order.
 const LANES: usize = 31;
@@ -143,20 +145,7 @@ impl Fault {
         let (Action::Slow(slow), Some(rule)) = (self.action, self.rule(path)) else {
             return Some(due);
         };
-        // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip. That is
-        // the direction from the lower node index to the higher, whoever connected, because two nodes may each send
-        // on a connection of their own.
-        let steady = slow.delay.saturating_sub(slow.jitter) / 2;
-        let (delay, jitter) = match (rule.upstream && rule.downstream, path.from < path.to) {
-            (false, _) => (slow.delay, slow.jitter),
-            (true, true) => (slow.delay.saturating_sub(steady), slow.jitter),
-            (true, false) => (steady, Duration::ZERO),
-        };
-        let one_way = Slow {
-            delay,
-            jitter,
-            ..slow
-        };
+        let one_way = one_way_share(slow, rule, path);
         let line = self.lines.entry((path.from, path.to)).or_insert_with(|| {
             // A stream of its own, so that other links do not affect its draws.
             let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
@@ -178,6 +167,29 @@ impl Fault {
     }
 }
 
+/// The part of a round trip's delay and jitter that applies in the direction of `path`.
+fn one_way_share(slow: Slow, rule: &Rule, path: Path) -> Slow {
+    // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip. That is
+    // the direction from the lower node index to the higher, whoever connected, because two nodes may each send
+    // on a connection of their own.
+    let steady_delay = slow.delay.saturating_sub(slow.jitter) / 2;
+    let is_two_way = rule.upstream && rule.downstream;
+    if !is_two_way {
+        slow
+    } else if path.from < path.to {
+        Slow {
+            delay: slow.delay.saturating_sub(steady_delay),
+            ..slow
+        }
+    } else {
+        Slow {
+            delay: steady_delay,
+            jitter: Duration::ZERO,
+            ..slow
+        }
+    }
+}
+
 impl Line {
     /// When a packet of `bytes` that is sent at `now` arrives; none if it is lost or the backlog is full.
     fn arrival(&mut self, slow: &Slow, lane: usize, bytes: u64, now: Duration) -> Option<Duration> {
@@ -187,7 +199,7 @@ impl Line {
         let mut sent = now;
         if let Some(rate) = slow.bandwidth {
             let time_for = |bytes: u64| Duration::from_nanos(bytes * 1_000_000_000 / rate);
-            if self.busy_until > now + MAX_BACKLOG_TIME.max(time_for(MIN_BACKLOG)) {
+            if self.busy_until > now + MAX_BACKLOG_TIME.max(time_for(MIN_BACKLOG_BYTES)) {
                 return None;
             }
             self.busy_until = self.busy_until.max(now) + time_for(bytes);

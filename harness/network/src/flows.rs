@@ -1,4 +1,7 @@
 //! Finds the node that a packet is for, and tracks which end of each connection is the server.
+//!
+//! Each node has a network namespace of its own, yet may dial another node at `127.0.0.1`. The destination of such a
+//! packet is found from its port: by the ports that the nodes *declare* in the layout, or else by their open sockets.
 
 use rustc_hash::FxHashMap;
 
@@ -63,6 +66,14 @@ pub(crate) struct End {
 }
 
 impl End {
+    const fn open(path: Path) -> Self {
+        Self {
+            path,
+            state: State::Open,
+            expects: None,
+        }
+    }
+
     pub(crate) const fn is_connected(&self) -> bool {
         self.path.flow.protocol == TCP && matches!(self.state, State::Open | State::Closing)
     }
@@ -106,39 +117,28 @@ impl Flows {
         let opens = packet.segment.is_some_and(Segment::opens);
         if opens || !self.ends.contains_key(&(from, flow)) {
             let to = if flow.destination.ip().is_loopback() {
-                self.on_loopback(from, &flow, receives)
+                self.loopback_destination(from, &flow, receives)
             } else {
                 Some(self.layout.node_at(flow.destination.ip())?)
             };
 
             // Without a SYN, guess which end is the server: the one with a declared port, or else with a
             // non-ephemeral one.
-            let rank = |port| (self.layout.is_declared(port), port < FIRST_EPHEMERAL);
-            let is_upstream = opens || rank(flow.destination.port()) >= rank(flow.source.port());
+            let server_rank = |port| (self.layout.is_declared(port), port < FIRST_EPHEMERAL);
+            let is_upstream =
+                opens || server_rank(flow.destination.port()) >= server_rank(flow.source.port());
             let path = Path {
                 from,
                 to: to.unwrap_or(from),
                 flow,
                 is_upstream,
             };
-            let end = |path| End {
-                path,
-                state: State::Open,
-                expects: None,
-            };
             if to.is_none() {
                 // The sender's own stack refuses it. That is not remembered, because a node may open the port later.
-                return Some(end(path));
+                return Some(End::open(path));
             }
 
-            self.make_room();
-            let mut back = path.reversed();
-            // Peers that send datagrams from the port on which they listen are both servers.
-            back.is_upstream |= flow.protocol == UDP
-                && self.layout.is_declared(flow.source.port())
-                && self.layout.is_declared(flow.destination.port());
-            self.ends
-                .extend([back, path].map(|path| ((path.from, path.flow), end(path))));
+            self.insert_both_ends(path);
         }
 
         let end = self.ends.get_mut(&(from, flow))?;
@@ -152,15 +152,28 @@ impl Flows {
             self.ends.remove(&(from, flow));
             self.ends.remove(&(end.path.to, flow.reversed()));
         }
-        if let Some(segment) = packet
-            .segment
-            .filter(|segment| segment.has(FIN | RST) && end.is_connected())
+        if let Some(segment) = packet.segment
+            && segment.has(FIN | RST)
+            && end.is_connected()
         {
             self.close(end.path, segment.has(RST));
         }
         Some(end)
     }
 
+    fn insert_both_ends(&mut self, path: Path) {
+        let flow = path.flow;
+        self.make_room();
+        let mut back = path.reversed();
+        // Peers that send datagrams from the port on which they listen are both servers.
+        back.is_upstream |= flow.protocol == UDP
+            && self.layout.is_declared(flow.source.port())
+            && self.layout.is_declared(flow.destination.port());
+        self.ends
+            .extend([back, path].map(|path| ((path.from, path.flow), End::open(path))));
+    }
+
+    /// Records a FIN or a reset along `path`. A reset, or the second FIN, closes both ends.
     fn close(&mut self, path: Path, is_reset: bool) {
         let mut state = State::Closing;
         if let Some(other) = self
@@ -175,11 +188,17 @@ impl Flows {
     }
 
     /// The node that a loopback address stands for: the one that declares the port, or else one that has a socket on it.
-    fn on_loopback(&mut self, from: usize, flow: &Flow, receives: impl Fn(usize) -> bool) -> Option<usize> {
+    fn loopback_destination(
+        &mut self,
+        from: usize,
+        flow: &Flow,
+        receives: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
         let (layout, port) = (&self.layout, flow.destination.port());
         let mut owners = layout.owners(port);
         match (owners.next(), owners.next()) {
             (Some(owner), None) => Some(owner),
+            // Several nodes declare the port, so the packet stays on the sender's node.
             (Some(_), Some(_)) => Some(from),
             // On one host, only the first node could have bound the port. Erlang nodes find each other through one `epmd` like that.
             _ if !layout.are_separate_hosts
@@ -195,8 +214,11 @@ impl Flows {
                 self.listeners.insert((flow.protocol, port), node);
                 Some(node)
             }
+            // Port 0 marks a fragment, or a protocol without ports.
             _ if port == 0 || receives(from) => Some(from),
+            // Between separate hosts, only a reply from a declared port reaches an undeclared one.
             _ if layout.are_separate_hosts && !layout.is_declared(flow.source.port()) => None,
+            // Each namespace has its own listener on a relayed port.
             _ if layout.relayed.contains(&port) => None,
             _ => (0..layout.hosts.len()).find(|node| *node != from && receives(*node)),
         }

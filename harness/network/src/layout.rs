@@ -51,14 +51,18 @@ pub struct Layout {
 impl Layout {
     /// The node with this address.
     pub(crate) fn node_at(&self, address: IpAddr) -> Option<usize> {
-        self.hosts
-            .iter()
-            .position(|host| address == host.address || address == host.ipv6())
-            .or_else(|| Some(self.aliases.iter().find(|(alias, _)| *alias == address)?.1))
-            .or_else(|| {
-                let (_, node) = self.aliases.iter().find(|(alias, _)| alias.is_unspecified())?;
-                (!address.is_loopback()).then_some(*node)
-            })
+        let has_address = |host: &Host| address == host.address || address == host.ipv6();
+        if let Some(node) = self.hosts.iter().position(has_address) {
+            return Some(node);
+        }
+        if let Some((_, node)) = self.aliases.iter().find(|(alias, _)| *alias == address) {
+            return Some(*node);
+        }
+        if address.is_loopback() {
+            return None;
+        }
+        let (_, default_node) = self.aliases.iter().find(|(alias, _)| alias.is_unspecified())?;
+        Some(*default_node)
     }
 
     /// The nodes that declare `port`.

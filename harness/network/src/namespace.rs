@@ -40,7 +40,7 @@ const SOCKETS_PER_REQUEST: usize = 16;
 
 /// A request for sockets.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-struct Kind {
+struct SocketKind {
     is_ipv6: bool,
     is_udp: bool,
 }
@@ -84,7 +84,7 @@ impl Namespace {
         let created = child::messages::<Result<(), String>>(&mut self.holder).next();
         let exited = || Err("the process that holds the namespace exited".to_owned());
         created.unwrap_or_else(exited).map_err(io::Error::other)?;
-        self.receive()
+        self.receive_sockets()
     }
 
     /// The id of a process in it, for [`enter`].
@@ -108,7 +108,7 @@ impl Namespace {
     /// # Errors
     /// If no file descriptor is left, the kernel lacks that family, or the holder was killed.
     pub fn tcp_socket(&self, address: SocketAddr) -> io::Result<OwnedFd> {
-        self.socket(Kind {
+        self.socket(SocketKind {
             is_ipv6: address.is_ipv6(),
             is_udp: false,
         })
@@ -119,7 +119,7 @@ impl Namespace {
     /// # Errors
     /// Those of [`tcp_socket`](Self::tcp_socket).
     pub fn udp_socket(&self, address: SocketAddr) -> io::Result<OwnedFd> {
-        self.socket(Kind {
+        self.socket(SocketKind {
             is_ipv6: address.is_ipv6(),
             is_udp: true,
         })
@@ -150,19 +150,19 @@ impl Namespace {
         })
     }
 
-    fn socket(&self, kind: Kind) -> io::Result<OwnedFd> {
+    fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
         let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
         let spare = &mut spare[usize::from(kind.is_ipv6)][usize::from(kind.is_udp)];
         if spare.is_empty() {
             child::send(&self.channel, &kind)?;
-            *spare = self.receive()?;
+            *spare = self.receive_sockets()?;
         }
         spare
             .pop()
             .ok_or_else(|| io::Error::other("no socket came from the namespace"))
     }
 
-    fn receive(&self) -> io::Result<Vec<OwnedFd>> {
+    fn receive_sockets(&self) -> io::Result<Vec<OwnedFd>> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
         let received = retry_on_intr(|| {
@@ -179,6 +179,7 @@ impl Namespace {
                 all.extend(sockets);
             }
         }
+        // The kernel truncates the message if this process has no file descriptors left.
         if received.flags.contains(ReturnFlags::CTRUNC) {
             return Err(rustix::io::Errno::MFILE.into());
         }
@@ -208,8 +209,8 @@ pub fn serve() -> io::Result<()> {
         io::ErrorKind::StorageFull => "the limit on namespaces is reached".to_owned(),
         _ => error.to_string(),
     }));
-    hand_over(&created?)?;
-    while let Ok(Kind { is_ipv6, is_udp }) = child::receive() {
+    send_sockets(&created?)?;
+    while let Ok(SocketKind { is_ipv6, is_udp }) = child::receive() {
         let family = if is_ipv6 {
             AddressFamily::INET6
         } else {
@@ -223,13 +224,13 @@ pub fn serve() -> io::Result<()> {
         let sockets: Vec<_> = (0..SOCKETS_PER_REQUEST)
             .map_while(|_| socket(family, kind, None).ok())
             .collect();
-        hand_over(&sockets)?;
+        send_sockets(&sockets)?;
     }
     Ok(())
 }
 
 /// Sends `sockets` to Tally over standard input, which is a Unix socket.
-fn hand_over(sockets: &[OwnedFd]) -> io::Result<()> {
+fn send_sockets(sockets: &[OwnedFd]) -> io::Result<()> {
     let borrowed: Vec<_> = sockets.iter().map(OwnedFd::as_fd).collect();
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];
     let mut control = SendAncillaryBuffer::new(&mut space);

@@ -30,25 +30,28 @@ use crate::{sockets, wire};
 const FRAME_BYTES: usize = 128 << 10;
 /// Frames that are read from one node before the others get their turn.
 const FRAMES_PER_TURN: usize = 32;
+// Indices into `SwitchPort::wires`.
+const VETH_WIRE: usize = 0;
+const LOOPBACK_WIRE: usize = 1;
 /// The epoll key of the stop signal. The key of a wire is `2 * node + index of the wire`.
 const STOP_KEY: u64 = u64::MAX;
 const TIMER_KEY: u64 = u64::MAX - 1;
 
 /// The switch's sockets in one namespace.
 #[derive(Debug)]
-struct Port {
+struct SwitchPort {
     /// The sock_diag socket that tells whether the node has a socket for a flow.
     lookups: OwnedFd,
     /// The wire of the veth device and, with IPv6, the wire of the loopback.
     wires: Vec<OwnedFd>,
 }
 
-impl Wires for Arc<[Port]> {
+impl Wires for Arc<[SwitchPort]> {
     fn send(&mut self, node: usize, flow: &Flow, frame: &mut [u8]) -> bool {
         let (wire, address) = if flow.has_ipv6_loopback() {
-            (1, [0; 6])
+            (LOOPBACK_WIRE, [0; 6])
         } else {
-            (0, mac(node))
+            (VETH_WIRE, mac(node))
         };
         frame[DESTINATION_MAC].copy_from_slice(&address);
         self[node]
@@ -64,8 +67,8 @@ impl Wires for Arc<[Port]> {
 
 #[derive(Debug)]
 struct Shared {
-    switch: Mutex<Switch<Arc<[Port]>>>,
-    ports: Arc<[Port]>,
+    switch: Mutex<Switch<Arc<[SwitchPort]>>>,
+    ports: Arc<[SwitchPort]>,
     /// The epoll instance that watches the wires, `timer` and `stop`.
     events: OwnedFd,
     /// A timerfd that fires when the next delayed packet is due.
@@ -74,7 +77,7 @@ struct Shared {
     stop: OwnedFd,
 }
 
-/// What became of a connection attempt that no program notices.
+/// The result of testing a link with a connection attempt to a closed port, which no program notices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// The other node's kernel replied, so packets pass in both directions.
@@ -104,12 +107,12 @@ impl Network {
         let mut namespaces = started.collect::<io::Result<Vec<_>>>()?;
         let ports = namespaces.iter_mut().map(|namespace| {
             let mut sockets = namespace.until_ready()?.into_iter();
-            Ok(Port {
+            Ok(SwitchPort {
                 lookups: sockets.next().ok_or(ErrorKind::UnexpectedEof)?,
                 wires: sockets.collect(),
             })
         });
-        let ports: Arc<[Port]> = ports.collect::<io::Result<_>>()?;
+        let ports: Arc<[SwitchPort]> = ports.collect::<io::Result<_>>()?;
 
         let shared = Arc::new(Shared {
             switch: Mutex::new(Switch::new(layout.clone(), Arc::clone(&ports))),
@@ -131,10 +134,10 @@ impl Network {
             )?;
         }
 
-        let served = Arc::clone(&shared);
+        let thread_shared = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
             .name("switch".into())
-            .spawn(move || served.run())?;
+            .spawn(move || thread_shared.run())?;
         Ok(Self {
             layout,
             namespaces: namespaces.into_iter().map(Arc::new).collect(),
@@ -217,7 +220,7 @@ impl Drop for Network {
 }
 
 impl Shared {
-    fn switch(&self) -> MutexGuard<'_, Switch<Arc<[Port]>>> {
+    fn switch(&self) -> MutexGuard<'_, Switch<Arc<[SwitchPort]>>> {
         self.switch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -233,26 +236,32 @@ impl Shared {
                 match key {
                     STOP_KEY => return Ok(()),
                     TIMER_KEY => {}
-                    _ => self.read(key as usize / 2, key as usize % 2, &mut buffer, start),
+                    _ => self.read_frames(key as usize / 2, key as usize % 2, &mut buffer, start),
                 }
             }
             let next_due = self.switch().advance(start.elapsed());
             if next_due != timer_due {
                 timer_due = next_due;
-                // Setting the timer also clears it, and zero stops it.
-                let wait = next_due.map_or(Duration::ZERO, |due| {
-                    due.saturating_sub(start.elapsed()).max(Duration::from_nanos(1))
-                });
-                let once = Itimerspec {
-                    it_interval: Timespec::default(),
-                    it_value: wait.try_into().map_err(io::Error::other)?,
-                };
-                timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+                self.set_timer(next_due, start)?;
             }
         }
     }
 
-    fn read(&self, node: usize, wire: usize, buffer: &mut [u8], start: Instant) {
+    /// Makes the timer fire at `next_due`, counted from `start`, or stops it.
+    fn set_timer(&self, next_due: Option<Duration>, start: Instant) -> io::Result<()> {
+        // Setting the timer also clears it, and zero stops it.
+        let wait = next_due.map_or(Duration::ZERO, |due| {
+            due.saturating_sub(start.elapsed()).max(Duration::from_nanos(1))
+        });
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: wait.try_into().map_err(io::Error::other)?,
+        };
+        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+        Ok(())
+    }
+
+    fn read_frames(&self, node: usize, wire: usize, buffer: &mut [u8], start: Instant) {
         for _ in 0..FRAMES_PER_TURN {
             match recv(&self.ports[node].wires[wire], &mut *buffer, RecvFlags::empty()) {
                 Ok((length, _)) => self

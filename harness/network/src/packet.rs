@@ -1,11 +1,13 @@
 //! Reads the addresses, ports and TCP flags of a frame, and builds TCP resets.
+//!
+//! A frame consists of a 10-byte offload header (`virtio_net_hdr`), a 14-byte Ethernet header and an IP packet.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 
 /// Where a frame has its Ethernet destination, after the offload header of its wire.
 pub(crate) const DESTINATION_MAC: Range<usize> = 10..16;
-const ETHER_TYPE: usize = 22;
+const ETHER_TYPE_OFFSET: usize = 22;
 /// Where the IP packet begins.
 pub(crate) const IP_OFFSET: usize = 24;
 const IPV4: [u8; 2] = [0x08, 0x00];
@@ -79,7 +81,7 @@ pub(crate) struct Packet {
 impl Packet {
     /// None if it is no IP packet, or is cut short.
     pub(crate) fn parse(frame: &[u8]) -> Option<Self> {
-        if !matches!(field(frame, ETHER_TYPE)?, IPV4 | IPV6) {
+        if !matches!(field(frame, ETHER_TYPE_OFFSET)?, IPV4 | IPV6) {
             return None;
         }
         let (mut flow, payload) = parse_ip(frame.get(IP_OFFSET..)?)?;
@@ -87,6 +89,7 @@ impl Packet {
         match (flow.protocol, payload.first()) {
             // Destination unreachable (RFC 792, RFC 4443).
             (ICMP, Some(3)) | (ICMPV6, Some(1)) => {
+                // The packet that caused the error is quoted after the 8-byte ICMP header.
                 flow = parse_ip(payload.get(8..)?)?.0.reversed();
                 is_icmp_error = true;
             }
@@ -118,8 +121,8 @@ fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
 fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
     let version_byte = *packet.first()?;
     let (protocol, source, destination, payload): (u8, IpAddr, IpAddr, _) = if version_byte >> 4 == 4 {
-        let offset = u16::from_be_bytes(field(packet, 6)?) & 0x1fff;
-        let payload = if offset == 0 {
+        let fragment_offset = u16::from_be_bytes(field(packet, 6)?) & 0x1fff;
+        let payload = if fragment_offset == 0 {
             packet.get(usize::from(version_byte & 0xf) * 4..)?
         } else {
             &[]
@@ -155,17 +158,19 @@ fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
 
 /// A frame around an IP packet.
 pub(crate) fn framed(packet: &[u8]) -> Vec<u8> {
-    let kind = if packet.first().is_some_and(|first| first >> 4 == 4) {
+    let ether_type = if packet.first().is_some_and(|first| first >> 4 == 4) {
         IPV4
     } else {
         IPV6
     };
-    [&[0; ETHER_TYPE][..], &kind, packet].concat()
+    [&[0; ETHER_TYPE_OFFSET][..], &ether_type, packet].concat()
 }
 
 /// A frame with a TCP segment that has no options and no data.
 pub(crate) fn empty_segment(flow: &Flow, flags: u8, sequence: u32, acknowledged: u32) -> Vec<u8> {
-    const HEADER: u8 = 20;
+    const TCP_LENGTH: u8 = 20;
+    /// The IPv4 header and the segment.
+    const IP_LENGTH: u8 = 20 + TCP_LENGTH;
     const HOP_LIMIT: u8 = 64;
     let ends = [flow.source, flow.destination];
     let addresses = ends
@@ -176,12 +181,15 @@ pub(crate) fn empty_segment(flow: &Flow, flags: u8, sequence: u32, acknowledged:
         .concat();
     let mut tcp = ends.map(|end| end.port().to_be_bytes()).concat();
     tcp.extend([sequence, acknowledged].map(u32::to_be_bytes).concat());
-    tcp.extend([(HEADER / 4) << 4, flags, 0, 0, 0, 0, 0, 0]);
-    let sum = checksum(&[&addresses[..], &[0, TCP, 0, HEADER], &tcp].concat());
+    // Header length in words, flags, and zeros for the window, checksum and urgent pointer.
+    tcp.extend([(TCP_LENGTH / 4) << 4, flags, 0, 0, 0, 0, 0, 0]);
+    // The TCP checksum also covers a pseudo-header of addresses, protocol and length.
+    let sum = checksum(&[&addresses[..], &[0, TCP, 0, TCP_LENGTH], &tcp].concat());
     tcp[16..18].copy_from_slice(&sum);
-    let (kind, ip) = if flow.source.is_ipv4() {
+    let (ether_type, ip) = if flow.source.is_ipv4() {
+        // Version and header length, type of service, total length, id, fragment offset, TTL, protocol, checksum.
         let mut ip = [
-            &[0x45, 0, 0, 20 + HEADER, 0, 0, 0, 0, HOP_LIMIT, TCP, 0, 0],
+            &[0x45, 0, 0, IP_LENGTH, 0, 0, 0, 0, HOP_LIMIT, TCP, 0, 0],
             &addresses[..],
         ]
         .concat();
@@ -191,10 +199,11 @@ pub(crate) fn empty_segment(flow: &Flow, flags: u8, sequence: u32, acknowledged:
     } else {
         (
             IPV6,
-            [&[0x60, 0, 0, 0, 0, HEADER, TCP, HOP_LIMIT], &addresses[..]].concat(),
+            // Version and flow label, payload length, next header, hop limit.
+            [&[0x60, 0, 0, 0, 0, TCP_LENGTH, TCP, HOP_LIMIT], &addresses[..]].concat(),
         )
     };
-    [&[0; ETHER_TYPE][..], &kind, &ip, &tcp].concat()
+    [&[0; ETHER_TYPE_OFFSET][..], &ether_type, &ip, &tcp].concat()
 }
 
 /// The Internet checksum (RFC 1071) of an even number of bytes.

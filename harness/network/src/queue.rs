@@ -1,4 +1,4 @@
-//! The packets that wait in the switch: until they are due, or until a cut ends.
+//! The packets that wait in the switch: until they are due, or until a *cut* (a fault that drops all packets) ends.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,9 +27,9 @@ impl Waiting {
 }
 
 /// What a segment with data has in common with its retransmissions: sender, flow, sequence number and length.
-type Identity = (usize, Flow, u32, usize);
+type SegmentId = (usize, Flow, u32, usize);
 
-fn identity(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<Identity> {
+fn identity(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<SegmentId> {
     let segment = segment.filter(|segment| segment.has_data)?;
     Some((path.from, path.flow, segment.sequence, frame.len()))
 }
@@ -38,7 +38,7 @@ fn identity(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<Identi
 #[derive(Debug, Default)]
 pub(crate) struct Delayed {
     packets: BTreeMap<(Duration, u64), Waiting>,
-    segments: FxHashSet<Identity>,
+    segments: FxHashSet<SegmentId>,
     arrivals: u64,
     bytes: usize,
 }
@@ -95,8 +95,8 @@ pub(crate) struct Stalled {
 }
 
 impl Stalled {
-    /// Keeps a segment that was lost at random in place of the one before, which may have got through since. A sender that is backing
-    /// off sends only its first missing segment.
+    /// Keeps a segment that random loss dropped. It replaces the segment kept earlier, which may have been
+    /// retransmitted since: a sender that is backing off sends only its first missing segment.
     pub(crate) fn replace(&mut self, path: Path, segment: Segment, frame: &[u8]) {
         let earlier = self
             .packets

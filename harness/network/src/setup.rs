@@ -26,7 +26,17 @@ const LOCAL_TABLE: u8 = 255;
 /// The table that leads loopback addresses to the switch.
 const SWITCH_TABLE: u8 = 10;
 
-/// Configures the namespace of this process. Returns its socket for lookups, its wire and, if it has IPv6, the wire for `::1`.
+// The priorities of the routing rules. The lowest number is tried first.
+/// The kernel's own rule for local addresses, which is moved to `LOCAL_FALLBACK_PRIORITY`.
+const KERNEL_LOCAL_PRIORITY: u32 = 0;
+const DELIVER_LOCALLY_PRIORITY: u32 = 10;
+const PEER_PORT_PRIORITY: u32 = 20;
+const LOCAL_REPLY_PRIORITY: u32 = 30;
+const TO_SWITCH_PRIORITY: u32 = 40;
+const LOCAL_FALLBACK_PRIORITY: u32 = 100;
+
+/// Configures the namespace of this process. Returns the switch's sockets in this order: the sock_diag socket, the
+/// packet socket of the veth device and, with IPv6, the packet socket for `::1`.
 pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>> {
     let netlink = Netlink::open()?;
     netlink.add_veth(NODE_DEVICE, mac(node), SWITCH_DEVICE, MTU)?;
@@ -41,7 +51,9 @@ pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>
     if netlink
         .add_address(layout.hosts[node].ipv6().into(), 64, NODE_DEVICE)
         .is_ok()
-        && netlink.add_rule(Inet6, 100, &[], LOCAL_TABLE).is_ok()
+        && netlink
+            .add_rule(Inet6, LOCAL_FALLBACK_PRIORITY, &[], LOCAL_TABLE)
+            .is_ok()
     {
         route_ipv6(&netlink)?;
         all.push(wire::open_loopback(LOOPBACK)?);
@@ -74,6 +86,7 @@ fn set_parameters(layout: &Layout, node: usize) -> io::Result<()> {
     set("ipv4/ip_unprivileged_port_start", "0")?;
     // As on the loopback, every datagram to a closed port is refused.
     set("ipv4/icmp_ratemask", "0")?;
+    // Let packets with loopback addresses cross the veth device.
     for device in ["all", NODE_DEVICE] {
         for (name, value) in [("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")] {
             set(&format!("ipv4/conf/{device}/{name}"), value)?;
@@ -94,6 +107,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         start: (*ports.start()).min(u16::MAX - 1),
         end: (*ports.end()).min(u16::MAX - 1),
     };
+    // In a rule, `iif lo` selects the packets that this node itself sends.
     let outgoing = || Iifname(LOOPBACK.to_owned());
 
     netlink.add_address(host.address.into(), 24, NODE_DEVICE)?;
@@ -111,12 +125,17 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         .chain(&layout.relayed)
         .filter(|port| **port < u16::MAX)
     {
-        netlink.add_rule(Inet, 10, &[DestinationPortRange(range(port..=port))], LOCAL_TABLE)?;
+        netlink.add_rule(
+            Inet,
+            DELIVER_LOCALLY_PRIORITY,
+            &[DestinationPortRange(range(port..=port))],
+            LOCAL_TABLE,
+        )?;
         let replies = [
             SourcePortRange(range(port..=port)),
             DestinationPortRange(range(ephemeral.clone())),
         ];
-        netlink.add_rule(Inet, 30, &replies, LOCAL_TABLE)?;
+        netlink.add_rule(Inet, LOCAL_REPLY_PRIORITY, &replies, LOCAL_TABLE)?;
     }
 
     // A packet to another node's declared port is no reply, even if that port is in this node's range.
@@ -128,24 +147,28 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
     {
         netlink.add_rule(
             Inet,
-            20,
+            PEER_PORT_PRIORITY,
             &[outgoing(), DestinationPortRange(range(port..=port))],
             SWITCH_TABLE,
         )?;
     }
 
-    netlink.add_rule(Inet, 40, &[outgoing()], SWITCH_TABLE)?;
-    // Rules apply in ascending order of priority. Move the kernel's rule for local addresses from 0 to behind those
-    // above.
-    netlink.add_rule(Inet, 100, &[], LOCAL_TABLE)?;
-    netlink.delete_rule(Inet, 0, LOCAL_TABLE)
+    netlink.add_rule(Inet, TO_SWITCH_PRIORITY, &[outgoing()], SWITCH_TABLE)?;
+    // Move the kernel's rule for local addresses behind the rules above.
+    netlink.add_rule(Inet, LOCAL_FALLBACK_PRIORITY, &[], LOCAL_TABLE)?;
+    netlink.delete_rule(Inet, KERNEL_LOCAL_PRIORITY, LOCAL_TABLE)
 }
 
 /// The kernel accepts `::1` only on the loopback device. So these packets cross that device, where the switch reads them, on a route
 /// that does not deliver them. Those that the switch writes there are marked, and are delivered.
 fn route_ipv6(netlink: &Netlink) -> io::Result<()> {
     netlink.add_route(Ipv6Addr::LOCALHOST.into(), 128, LOOPBACK, SWITCH_TABLE, None)?;
-    netlink.add_rule(Inet6, 10, &[FwMark(wire::MARK)], LOCAL_TABLE)?;
-    netlink.add_rule(Inet6, 40, &[], SWITCH_TABLE)?;
-    netlink.delete_rule(Inet6, 0, LOCAL_TABLE)
+    netlink.add_rule(
+        Inet6,
+        DELIVER_LOCALLY_PRIORITY,
+        &[FwMark(wire::MARK)],
+        LOCAL_TABLE,
+    )?;
+    netlink.add_rule(Inet6, TO_SWITCH_PRIORITY, &[], SWITCH_TABLE)?;
+    netlink.delete_rule(Inet6, KERNEL_LOCAL_PRIORITY, LOCAL_TABLE)
 }

@@ -1,4 +1,7 @@
-//! Decides what becomes of each packet. It has no clock, and reaches the nodes only through [`Wires`].
+//! The software switch between the nodes: it delivers, delays or drops each packet, or resets its connection, as the
+//! active faults demand. It has no clock, and reaches the nodes only through [`Wires`].
+//!
+//! A *cut* is a fault that drops all packets. A *probe* is Tally's own connection attempt, which tests a link.
 
 #[cfg(test)]
 mod tests;
@@ -39,6 +42,7 @@ pub(crate) struct Switch<W> {
     pub(crate) wires: W,
     flows: Flows,
     delayed: Delayed,
+    /// Dropped TCP segments that are delivered when their fault ends, so that connections resume at once.
     stalled: Stalled,
     last_id: u64,
 }
@@ -71,10 +75,13 @@ impl<W: Wires> Switch<W> {
         };
 
         let (path, segment) = (end.path, packet.segment);
-        if segment.is_some_and(|segment| self.rejects(end, segment)) || self.cuts(path, segment, frame) {
+        if segment.is_some_and(|segment| self.apply_resets(end, segment))
+            || self.apply_cuts(path, segment, frame)
+        {
             return;
         }
-        // Packets are so large that TCP gives up on them on a narrow link. Their copies would use up its bandwidth.
+        // On a slow link, TCP retransmits large segments that are still queued here. The copies would use up the
+        // bandwidth.
         if self.delayed.has_original(path, segment, frame) {
             return;
         }
@@ -177,29 +184,18 @@ impl<W: Wires> Switch<W> {
     }
 
     /// Applies the faults that break connections, and returns whether the segment goes no further.
-    fn rejects(&mut self, end: End, segment: Segment) -> bool {
+    fn apply_resets(&mut self, end: End, segment: Segment) -> bool {
         let path = end.path;
         match end.state {
             State::Reset if !segment.has(RST) => self.reset(path),
             State::Reset | State::Orphaned(_) => {}
             _ if !end.is_connected() || segment.has(RST) => return false,
             _ => {
-                let mut is_broken = false;
-                for fault in self.faults.values_mut() {
-                    // `Refuse` breaks a connection at any segment. `Reset` lets the SYNs of the handshake through
-                    // first.
-                    let breaks =
-                        fault.action == Action::Refuse || fault.action == Action::Reset && !segment.has(SYN);
-                    if breaks && fault.affects(path) {
-                        fault.count(path.upstream(), |counts| &mut counts.broken);
-                        is_broken = true;
-                    }
-                }
-                if !is_broken {
+                if !self.count_breaking_faults(path, segment) {
                     return false;
                 }
                 if segment.opens() {
-                    self.answer(path, RST | ACK, 0, segment.sequence.wrapping_add(1));
+                    self.reply_to_sender(path, RST | ACK, 0, segment.sequence.wrapping_add(1));
                 }
                 self.reset(path);
                 self.reset(path.reversed());
@@ -208,24 +204,39 @@ impl<W: Wires> Switch<W> {
         true
     }
 
+    /// Counts the connection in each fault that breaks it at this segment, and returns whether any does.
+    fn count_breaking_faults(&mut self, path: Path, segment: Segment) -> bool {
+        let mut is_broken = false;
+        for fault in self.faults.values_mut() {
+            // `Refuse` breaks a connection at any segment. `Reset` lets the SYNs of the handshake through
+            // first.
+            let breaks = fault.action == Action::Refuse || fault.action == Action::Reset && !segment.has(SYN);
+            if breaks && fault.affects(path) {
+                fault.count(path.upstream(), |counts| &mut counts.broken);
+                is_broken = true;
+            }
+        }
+        is_broken
+    }
+
     /// Resets the end that sends along `path`. If it has received more than it has acknowledged, it ignores this reset, and its
     /// acknowledgement then gets another.
     fn reset(&mut self, path: Path) {
         let Some(end) = self.flows.end(path) else { return };
         end.state = State::Reset;
         if let Some(sequence) = end.expects {
-            self.answer(path, RST, sequence, 0);
+            self.reply_to_sender(path, RST, sequence, 0);
         }
     }
 
-    fn answer(&mut self, path: Path, flags: u8, sequence: u32, acknowledged: u32) {
+    fn reply_to_sender(&mut self, path: Path, flags: u8, sequence: u32, acknowledged: u32) {
         let flow = path.flow.reversed();
         let mut frame = empty_segment(&flow, flags, sequence, acknowledged);
         self.overflows += u64::from(!self.wires.send(path.from, &flow, &mut frame));
     }
 
     /// Applies the cuts, and returns whether one dropped the packet.
-    fn cuts(&mut self, path: Path, segment: Option<Segment>, frame: &[u8]) -> bool {
+    fn apply_cuts(&mut self, path: Path, segment: Option<Segment>, frame: &[u8]) -> bool {
         let mut is_cut = false;
         for fault in self
             .faults
@@ -251,7 +262,7 @@ impl<W: Wires> Switch<W> {
             mut frame,
         } in packets
         {
-            if !self.cuts(path, segment, &frame) {
+            if !self.apply_cuts(path, segment, &frame) {
                 self.deliver(path, &mut frame);
             }
         }

@@ -2,6 +2,8 @@
 //!
 //! Netfilter hands the packets from and to some peers to the switch. Its rules belong to a socket of this process, so the kernel
 //! removes them however the process ends. That needs Linux 5.12 and `CAP_NET_ADMIN`, but no netem and no program in the container.
+//!
+//! Such a fault is called a *tap*. The *switch* is the logic that delivers, delays or drops each packet.
 
 mod netfilter;
 mod redirect;
@@ -162,6 +164,7 @@ impl RawSockets {
 
 impl Wires for RawSockets {
     fn send(&mut self, _: usize, flow: &Flow, frame: &mut [u8]) -> bool {
+        // The kernel still has the pending packet, and delivers it itself once it gets the verdict.
         if self.pending.take_if(|id| frame.starts_with(id)).is_some()
             || self.stale.contains(&flow.destination.ip())
         {
@@ -224,14 +227,9 @@ impl Worker {
             };
             let mut frame = framed(packet);
             frame[..id.len()].copy_from_slice(&id);
-            let known = Packet::parse(&frame)
-                .filter(|packet| packet.flow.destination.port() != 0)
-                .and_then(|packet| {
-                    let to = self.layout.node_at(packet.flow.destination.ip())?;
-                    let from = self.layout.node_at(packet.flow.source.ip())?;
-                    (from != to).then_some((from, packet))
-                });
-            if let Some((from, packet)) = known {
+            if let Some(packet) = Packet::parse(&frame)
+                && let Some(from) = self.sending_node(&packet.flow)
+            {
                 self.switch.wires.pending = Some(id);
                 self.switch.adopt(from, &packet);
                 self.switch.receive(self.start.elapsed(), from, &mut frame);
@@ -241,6 +239,16 @@ impl Worker {
                 .decide(id, self.switch.wires.pending.take().is_none())?;
         }
         Ok(true)
+    }
+
+    /// The node that sends `flow`. `None` if faults do not apply to the flow: it has no ports, or is not between two nodes.
+    fn sending_node(&self, flow: &Flow) -> Option<usize> {
+        let to = self.layout.node_at(flow.destination.ip())?;
+        let from = self.layout.node_at(flow.source.ip())?;
+        if from == to || flow.destination.port() == 0 {
+            return None;
+        }
+        Some(from)
     }
 
     /// Shows the switch the connections that are open but idle. Each answers a stray SYN with its sequence numbers (RFC 5961,
@@ -274,31 +282,34 @@ fn open_connections() -> Vec<Flow> {
         .collect()
 }
 
+/// Parses an address of `/proc/net/tcp`, such as `0100007F:1F90` for `127.0.0.1:8080`. The IP address is printed as 32-bit
+/// hexadecimal words in native byte order.
+fn parse_proc_address(text: &str) -> Option<SocketAddr> {
+    let (host, port) = text.split_once(':')?;
+    let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+    let bytes = (0..host.len())
+        .step_by(8)
+        .map(word)
+        .collect::<Option<Vec<_>>>()?
+        .concat();
+    let ip = <[u8; 4]>::try_from(&bytes[..])
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
+    Some(SocketAddr::new(
+        ip.ok()?.to_canonical(),
+        u16::from_str_radix(port, 16).ok()?,
+    ))
+}
+
 /// The incoming flow of a line of `/proc/net/tcp`, if its connection is established.
 fn established_flow(line: &str) -> Option<Flow> {
-    let address = |text: &str| {
-        let (host, port) = text.split_once(':')?;
-        let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-        let bytes = (0..host.len())
-            .step_by(8)
-            .map(word)
-            .collect::<Option<Vec<_>>>()?
-            .concat();
-        let ip = <[u8; 4]>::try_from(&bytes[..])
-            .map(IpAddr::from)
-            .or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
-        Some(SocketAddr::new(
-            ip.ok()?.to_canonical(),
-            u16::from_str_radix(port, 16).ok()?,
-        ))
-    };
     // State 01 is `TCP_ESTABLISHED`.
-    let [_, own, peer, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+    let [_, local, peer, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
         return None;
     };
     Some(Flow {
         protocol: TCP,
-        source: address(peer)?,
-        destination: address(own)?,
+        source: parse_proc_address(peer)?,
+        destination: parse_proc_address(local)?,
     })
 }

@@ -1,9 +1,7 @@
-//! A packet queue of netfilter with the nftables rules that feed it, and rules that redirect. The numbers are those of `linux/netfilter/nf_tables.h` and
-//! `nfnetlink_queue.h`.
+//! Configures netfilter over netlink: a queue that hands packets to this process, the nftables rules that feed it, and
+//! rules that redirect connections. The constants come from the headers in `linux/netfilter/`.
 //!
-//! The first argument of `attribute`, `number`, `text` and `nested` is the attribute's type from those headers. In a
-//! table, for example, `text(1, ..)` is `NFTA_TABLE_NAME`. Each fault in a namespace takes one *slot*, which
-//! determines its queue number, its table and its mark.
+//! Each fault in a namespace takes one *slot*, which determines its queue number, its table and its firewall mark.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -45,6 +43,52 @@ const TRANSPORT_HEADER: u32 = 2;
 const EQUAL: u32 = 0;
 const NOT_EQUAL: u32 = 1;
 const LESS: u32 = 2;
+// Hooks, and the register that all rules use.
+const NF_INET_PRE_ROUTING: u32 = 0;
+const NF_INET_POST_ROUTING: u32 = 4;
+const NFT_REG_1: u32 = 1;
+
+// Types of attributes.
+const NFQA_CFG_CMD: u16 = 1;
+const NFQA_CFG_PARAMS: u16 = 2;
+const NFQA_CFG_QUEUE_MAXLEN: u16 = 3;
+const NFQA_PACKET_HDR: u16 = 1;
+const NFQA_PAYLOAD: u16 = 10;
+const NFQA_VERDICT_HDR: u16 = 2;
+const NFTA_CHAIN_HOOK: u16 = 4;
+const NFTA_CHAIN_NAME: u16 = 3;
+const NFTA_CHAIN_TYPE: u16 = 7;
+const NFTA_CMP_DATA: u16 = 3;
+const NFTA_CMP_OP: u16 = 2;
+const NFTA_CMP_SREG: u16 = 1;
+const NFTA_DATA_VALUE: u16 = 1;
+const NFTA_EXPR_DATA: u16 = 2;
+const NFTA_EXPR_NAME: u16 = 1;
+const NFTA_HOOK_HOOKNUM: u16 = 1;
+const NFTA_HOOK_PRIORITY: u16 = 2;
+const NFTA_IMMEDIATE_DATA: u16 = 2;
+const NFTA_IMMEDIATE_DREG: u16 = 1;
+const NFTA_LIST_ELEM: u16 = 1;
+const NFTA_META_DREG: u16 = 1;
+const NFTA_META_KEY: u16 = 2;
+const NFTA_PAYLOAD_BASE: u16 = 2;
+const NFTA_PAYLOAD_DREG: u16 = 1;
+const NFTA_PAYLOAD_LEN: u16 = 4;
+const NFTA_PAYLOAD_OFFSET: u16 = 3;
+const NFTA_QUEUE_FLAGS: u16 = 3;
+const NFTA_QUEUE_NUM: u16 = 1;
+const NFTA_REDIR_FLAGS: u16 = 3;
+const NFTA_REDIR_REG_PROTO_MIN: u16 = 1;
+const NFTA_RULE_CHAIN: u16 = 2;
+const NFTA_RULE_EXPRESSIONS: u16 = 4;
+const NFTA_TABLE_FLAGS: u16 = 2;
+/// Chains and rules name their table with the same number.
+const NFTA_TABLE_NAME: u16 = 1;
+const NFTA_TARGET_INFO: u16 = 3;
+const NFTA_TARGET_NAME: u16 = 1;
+const NFTA_TARGET_REV: u16 = 2;
+/// Marks an attribute that contains attributes.
+const NLA_F_NESTED: u16 = 0x8000;
 
 /// Closing its sockets removes the queue and the rules.
 pub(super) struct Queue {
@@ -65,9 +109,9 @@ impl Queue {
         sockopt::set_socket_recv_buffer_size_force(&queue.packets, QUEUE_BYTES)
             .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, QUEUE_BYTES))?;
 
-        let bind = attribute(1, &[1, 0, 0, 0]);
-        let copy_whole_packets = attribute(2, &[0, 0, 0xff, 0xff, 2]);
-        let max_length = number(3, 1 << 20);
+        let bind = attribute(NFQA_CFG_CMD, &[1, 0, 0, 0]);
+        let copy_whole_packets = attribute(NFQA_CFG_PARAMS, &[0, 0, 0xff, 0xff, 2]);
+        let max_length = number(NFQA_CFG_QUEUE_MAXLEN, 1 << 20);
         let settings = [bind, copy_whole_packets, max_length];
         // Other faults in this namespace may hold the first queues, so take the first that can be bound.
         while let Err(error) = request(
@@ -85,15 +129,18 @@ impl Queue {
         // Kernels have nftables' own statement, that of iptables, or both.
         let native = expression(
             "queue",
-            &[attribute(1, &queue.number().to_be_bytes()), attribute(3, &[0, 1])],
+            &[
+                attribute(NFTA_QUEUE_NUM, &queue.number().to_be_bytes()),
+                attribute(NFTA_QUEUE_FLAGS, &[0, 1]),
+            ],
         );
         let one_queue_with_bypass = [queue.number(), 1, 1, 0].map(u16::to_ne_bytes).concat();
         let legacy = expression(
             "target",
             &[
-                text(1, "NFQUEUE"),
-                number(2, 3),
-                attribute(3, &one_queue_with_bypass),
+                text(NFTA_TARGET_NAME, "NFQUEUE"),
+                number(NFTA_TARGET_REV, 3),
+                attribute(NFTA_TARGET_INFO, &one_queue_with_bypass),
             ],
         );
 
@@ -112,25 +159,43 @@ impl Queue {
         FIRST_QUEUE + u16::from(self.slot)
     }
 
-    /// Packets with this mark pass this queue and those of earlier slots.
+    /// The firewall mark with which a packet bypasses this queue and those of earlier slots.
     pub(super) const fn mark(&self) -> u32 {
         u32::from_ne_bytes([0xff, 0xff, 0xff, self.slot])
     }
 
     fn table(&self) -> Vec<u8> {
-        text(1, &format!("tally-{}", self.slot))
+        text(NFTA_TABLE_NAME, &format!("tally-{}", self.slot))
     }
 
     fn add_rules(&self, peers: &[IpAddr], enqueue: &[u8]) -> io::Result<()> {
-        let mut changes = vec![(NEW_TABLE, vec![self.table(), number(2, OWNED_BY_SOCKET)])];
-        // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way out.
-        for (chain, hook, priority, address_index) in [("prerouting", 0, -390, 0), ("postrouting", 4, 400, 1)]
-        {
+        let mut changes = vec![(
+            NEW_TABLE,
+            vec![self.table(), number(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET)],
+        )];
+        // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way
+        // out. The peer is the source (address 0) of an incoming packet, and the destination (address 1) of an outgoing
+        // one.
+        for (chain, hook, priority, address_index) in [
+            ("prerouting", NF_INET_PRE_ROUTING, -390, 0),
+            ("postrouting", NF_INET_POST_ROUTING, 400, 1),
+        ] {
             let priority: i32 = priority + i32::from(self.slot);
-            let hook = nested(4, &[number(1, hook), number(2, priority.cast_unsigned())]);
+            let hook = nested(
+                NFTA_CHAIN_HOOK,
+                &[
+                    number(NFTA_HOOK_HOOKNUM, hook),
+                    number(NFTA_HOOK_PRIORITY, priority.cast_unsigned()),
+                ],
+            );
             changes.push((
                 NEW_CHAIN,
-                vec![self.table(), text(3, chain), hook, text(7, "filter")],
+                vec![
+                    self.table(),
+                    text(NFTA_CHAIN_NAME, chain),
+                    hook,
+                    text(NFTA_CHAIN_TYPE, "filter"),
+                ],
             ));
 
             for peer in peers {
@@ -149,7 +214,14 @@ impl Queue {
                     compare(LESS, &self.mark().to_ne_bytes()),
                     enqueue.to_vec(),
                 ];
-                changes.push((NEW_RULE, vec![self.table(), text(2, chain), nested(4, &rule)]));
+                changes.push((
+                    NEW_RULE,
+                    vec![
+                        self.table(),
+                        text(NFTA_RULE_CHAIN, chain),
+                        nested(NFTA_RULE_EXPRESSIONS, &rule),
+                    ],
+                ));
             }
         }
 
@@ -185,7 +257,8 @@ impl Queue {
                 Err(error) => return Err(error.into()),
             }
         };
-        let [header, payload] = [1, 10].map(|kind| find_attribute(&buffer[HEADER_BYTES..length], kind));
+        let [header, payload] =
+            [NFQA_PACKET_HDR, NFQA_PAYLOAD].map(|kind| find_attribute(&buffer[HEADER_BYTES..length], kind));
         Ok(header
             .and_then(|header| header.first_chunk().copied())
             .zip(payload))
@@ -193,7 +266,7 @@ impl Queue {
 
     /// Lets a packet go on, or drops it.
     pub(super) fn decide(&self, id: [u8; 4], passes: bool) -> io::Result<()> {
-        let verdict = attribute(2, &[u32::from(passes).to_be_bytes(), id].concat());
+        let verdict = attribute(NFQA_VERDICT_HDR, &[u32::from(passes).to_be_bytes(), id].concat());
         send(
             &self.packets,
             &message(QUEUE_VERDICT, 0, self.number(), &[verdict]),
@@ -213,12 +286,29 @@ impl NatTable {
 
     pub(super) fn open() -> io::Result<Self> {
         // Just before the usual priority of destination NAT.
-        let hook = nested(4, &[number(1, 0), number(2, (-101_i32).cast_unsigned())]);
+        let hook = nested(
+            NFTA_CHAIN_HOOK,
+            &[
+                number(NFTA_HOOK_HOOKNUM, NF_INET_PRE_ROUTING),
+                number(NFTA_HOOK_PRIORITY, (-101_i32).cast_unsigned()),
+            ],
+        );
         let changes = [
-            (NEW_TABLE, vec![text(1, Self::NAME), number(2, OWNED_BY_SOCKET)]),
+            (
+                NEW_TABLE,
+                vec![
+                    text(NFTA_TABLE_NAME, Self::NAME),
+                    number(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET),
+                ],
+            ),
             (
                 NEW_CHAIN,
-                vec![text(1, Self::NAME), text(3, Self::CHAIN), hook, text(7, "nat")],
+                vec![
+                    text(NFTA_TABLE_NAME, Self::NAME),
+                    text(NFTA_CHAIN_NAME, Self::CHAIN),
+                    hook,
+                    text(NFTA_CHAIN_TYPE, "nat"),
+                ],
             ),
         ];
         let socket = socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::NETFILTER))?;
@@ -231,25 +321,40 @@ impl NatTable {
         const IPV4: u8 = 2;
         const TCP: u8 = 6;
         const PORT_IS_GIVEN: u32 = 2;
+        const SOURCE_ADDRESS_OFFSET: u32 = 12;
+        const DESTINATION_PORT_OFFSET: u32 = 2;
 
-        let mut changes = vec![(DELETE_RULES, vec![text(1, Self::NAME)])];
+        let mut changes = vec![(DELETE_RULES, vec![text(NFTA_TABLE_NAME, Self::NAME)])];
         for (client, port, to_port) in rules {
-            let new_port = nested(2, &[attribute(1, &to_port.to_be_bytes())]);
+            let new_port = nested(
+                NFTA_IMMEDIATE_DATA,
+                &[attribute(NFTA_DATA_VALUE, &to_port.to_be_bytes())],
+            );
             let rule = [
                 load_meta(META_FAMILY),
                 compare(EQUAL, &[IPV4]),
-                load_payload(NETWORK_HEADER, 12, 4),
+                load_payload(NETWORK_HEADER, SOURCE_ADDRESS_OFFSET, 4),
                 compare(EQUAL, &client.octets()),
                 load_meta(META_PROTOCOL),
                 compare(EQUAL, &[TCP]),
-                load_payload(TRANSPORT_HEADER, 2, 2),
+                load_payload(TRANSPORT_HEADER, DESTINATION_PORT_OFFSET, 2),
                 compare(EQUAL, &port.to_be_bytes()),
-                expression("immediate", &[number(1, 1), new_port]),
-                expression("redir", &[number(1, 1), number(3, PORT_IS_GIVEN)]),
+                expression("immediate", &[number(NFTA_IMMEDIATE_DREG, NFT_REG_1), new_port]),
+                expression(
+                    "redir",
+                    &[
+                        number(NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1),
+                        number(NFTA_REDIR_FLAGS, PORT_IS_GIVEN),
+                    ],
+                ),
             ];
             changes.push((
                 NEW_RULE,
-                vec![text(1, Self::NAME), text(2, Self::CHAIN), nested(4, &rule)],
+                vec![
+                    text(NFTA_TABLE_NAME, Self::NAME),
+                    text(NFTA_RULE_CHAIN, Self::CHAIN),
+                    nested(NFTA_RULE_EXPRESSIONS, &rule),
+                ],
             ));
         }
         commit(&self.0, &changes, NLM_F_CREATE)
@@ -258,7 +363,10 @@ impl NatTable {
 
 /// Loads a property of the packet into the first register.
 fn load_meta(key: u32) -> Vec<u8> {
-    expression("meta", &[number(1, 1), number(2, key)])
+    expression(
+        "meta",
+        &[number(NFTA_META_DREG, NFT_REG_1), number(NFTA_META_KEY, key)],
+    )
 }
 
 /// Loads bytes of a header into the first register.
@@ -266,10 +374,10 @@ fn load_payload(header: u32, offset: u32, length: u32) -> Vec<u8> {
     expression(
         "payload",
         &[
-            number(1, 1),
-            number(2, header),
-            number(3, offset),
-            number(4, length),
+            number(NFTA_PAYLOAD_DREG, NFT_REG_1),
+            number(NFTA_PAYLOAD_BASE, header),
+            number(NFTA_PAYLOAD_OFFSET, offset),
+            number(NFTA_PAYLOAD_LEN, length),
         ],
     )
 }
@@ -279,9 +387,9 @@ fn compare(operator: u32, value: &[u8]) -> Vec<u8> {
     expression(
         "cmp",
         &[
-            number(1, 1),
-            number(2, operator),
-            nested(3, &[attribute(1, value)]),
+            number(NFTA_CMP_SREG, NFT_REG_1),
+            number(NFTA_CMP_OP, operator),
+            nested(NFTA_CMP_DATA, &[attribute(NFTA_DATA_VALUE, value)]),
         ],
     )
 }
@@ -350,11 +458,14 @@ fn text(kind: u16, value: &str) -> Vec<u8> {
 }
 
 fn nested(kind: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
-    attribute(kind | 0x8000, &attributes.concat())
+    attribute(kind | NLA_F_NESTED, &attributes.concat())
 }
 
 fn expression(name: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
-    nested(1, &[text(1, name), nested(2, attributes)])
+    nested(
+        NFTA_LIST_ELEM,
+        &[text(NFTA_EXPR_NAME, name), nested(NFTA_EXPR_DATA, attributes)],
+    )
 }
 
 /// The value of an attribute.

@@ -48,16 +48,18 @@ impl Redirect {
     /// # Errors
     /// As for [`open`](Self::open), or if such a connection stays open.
     pub fn set(&self, redirections: &[Redirection]) -> io::Result<()> {
-        let rules = redirections.iter().map(|one| (one.client, one.port, one.to_port));
+        let rules = redirections
+            .iter()
+            .map(|redirection| (redirection.client, redirection.port, redirection.to_port));
         self.0.set_rules(rules).map_err(refused_by_kernel)?;
 
-        let bypassing = || {
+        let bypassing_flows = || {
             let mut flows = open_connections();
             flows.retain(|flow| {
                 let dialled = (flow.source.ip(), flow.destination.port());
                 redirections
                     .iter()
-                    .any(|one| (IpAddr::V4(one.client), one.port) == dialled)
+                    .any(|redirection| (IpAddr::V4(redirection.client), redirection.port) == dialled)
             });
             flows
         };
@@ -65,8 +67,8 @@ impl Redirect {
             if attempt > 0 {
                 std::thread::sleep(RESET_PAUSE);
             }
-            reset(&bypassing())?;
-            if bypassing().is_empty() {
+            reset(&bypassing_flows())?;
+            if bypassing_flows().is_empty() {
                 return Ok(());
             }
         }
