@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-/// A nanosecond clock that wakes tasks; its thread ends when the last clone is dropped.
+/// A nanosecond clock that wakes tasks; its thread ends when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Clock(Arc<Shared>);
 

@@ -25,41 +25,44 @@ enum End {
 
 /// Serves a client until it, the program or the link ends the connection.
 pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
-    let mut state = link.state();
-    let faults_at_connect = state.borrow_and_update().clone();
+    let mut fault_watch = link.watch_faults();
+    let faults_at_connect = fault_watch.borrow_and_update().clone();
     let mut program = None;
 
     let forwarding = async {
         let connected = program.insert(reach(link, number).await?);
-        link.status.note(|status| status.reached += 1);
+        link.status.update(|status| status.reached += 1);
         let (from_client, to_client) = client.split();
-        let lane = |upstream| Lane {
-            upstream,
+        let upstream = Lane {
+            upstream: true,
             connection: number,
+        };
+        let downstream = Lane {
+            upstream: false,
+            ..upstream
         };
         if !link.route.is_http {
             let (from_program, to_program) = connected.split();
             return tokio::try_join!(
-                relay(link, lane(true), from_client, to_program),
-                relay(link, lane(false), from_program, to_client),
+                relay(link, upstream, from_client, to_program),
+                relay(link, downstream, from_program, to_client),
             )
             .map(drop);
         }
 
         // The relays sit between the client and the HTTP handler, so network faults also affect an injected response.
-        // response.
         let (relay_end, http_end) = tokio::io::duplex(PIPE_CAPACITY);
         let (responses, requests) = tokio::io::split(relay_end);
         tokio::try_join!(
-            relay(link, lane(true), from_client, requests),
-            relay(link, lane(false), responses, to_client),
+            relay(link, upstream, from_client, requests),
+            relay(link, downstream, responses, to_client),
             Box::pin(crate::http::serve(link, number, http_end, &mut program)),
         )
         .map(drop)
     };
     let end = tokio::select! {
         biased;
-        end = until_broken(&mut state, &faults_at_connect) => end,
+        end = until_broken(&mut fault_watch, &faults_at_connect) => end,
         forwarded = forwarding => if forwarded.is_ok() { End::Closed } else { End::Failed },
     };
 
@@ -68,14 +71,14 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
         End::Failed => {
             // A reset does not cross a partition either.
             let is_cut = |active: &Faults| active.any(|fault| fault.blocks(true) && fault.blocks(false));
-            let _healed = state.wait_for(|active| !is_cut(active)).await;
+            let _healed = fault_watch.wait_for(|active| !is_cut(active)).await;
         }
         End::Reset(faults) => faults.count(number, 0),
         End::HalfOpen(faults) => {
             faults.count(number, 0);
             program = None;
             // The client is reset only once one of these faults has ended.
-            let _healed = state
+            let _healed = fault_watch
                 .wait_for(|active| !faults.without(active).0.is_empty())
                 .await;
         }
@@ -88,9 +91,9 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
 }
 
 /// Waits until the link breaks a connection that was made while the faults `faults_at_connect` were active.
-async fn until_broken(state: &mut Receiver<Faults>, faults_at_connect: &Faults) -> End {
+async fn until_broken(fault_watch: &mut Receiver<Faults>, faults_at_connect: &Faults) -> End {
     loop {
-        let active = state.borrow_and_update().clone();
+        let active = fault_watch.borrow_and_update().clone();
         let resets = active.only(|fault| matches!(fault, NetworkFault::Refuse | NetworkFault::Reset));
         let half_open = active
             .only(|fault| fault == NetworkFault::HalfOpen)
@@ -98,7 +101,7 @@ async fn until_broken(state: &mut Receiver<Faults>, faults_at_connect: &Faults) 
         if resets.0.is_empty() && !half_open.0.is_empty() {
             return End::HalfOpen(half_open);
         }
-        if !resets.0.is_empty() || state.changed().await.is_err() {
+        if !resets.0.is_empty() || fault_watch.changed().await.is_err() {
             return End::Reset(resets);
         }
     }

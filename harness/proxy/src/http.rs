@@ -96,6 +96,7 @@ impl Connection<'_> {
             let has_more = match self.program.as_ref() {
                 None => self.requests.fill().await?,
                 Some(program) => {
+                    // Watch the program too: it may close the connection, or send bytes without a request.
                     let mut first = [0];
                     tokio::select! {
                         biased;
@@ -134,21 +135,21 @@ impl Connection<'_> {
             }
         }
         match treatment.status {
-            Some(status) => self.answer(request, status).await,
+            Some(status) => self.inject_response(request, status).await,
             None => self.forward(request).await,
         }
     }
 
-    async fn answer(&mut self, request: &RequestHead, status: u16) -> io::Result<Next> {
+    async fn inject_response(&mut self, request: &RequestHead, status: u16) -> io::Result<Next> {
         // A client that waits for `100 Continue` may send its body or not, so its next request could not be found.
         let mut discarded = tokio::io::sink();
-        let is_read = !request.awaits_continue
+        let is_request_consumed = !request.awaits_continue
             && self
                 .requests
                 .pass_message(request.length, request.body, &mut discarded)
                 .await
                 .is_ok();
-        let stays_open = is_read && request.keeps_alive;
+        let stays_open = is_request_consumed && request.keeps_alive;
 
         let reason = StatusCode::from_u16(status)
             .ok()
@@ -171,7 +172,7 @@ impl Connection<'_> {
     /// Passes on a request and its response. The two overlap, because a server may respond before it has the whole body.
     async fn forward(&mut self, request: &RequestHead) -> io::Result<Next> {
         let link = self.link;
-        let (from_program, mut to_program) = connected(self.program, link, self.number).await?.split();
+        let (from_program, mut to_program) = ensure_connected(self.program, link, self.number).await?.split();
         let to_client = &mut self.to_client;
         let mut receive = pin!(async move {
             let mut responses = Input::new(from_program);
@@ -217,8 +218,9 @@ impl Connection<'_> {
 
     async fn tunnel(&mut self, protocol: Option<OtherProtocol>) -> io::Result<()> {
         let link = self.link;
-        let (mut from_program, mut to_program) = connected(self.program, link, self.number).await?.split();
-        let note = || {
+        let (mut from_program, mut to_program) =
+            ensure_connected(self.program, link, self.number).await?.split();
+        let note_protocol = || {
             if let Some(protocol) = protocol {
                 link.http_faults.note_other(protocol);
             }
@@ -228,12 +230,16 @@ impl Connection<'_> {
             tokio::io::copy(&mut from_program, to_client).await?;
             to_client.shutdown().await
         };
-        tokio::try_join!(self.requests.pass_rest(&mut to_program, note), downstream).map(drop)
+        tokio::try_join!(
+            self.requests.pass_rest(&mut to_program, note_protocol),
+            downstream
+        )
+        .map(drop)
     }
 }
 
 /// The connection to the program, which is opened again if a fault has closed it.
-async fn connected<'a>(
+async fn ensure_connected<'a>(
     program: &'a mut Option<TcpStream>,
     link: &Link,
     number: u64,
@@ -245,7 +251,8 @@ async fn connected<'a>(
     Ok(program.insert(stream))
 }
 
-/// Returns whether another request can follow. A program that stops reading may still have sent a response.
+/// Forwards a request, and returns whether another can follow. A failed write is not an error, because a program that
+/// stops reading may still have sent a response.
 async fn pass_request(
     requests: &mut Input<ReadHalf<DuplexStream>>,
     to_program: &mut tcp::WriteHalf<'_>,
@@ -259,8 +266,8 @@ async fn pass_request(
         Ok(()) | Err(Interruption::Failed(_)) => Ok(()),
         Err(Interruption::Closed) => requests.pass_rest(to_program, || ()).await,
         Err(Interruption::Malformed) => {
-            let note = || link.http_faults.note_other(OtherProtocol::Unknown);
-            requests.pass_rest(to_program, note).await
+            let note_protocol = || link.http_faults.note_other(OtherProtocol::Unknown);
+            requests.pass_rest(to_program, note_protocol).await
         }
     };
     passed.is_ok()

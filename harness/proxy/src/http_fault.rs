@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// The longest path, in bytes, that a message may show as an example. A longer one is skipped rather than cut,
 /// because a part of a secret would not be masked.
-const MAX_EXAMPLE: usize = 200;
+const MAX_EXAMPLE_BYTES: usize = 200;
 
 /// What happens to which requests, until the fault is healed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub struct HttpFault {
 
 impl HttpFault {
     fn matches(&self, method: &str, path: &str) -> bool {
-        (self.methods.is_empty() || self.methods.iter().any(|own| own == method))
+        (self.methods.is_empty() || self.methods.iter().any(|selected| selected == method))
             && self
                 .path
                 .as_ref()
@@ -132,7 +132,7 @@ impl HttpFaults {
 
             counts.requests += 1;
             if !is_match {
-                if counts.unmatched_example.is_none() && path.len() <= MAX_EXAMPLE {
+                if counts.unmatched_example.is_none() && path.len() <= MAX_EXAMPLE_BYTES {
                     counts.unmatched_example = Some(format!("{method} {path}"));
                 }
                 continue;

@@ -1,4 +1,7 @@
 //! The state of one route: its active faults, and what each of them has affected.
+//!
+//! A *route* leads from one listening port of the proxy to one program. *Upstream* is the direction towards the
+//! program.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
@@ -46,11 +49,11 @@ impl<T: Copy> Watched<T> {
         self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn now(&self) -> T {
+    pub(crate) fn get(&self) -> T {
         *self.lock()
     }
 
-    pub(crate) fn note(&self, change: impl FnOnce(&mut T)) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
         change(&mut self.lock());
         self.changed.notify_all();
     }
@@ -109,13 +112,13 @@ impl Faults {
 
     /// Their combined slowdown of one direction, and its seed.
     pub(crate) fn slowdown(&self, upstream: bool) -> Option<(Slowdown, u64)> {
-        let each = self.0.iter().filter_map(|active| match active.fault {
+        let slowdowns = self.0.iter().filter_map(|active| match active.fault {
             NetworkFault::Slow(slow, direction) => {
                 Some((Slowdown::of(&slow, direction, upstream)?, active.seed))
             }
             _ => None,
         });
-        each.reduce(|(first, seed), (second, _)| (first.then(second), seed))
+        slowdowns.reduce(|(first, seed), (second, _)| (first.then(second), seed))
     }
 
     /// Counts a connection that they delayed or broke, and its delayed bytes.
@@ -126,7 +129,7 @@ impl Faults {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .insert(connection);
-            active.counts.note(|counts| {
+            active.counts.update(|counts| {
                 counts.connections += u64::from(is_new);
                 counts.bytes += bytes as u64;
             });
@@ -134,11 +137,11 @@ impl Faults {
     }
 
     /// Records that bytes were delivered after a delay of `nanos`.
-    pub(crate) fn passed(&self, nanos: u64) {
+    pub(crate) fn record_delay(&self, nanos: u64) {
         for active in &self.0 {
             active
                 .counts
-                .note(|counts| counts.longest = counts.longest.max(nanos));
+                .update(|counts| counts.longest = counts.longest.max(nanos));
         }
     }
 }
@@ -173,7 +176,7 @@ impl Injected {
 
     /// What it has affected.
     pub fn counts(&self) -> Counts {
-        self.active.counts.now()
+        self.active.counts.get()
     }
 
     /// Waits until `condition` holds of its counts; none if it does not within `limit`.
@@ -215,7 +218,7 @@ impl Link {
         }
     }
 
-    pub(crate) fn state(&self) -> watch::Receiver<Faults> {
+    pub(crate) fn watch_faults(&self) -> watch::Receiver<Faults> {
         self.faults.subscribe()
     }
 

@@ -1,4 +1,6 @@
 //! Runs the proxy's routes on a thread of their own, and injects faults into them.
+//!
+//! A *route* leads from a listening port to a program. A *link* is a running route, identified by its index.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -40,18 +42,7 @@ impl Proxy {
         let (mut links, mut listeners, mut ports) = (Vec::new(), Vec::new(), Vec::new());
         let clock = Arc::new(Clock::start()?);
         for route in routes {
-            let host = if route.listens_everywhere {
-                Ipv4Addr::UNSPECIFIED
-            } else {
-                Ipv4Addr::LOCALHOST
-            };
-            let address = SocketAddr::from((host, route.port));
-            let listener = TcpListener::from(socket(route.listen_in.as_deref(), address)?);
-            sockopt::set_socket_reuseaddr(&listener, true)?;
-            bind(&listener, &address)
-                .map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))?;
-            listener.set_nonblocking(true)?;
-            listen(&listener, BACKLOG)?;
+            let listener = open_listener(&route)?;
             ports.push(listener.local_addr()?.port());
             listeners.push(listener);
             links.push(Arc::new(Link::new(route, Arc::clone(&clock))));
@@ -60,10 +51,10 @@ impl Proxy {
             .enable_all()
             .build()?;
         let (stop, stopped) = oneshot::channel();
-        let served = links.clone();
+        let thread_links = links.clone();
         let thread = std::thread::Builder::new().name("proxy".into()).spawn(move || {
             runtime.block_on(async {
-                for (link, listener) in served.into_iter().zip(listeners) {
+                for (link, listener) in thread_links.into_iter().zip(listeners) {
                     // If listening fails, the port refuses all clients, which the fault on this route notices.
                     tokio::spawn(accept(link, listener));
                 }
@@ -98,17 +89,17 @@ impl Proxy {
 
     /// Whether any [`NetworkFault`] is active on a link.
     pub fn has_fault(&self, link: usize) -> bool {
-        self.links[link].state().borrow().any(|_| true)
+        self.links[link].watch_faults().borrow().any(|_| true)
     }
 
     /// The state of a link.
     pub fn status(&self, link: usize) -> Status {
-        self.links[link].status.now()
+        self.links[link].status.get()
     }
 
-    /// Waits until `seen` holds of the state of a link; none if it does not within `limit`.
-    pub fn until(&self, link: usize, limit: Duration, seen: impl Fn(&Status) -> bool) -> Option<Status> {
-        self.links[link].status.until(limit, seen)
+    /// Waits until `condition` holds of the state of a link; none if it does not within `limit`.
+    pub fn until(&self, link: usize, limit: Duration, condition: impl Fn(&Status) -> bool) -> Option<Status> {
+        self.links[link].status.until(limit, condition)
     }
 
     /// Tries to connect to a link as a client does.
@@ -134,21 +125,36 @@ impl Drop for Proxy {
     }
 }
 
+fn open_listener(route: &Route) -> io::Result<TcpListener> {
+    let host = if route.listens_everywhere {
+        Ipv4Addr::UNSPECIFIED
+    } else {
+        Ipv4Addr::LOCALHOST
+    };
+    let address = SocketAddr::from((host, route.port));
+    let listener = TcpListener::from(socket(route.listen_in.as_deref(), address)?);
+    sockopt::set_socket_reuseaddr(&listener, true)?;
+    bind(&listener, &address).map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))?;
+    listener.set_nonblocking(true)?;
+    listen(&listener, BACKLOG)?;
+    Ok(listener)
+}
+
 /// Accepts connections as long as the route exists, and refuses them while a fault demands it.
 ///
 /// # Errors
 /// If the port cannot be listened on any more.
 async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
-    let mut state = link.state();
+    let mut fault_watch = link.watch_faults();
     let mut connections = JoinSet::new();
     let mut number = 0;
     let refuses = |faults: &Faults| faults.any(|fault| fault == NetworkFault::Refuse);
     loop {
         // A new tokio listener for each period of listening: after a shutdown, the old one reports readiness for ever.
         let listener = tokio::net::TcpListener::from_std(port.try_clone()?)?;
-        while !refuses(&state.borrow_and_update()) {
+        while !refuses(&fault_watch.borrow_and_update()) {
             tokio::select! {
-                changed = state.changed() => if changed.is_err() { return Ok(()) },
+                changed = fault_watch.changed() => if changed.is_err() { return Ok(()) },
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => {
                         number += 1;
@@ -166,11 +172,11 @@ async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
         drop(listener);
         // The port stays bound, so that nobody else gets it.
         shutdown(&port, Shutdown::Both)?;
-        link.status.note(|status| status.is_closed = true);
-        if state.wait_for(|now| !refuses(now)).await.is_err() {
+        link.status.update(|status| status.is_closed = true);
+        if fault_watch.wait_for(|faults| !refuses(faults)).await.is_err() {
             return Ok(());
         }
         listen(&port, BACKLOG)?;
-        link.status.note(|status| status.is_closed = false);
+        link.status.update(|status| status.is_closed = false);
     }
 }

@@ -17,27 +17,29 @@ const CHUNK_BYTES: usize = 16 << 10;
 const WINDOW_BYTES: usize = 256 << 10;
 /// Maximum bytes in flight on all slow connections of a route together.
 const MAX_IN_FLIGHT_BYTES: usize = 256 << 20;
+/// The due time of a chunk that is not scheduled for delivery.
+const NEVER: u64 = u64::MAX;
 
 /// The bytes that one direction has buffered, which also count towards the total of its route.
 struct Buffered<'a> {
-    own: usize,
+    bytes: usize,
     total: &'a AtomicUsize,
 }
 
 impl Buffered<'_> {
     fn add(&mut self, bytes: usize) {
-        self.own += bytes;
+        self.bytes += bytes;
         self.total.fetch_add(bytes, Ordering::Relaxed);
     }
 
     fn remove(&mut self, bytes: usize) {
-        self.own -= bytes;
+        self.bytes -= bytes;
         self.total.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// Whether more may be read. A fixed window would limit the bandwidth of a link that is only to be delayed.
     fn has_room(&self, link: &LinkState) -> bool {
-        let Some(in_flight) = self.own.checked_sub(WINDOW_BYTES) else {
+        let Some(in_flight) = self.bytes.checked_sub(WINDOW_BYTES) else {
             return true;
         };
         let fits = matches!(link, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
@@ -47,7 +49,7 @@ impl Buffered<'_> {
 
 impl Drop for Buffered<'_> {
     fn drop(&mut self) {
-        self.remove(self.own);
+        self.remove(self.bytes);
     }
 }
 
@@ -63,8 +65,8 @@ pub(crate) struct Lane {
 /// A chunk of bytes with its delivery time; an empty one marks the end of the stream.
 struct Chunk {
     /// When the chunk was read, in nanoseconds of the link's clock.
-    read: u64,
-    /// When the chunk is to be delivered, on the same clock; `u64::MAX` while the link is blocked.
+    read_at: u64,
+    /// When the chunk is to be delivered, on the same clock; `NEVER` while the link is blocked.
     due: u64,
     bytes: Vec<u8>,
     held_by: Faults,
@@ -78,7 +80,7 @@ enum LinkState {
 }
 
 impl LinkState {
-    fn of(faults: &Faults, lane: Lane) -> Self {
+    fn for_lane(faults: &Faults, lane: Lane) -> Self {
         match faults.slowdown(lane.upstream) {
             _ if faults.any(|fault| fault.blocks(lane.upstream)) => Self::Blocked,
             Some((slowdown, seed)) => Self::Slow(slowdown, Box::new(lane.rng(seed))),
@@ -106,46 +108,47 @@ pub(crate) async fn relay(
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
-    let mut state = link.state();
-    let mut faults = state.borrow_and_update().holding(lane.upstream);
-    let mut link_state = LinkState::of(&faults, lane);
+    let mut fault_watch = link.watch_faults();
+    let mut faults = fault_watch.borrow_and_update().holding(lane.upstream);
+    let mut link_state = LinkState::for_lane(&faults, lane);
     let mut held: VecDeque<Chunk> = VecDeque::new();
     let mut buffered = Buffered {
-        own: 0,
+        bytes: 0,
         total: &link.buffered,
     };
     let (mut last_arrival, mut ended) = (0, false);
     let mut buffer = vec![0; CHUNK_BYTES];
 
     loop {
-        let due = held.front().map_or(u64::MAX, |chunk| chunk.due);
+        let due = held.front().map_or(NEVER, |chunk| chunk.due);
         let max_read_bytes = match &link_state {
             LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK_BYTES),
             LinkState::Open | LinkState::Blocked => CHUNK_BYTES,
         };
         tokio::select! {
             biased;
-            changed = state.changed() => {
+            changed = fault_watch.changed() => {
                 if changed.is_err() {
                     return Ok(());
                 }
-                let previous_faults = std::mem::replace(&mut faults, state.borrow_and_update().holding(lane.upstream));
+                let previous_faults = std::mem::replace(&mut faults, fault_watch.borrow_and_update().holding(lane.upstream));
+                // The change does not affect this direction.
                 if previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty() {
                     continue;
                 }
 
-                link_state = LinkState::of(&faults, lane);
+                link_state = LinkState::for_lane(&faults, lane);
                 last_arrival = 0;
                 // Buffered bytes are delivered now, or held until the blackhole is over.
-                let due = if matches!(link_state, LinkState::Blocked) { u64::MAX } else { link.now() };
+                let due = if matches!(link_state, LinkState::Blocked) { NEVER } else { link.now() };
                 for chunk in &mut held {
                     chunk.due = due;
                 }
             }
-            () = link.clock.until(due), if due < u64::MAX => {
+            () = link.clock.until(due), if due < NEVER => {
                 let Some(chunk) = held.pop_front() else { continue };
                 buffered.remove(chunk.bytes.len());
-                chunk.held_by.passed(link.now().saturating_sub(chunk.read));
+                chunk.held_by.record_delay(link.now().saturating_sub(chunk.read_at));
                 if chunk.bytes.is_empty() {
                     return writer.shutdown().await;
                 }
@@ -157,6 +160,7 @@ pub(crate) async fn relay(
 
                 let now = link.now();
                 let due = match &mut link_state {
+                    // With no fault and no earlier chunk waiting, the bytes skip the queue.
                     LinkState::Open if held.is_empty() => {
                         if ended {
                             return writer.shutdown().await;
@@ -166,14 +170,14 @@ pub(crate) async fn relay(
                     }
                     LinkState::Open => now,
                     LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last_arrival, &mut **rng),
-                    LinkState::Blocked => u64::MAX,
+                    LinkState::Blocked => NEVER,
                 };
 
                 if due > now {
                     faults.count(lane.connection, length);
                 }
                 buffered.add(length);
-                held.push_back(Chunk { read: now, due, bytes: buffer[..length].to_vec(), held_by: faults.clone() });
+                held.push_back(Chunk { read_at: now, due, bytes: buffer[..length].to_vec(), held_by: faults.clone() });
             }
         }
     }

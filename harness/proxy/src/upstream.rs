@@ -19,34 +19,8 @@ const LOCAL_ACCEPT_TIME: Duration = Duration::from_millis(10);
 
 /// Connects to the program, after any delay that the active faults add.
 pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
-    let mut state = link.state();
-    let blocks = |fault: NetworkFault| fault.blocks(true);
-    state.borrow().only(blocks).count(number, 0);
-    let faults = state
-        .wait_for(|faults| !faults.any(blocks))
-        .await
-        .map(|faults| faults.clone())
-        .unwrap_or_default();
-    // The delays of SYN and SYN-ACK.
-    let handshake_nanos = [true, false].map(|upstream| {
-        let lane = Lane {
-            upstream,
-            connection: number,
-        };
-        faults
-            .slowdown(upstream)
-            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
-    });
-    let handshake_nanos = handshake_nanos[0].saturating_add(handshake_nanos[1]);
-    if handshake_nanos > 0 {
-        faults
-            .only(|fault| matches!(fault, NetworkFault::Slow(..)))
-            .count(number, 0);
-        tokio::select! {
-            () = link.clock.until(link.now().saturating_add(handshake_nanos)) => {}
-            _healed = state.changed() => {}
-        }
-    }
+    delay_handshake(link, number).await;
+
     let mut last_error = io::Error::other("the program has no address");
     for address in &link.route.to {
         match connect(link, *address).await {
@@ -55,6 +29,40 @@ pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
         }
     }
     Err(last_error)
+}
+
+/// Waits until no fault blocks the way to the program, and then as long as a handshake takes on the slow link.
+/// `number` identifies the connection.
+async fn delay_handshake(link: &Link, number: u64) {
+    let mut fault_watch = link.watch_faults();
+    let blocks_upstream = |fault: NetworkFault| fault.blocks(true);
+    fault_watch.borrow().only(blocks_upstream).count(number, 0);
+    let faults = fault_watch
+        .wait_for(|faults| !faults.any(blocks_upstream))
+        .await
+        .map(|faults| faults.clone())
+        .unwrap_or_default();
+
+    // The seed is inverted so that these draws differ from those for the data of the connection.
+    let [syn_nanos, syn_ack_nanos] = [true, false].map(|upstream| {
+        let lane = Lane {
+            upstream,
+            connection: number,
+        };
+        faults
+            .slowdown(upstream)
+            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
+    });
+    let handshake_nanos = syn_nanos.saturating_add(syn_ack_nanos);
+    if handshake_nanos > 0 {
+        faults
+            .only(|fault| matches!(fault, NetworkFault::Slow(..)))
+            .count(number, 0);
+        tokio::select! {
+            () = link.clock.until(link.now().saturating_add(handshake_nanos)) => {}
+            _healed = fault_watch.changed() => {}
+        }
+    }
 }
 
 async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
