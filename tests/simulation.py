@@ -12,6 +12,8 @@ import tempfile
 import time
 from typing import Any, NoReturn
 
+from benchmarks.figures import ROUNDS, median_and_range, ratio_and_range, row
+
 KIND_TRIALS = 6
 KIND_TOPICS = ("functions", "burst", "slots", "recovery")
 
@@ -38,27 +40,37 @@ def head(subject: str, place: str) -> None:
     print(f"| {subject} | metric | ratio | simulated | {place} |\n|---|---|--:|--:|--:|")
 
 
-def row(subject: str, number: Any, simulated: Any, real: Any) -> None:
-    medians = simulated["median"], real["median"]
-    if None in medians:
+def compare(subject: str, number: Any, simulated: Any, real: Any) -> None:
+    """Prints a row of the trials that are valid on both sides. Trials at the same position had the same requests."""
+    pairs = list(zip(simulated["values"], real["values"], strict=True))
+    valid = [pair for pair in pairs if None not in pair]
+    if not valid:
         stop(f"error: {subject} has no valid trial")
-    cells = [f"{value / 1e6:,.1f} ms" if number["unit"] == "nanoseconds" else f"{value:,.0f}" for value in medians]
-    print(f"| `{subject}` | {number['name']} | **{medians[0] / medians[1]:.2f}** | {' | '.join(cells)} |", flush=True)
+    note = f" ({len(valid)} of {len(pairs)} trials valid)" if len(valid) < len(pairs) else ""
+    unit, scale, digits = (", ms", 1e6, 1) if number["unit"] == "nanoseconds" else ("", 1, 0)
+    sides = [[value / scale for value in side] for side in zip(*valid, strict=True)]
+    cells = [median_and_range(side, digits) for side in sides]
+    row(f"`{subject}`{note}", number["name"] + unit, ratio_and_range(*sides), *cells)
+
+
+def elapsed(arguments: str) -> float:
+    with tempfile.TemporaryDirectory() as runs:
+        began = time.monotonic()
+        tally(arguments, "--runs-dir", runs)
+        return time.monotonic() - began
 
 
 def local() -> None:
     with tempfile.TemporaryDirectory() as runs:
         head("experiment", "local processes")
         for name in ("burst", "dependent", "chaos-leader"):
-            (result,) = tally(f"run {name} --against sim --trials 3", "--runs-dir", runs)["comparisons"]
+            (result,) = tally(f"run {name} --against sim --trials {ROUNDS}", "--runs-dir", runs)["comparisons"]
             for key in ("latency_p50", "latency_p99"):
                 number = metric(result["comparison"], key)
-                row(name, number, *number["arms"])
-        print("\n| command | elapsed |\n|---|--:|")
-        for arguments in ("sim --seeds 1000", "sim scaling-step --policies all"):
-            began = time.monotonic()
-            tally(arguments, "--runs-dir", runs)
-            print(f"| `tally {arguments}` | {time.monotonic() - began:.1f} s |")
+                compare(name, number, *number["arms"])
+    print("\n| command | elapsed, s |\n|---|--:|")
+    for arguments in ("sim --seeds 1000", "sim scaling-step --policies all"):
+        row(f"`tally {arguments}`", median_and_range((elapsed(arguments) for _ in range(ROUNDS)), 1))
 
 
 def kind() -> None:
@@ -72,7 +84,7 @@ def kind() -> None:
         for index, arm in enumerate(simulated["arms"][: len(real["arms"])]):
             for key in ("latency_p50", "latency_p99", "pod_seconds"):
                 number = metric(simulated, key)
-                row(f"{topic}: {arm['label']}", number, number["arms"][index], metric(real, key)["arms"][index])
+                compare(f"{topic}: {arm['label']}", number, number["arms"][index], metric(real, key)["arms"][index])
 
 
 if __name__ == "__main__":

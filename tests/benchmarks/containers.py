@@ -13,7 +13,8 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from statistics import median
+
+from figures import head, median_and_range, row
 
 RUNS = 5
 KINDS = ["partition", "pause", "kill"]
@@ -70,10 +71,9 @@ def main():
         Path("onset.toml").write_text(EXPERIMENT)
         # The first run builds the image of the agent.
         runs = [compose_alone() | with_tally(tally) for _ in range(RUNS + 1)][1:]
-    print(f"| of {RUNS} runs | median | longest |\n|---|---|---|")
+    head(f"of {RUNS} runs", "time, ms")
     for name in runs[0]:
-        times = [run[name] for run in runs]
-        print(f"| {name} | {median(times):.0f} ms | {max(times):.0f} ms |")
+        row(name, median_and_range(run[name] for run in runs))
 
 
 if __name__ == "__main__":

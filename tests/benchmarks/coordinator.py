@@ -10,9 +10,9 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from statistics import median
 
-RUNS = 3
+from figures import ROUNDS, median_and_range, row
+
 EXPERIMENT = """
 version = 1
 name = "coordinator"
@@ -59,11 +59,12 @@ def measure(tally: Path, load: str) -> list[float]:
 
 
 def main(tally: Path) -> None:
-    print(f"| per record, median of {RUNS} runs | CPU during the load | CPU after it | memory | so one core keeps up with |")
+    print("| per record | CPU during the load, µs | CPU after it, µs | memory, B | requests/s that one core keeps up with |")
     print("|---|--:|--:|--:|--:|")
     for name, load in LOADS.items():
-        during, after, memory = map(median, zip(*(measure(tally, load) for _ in range(RUNS)), strict=True))
-        print(f"| {name} | {during * 1e6:.1f} µs | {after * 1e6:.1f} µs | {memory:,.0f} B | {round(1 / during, -3):,.0f} requests/s |")
+        during, after, memory = zip(*(measure(tally, load) for _ in range(ROUNDS)), strict=True)
+        times = [median_and_range((seconds * 1e6 for seconds in phase), 1) for phase in (during, after)]
+        row(name, *times, median_and_range(memory), median_and_range(round(1 / seconds, -3) for seconds in during))
 
 
 if __name__ == "__main__":

@@ -18,10 +18,12 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
+
+from figures import ROUNDS, median_and_range, row
 
 CLIENTS = 32
 REPEATS = 7
@@ -29,6 +31,7 @@ LOAD_ROUNDS = 15
 LOAD_SECONDS = 1
 PLAIN_PATH = "/v1/functions/score"
 IDLE_SECONDS = 10
+FUNCTION_COUNTS = (1, 500, 1000)
 LIMIT = "5000000"
 PRIMES = b"348513"
 POINTS = "[1, 3, 3, 2, 1, 4, 2, 4, 1, 8, 5, 1, 3, 1, 1, 3, 10, 1, 1, 1, 1, 4, 4, 8, 4, 10]"
@@ -65,6 +68,16 @@ class Load(NamedTuple):
     per_second: float
     per_cpu_second: float
     processes: int
+
+
+class Costs(NamedTuple):
+    """What one start of a server measured, as far as it applies; times are in milliseconds."""
+
+    from_zero: float | None = None
+    new_module: float | None = None
+    warm: float | None = None
+    per_cpu_second: float | None = None
+    sieve: float | None = None
 
 
 def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None) -> None:
@@ -153,8 +166,9 @@ def under_load(port: int, folder: str, path: str = PLAIN_PATH) -> Load:
     return Load(calls / seconds, calls / (cpu_seconds(folder) - before), len(list(processes(folder))))
 
 
-def warm(port: int, folder: str) -> str:
-    return f"{median_millis(partial(score, port)):.1f} | {under_load(port, folder).per_cpu_second:.0f}"
+def warm(port: int, folder: str) -> tuple[float, float]:
+    """The milliseconds of one call, and the calls per CPU-second under load."""
+    return median_millis(partial(score, port)), under_load(port, folder).per_cpu_second
 
 
 @contextlib.contextmanager
@@ -169,7 +183,7 @@ def platform(tally: Path, protocol: str, may_scale: bool = False) -> Iterator[tu
             run([tally, "-q", "down"])
 
 
-def measure_platform(tally: Path, protocol: str, module: bytes, primes: bytes) -> str:
+def measure_platform(tally: Path, protocol: str, module: bytes, primes: bytes) -> Costs:
     with platform(tally, protocol) as (port, folder):
         send(port, "PUT", "score", module)
         from_zero = millis(partial(score, port))
@@ -181,7 +195,7 @@ def measure_platform(tally: Path, protocol: str, module: bytes, primes: bytes) -
 
         send(port, "PUT", "primes", primes)
         sieve = median_millis(partial(send, port, "POST", "primes", LIMIT.encode(), PRIMES))
-        return f"{from_zero:.0f} | {statistics.median(uncached):.1f} | {warm(port, folder)} | {sieve:.0f}"
+        return Costs(from_zero, statistics.median(uncached), *warm(port, folder), sieve)
 
 
 def first_response(server: subprocess.Popen[bytes], port: int) -> None:
@@ -207,9 +221,9 @@ def peer(command: str) -> Iterator[tuple[subprocess.Popen[bytes], int, str]]:
                 server.terminate()
 
 
-def measure_peer(command: str) -> str:
+def measure_peer(command: str) -> Costs:
     with peer(command) as (server, port, folder):
-        return f"{millis(partial(first_response, server, port)):.0f} | | {warm(port, folder)} |"
+        return Costs(millis(partial(first_response, server, port)), None, *warm(port, folder))
 
 
 def in_turns(servers: dict[str, Callable[[], Load]]) -> dict[str, list[Load]]:
@@ -221,11 +235,6 @@ def in_turns(servers: dict[str, Callable[[], Load]]) -> dict[str, list[Load]]:
             loads[name].append(servers[name]())
         order.append(order.pop(0))
     return {name: rounds[1:] for name, rounds in loads.items()}
-
-
-def median_and_range(values: Iterable[float], digits: int = 0) -> str:
-    ordered = sorted(values)
-    return f"{statistics.median(ordered):.{digits}f} ({ordered[0]:.{digits}f} to {ordered[-1]:.{digits}f})"
 
 
 def print_loads(name: str, loads: list[Load], ratio: str = "") -> None:
@@ -267,7 +276,7 @@ def measure_http(tally: Path, older: Path | None, modules: Path) -> None:
             print_loads(name, in_turns({name: partial(under_load, port, folder)})[name])
 
 
-def measure_wasmtime(primes: bytes) -> str:
+def measure_wasmtime(primes: bytes) -> Costs:
     wasmtime = importlib.import_module("wasmtime")
     engine = wasmtime.Engine()
     module = wasmtime.Module(engine, primes)
@@ -286,16 +295,16 @@ def measure_wasmtime(primes: bytes) -> str:
             if output.read().strip() != PRIMES:
                 sys.exit("wasmtime counted other primes")
 
-    return f"| | | | {median_millis(sieve):.0f}"
+    return Costs(sieve=median_millis(sieve))
 
 
-def measure_many(tally: Path, module: bytes) -> None:
-    print("\n| functions, each called once | idle share of a core | memory of their worker |\n|--:|--:|--:|")
+def idle_costs(tally: Path, module: bytes) -> Iterator[tuple[float, float]]:
+    """At each of FUNCTION_COUNTS: the platform's percentage of a core, and the MiB of its largest worker."""
     with platform(tally, "none") as (port, folder):
-        for number in range(1, 1001):
+        for number in range(1, max(FUNCTION_COUNTS) + 1):
             send(port, "PUT", f"f{number}", version(module, number))
             send(port, "POST", f"f{number}", b"quiz", b"22")
-            if number not in (1, 500, 1000):
+            if number not in FUNCTION_COUNTS:
                 continue
 
             time.sleep(IDLE_SECONDS / 2)
@@ -303,19 +312,33 @@ def measure_many(tally: Path, module: bytes) -> None:
             time.sleep(IDLE_SECONDS)
             share = (cpu_seconds(folder) - before) / IDLE_SECONDS
             pages = max(int(stat[21]) for command, stat in processes(folder) if b"\0worker" in command)
-            print(f"| {number} | {100 * share:.1f} % | {pages * os.sysconf('SC_PAGE_SIZE') >> 20} MiB |", flush=True)
+            yield 100 * share, pages * os.sysconf("SC_PAGE_SIZE") / 2**20
+
+
+def measure_many(tally: Path, module: bytes) -> None:
+    rounds = [list(idle_costs(tally, module)) for _ in range(ROUNDS)]
+    print("\n| functions, each called once | idle share of a core, % | memory of their worker, MiB |\n|--:|--:|--:|")
+    for count, *costs in zip(FUNCTION_COUNTS, *rounds, strict=True):
+        percent, memory = zip(*costs, strict=True)
+        row(count, median_and_range(percent, 1), median_and_range(memory))
 
 
 def measure_plain(tally: Path, modules: Path) -> None:
     module, primes = ((modules / f"{name}.wasm").read_bytes() for name in ("score", "primes"))
+    servers = {f"`{name}`": partial(measure_platform, tally, name, module, primes) for name in ("none", "direct", "pbft")}
+    servers |= {name: partial(measure_peer, command) for name, command in PEERS.items()}
+    servers["wasmtime, in process"] = partial(measure_wasmtime, primes)
+    rounds = [{name: measure() for name, measure in servers.items()} for _ in range(ROUNDS)]
 
     print("| | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |")
     print("|---|--:|--:|--:|--:|--:|")
-    for protocol in ("none", "direct", "pbft"):
-        print(f"| `{protocol}` | {measure_platform(tally, protocol, module, primes)} |", flush=True)
-    for name, command in PEERS.items():
-        print(f"| {name} | {measure_peer(command)} |", flush=True)
-    print(f"| wasmtime, in process | {measure_wasmtime(primes)} |")
+    for name in servers:
+        cells = []
+        for figure in Costs._fields:
+            values = [getattr(costs[name], figure) for costs in rounds]
+            digits = 1 if figure in ("new_module", "warm") else 0
+            cells.append("" if None in values else median_and_range(values, digits))
+        row(name, *cells)
     measure_many(tally, module)
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the CPU time and wake-ups of an idle local platform:  tests/benchmarks/idle.py TALLY
 
-Exits with 1 if it uses more than 1 % of a core.
+Each run starts a plain `tally up`. Exits with 1 if the median is more than 1 % of a core.
 """
 
 import os
@@ -10,9 +10,13 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+from statistics import median
+
+from figures import ROUNDS, median_and_range, row
 
 SETTLE_SECONDS = 10
-SECONDS = 30
+# A multiple of the 5 s between two probes of an idle member.
+SECONDS = 15
 TARGET_PERCENT = 1
 
 
@@ -38,7 +42,8 @@ def usage(members: list[Path]) -> dict[Path, list[int]]:
     return {file: [int(field) for field in file.read_text().split()] for file in files}
 
 
-def main(tally: str) -> int:
+def measure(tally: str) -> tuple[int, float, float]:
+    """The processes of a new platform, their percentage of a core, and their wake-ups per second."""
     with tempfile.TemporaryDirectory() as state:
         environment = {**os.environ, "TALLY_STATE_DIR": state}
         subprocess.run([tally, "up"], env=environment, stdout=subprocess.DEVNULL, check=True)
@@ -51,10 +56,14 @@ def main(tally: str) -> int:
         finally:
             subprocess.run([tally, "down"], env=environment, stdout=subprocess.DEVNULL, check=True)
     nanos, slices = (sum(now[field] - before.get(file, [0] * 3)[field] for file, now in after.items()) for field in (0, 2))
-    percent = nanos / 1e7 / SECONDS
-    print("| processes | share of a core | wake-ups per second |\n|--:|--:|--:|")
-    print(f"| {len(members)} | {percent:.2f} % | {slices / SECONDS:.0f} |")
-    return int(percent > TARGET_PERCENT)
+    return len(members), nanos / 1e7 / SECONDS, slices / SECONDS
+
+
+def main(tally: str) -> int:
+    members, percent, wake_ups = zip(*(measure(tally) for _ in range(ROUNDS)), strict=True)
+    print("| processes | share of a core, % | wake-ups per second |\n|--:|--:|--:|")
+    row(median_and_range(members), median_and_range(percent, 2), median_and_range(wake_ups))
+    return int(median(percent) > TARGET_PERCENT)
 
 
 if __name__ == "__main__":

@@ -6,13 +6,13 @@ Usage: tests/cluster/bench.py TALLY. Needs redis-server and redis-benchmark. Pri
 
 import csv
 import json
-import statistics
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-ROUNDS = 3
+from figures import ROUNDS, median_and_range, row
+
 HEAD = """
 version = 1
 name = "bench"
@@ -30,6 +30,12 @@ def tally(folder: Path, experiment: str) -> None:
         sys.exit(done.stdout + done.stderr)
 
 
+def percentiles(file: Path) -> dict[str, list[float]]:
+    """The microseconds of each round in the output of redis-benchmark."""
+    rounds = list(csv.reader(file.read_text().splitlines()))
+    return {key: [float(fields[column]) * 1e3 for fields in rounds] for key, column in (("p50", 4), ("p99", 6))}
+
+
 def link(folder: Path) -> None:
     """redis-benchmark runs in the namespace of the first node, and sends to that node and to the other in turns."""
     ping = "redis-benchmark -t ping_mbulk -c 1 -n 5000 --csv -p {{ port.redis-%d }} | tail -n 1 >> %d.csv"
@@ -43,14 +49,11 @@ def link(folder: Path) -> None:
         command = ["redis-server", "--bind", "127.0.0.1", "--port", "{{ port }}", "--save", ""]
         setup = """
     tally(folder, experiment + json.dumps(steps))
-    medians = []
-    for node in (0, 1):
-        rows = list(csv.reader((folder / f"{node}.csv").read_text().splitlines()))
-        medians.append([statistics.median(float(row[column]) * 1e3 for row in rows) for column in (4, 6)])
-    added = [switched - direct for direct, switched in zip(*medians, strict=True)]
-    print(f"| round trip of a Redis PING, median of {ROUNDS} rounds | p50 | p99 |\n|---|--:|--:|")
-    for name, (p50, p99) in zip(["direct", "through the switch", "added"], [*medians, added], strict=True):
-        print(f"| {name} | {p50:.0f} µs | {p99:.0f} µs |")
+    direct, switched = (percentiles(folder / f"{node}.csv") for node in (0, 1))
+    added = {key: [far - near for near, far in zip(direct[key], switched[key], strict=True)] for key in direct}
+    print("| round trip of a Redis PING | p50, µs | p99, µs |\n|---|--:|--:|")
+    for name, times in {"direct": direct, "through the switch": switched, "added": added}.items():
+        row(name, *map(median_and_range, times.values()))
 
 
 def main() -> None:

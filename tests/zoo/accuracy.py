@@ -13,7 +13,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from bench import head, row
+from figures import head, row
 
 TOLERANCE = 0.05
 

@@ -22,6 +22,8 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
+from figures import ROUNDS, head, median_and_range, ratio_and_range, row, unreliable_runs
+
 HERE = Path(__file__).resolve().parent
 WARMUP = 1
 NOBODY = 65534
@@ -138,31 +140,18 @@ def values(runs: list[Run], figure: str) -> list[float]:
 
 
 def spread(runs: list[Run], figure: str, digits: int = 2) -> str:
-    found = values(runs, figure)
-    return f"{median(found):.{digits}f} ({min(found):.{digits}f} to {max(found):.{digits}f})"
+    return median_and_range(values(runs, figure), digits)
 
 
 def ratios(ours: list[Run], theirs: list[Run]) -> list[str]:
     """Tally's p50 and p99 as multiples of the peer's."""
-    return [f"**{median(values(ours, figure)) / median(values(theirs, figure)):.2f}**" for figure in ("p50", "p99")]
-
-
-def row(*cells: object) -> None:
-    print("|", " | ".join(map(str, cells)), "|", flush=True)
-
-
-def head(*cells: str) -> None:
-    row(*cells)
-    print("|---" * len(cells) + "|")
+    return [ratio_and_range(values(ours, figure), values(theirs, figure)) for figure in ("p50", "p99")]
 
 
 def caveats(ours: list[Run], theirs: list[Run]) -> str:
     """What makes a row unreliable, as a suffix for its name."""
-    counts = {
-        "late": sum(not run.counts for run in ours),
-        "with failed requests": sum(bool(run.failures or not run.requests) for run in ours + theirs),
-    }
-    return "".join(f" (runs {what}: {count})" for what, count in counts.items() if count)
+    failed = sum(bool(run.failures or not run.requests) for run in ours + theirs)
+    return unreliable_runs(sum(not run.counts for run in ours), failed)
 
 
 def report_missed(name: str, missed: list[str]) -> bool:
@@ -291,11 +280,8 @@ def efficiency_row(name: str, ours: Callable[[], float], theirs: Callable[[], fl
         sys.exit(f"error: {name}: no trial was valid")
     name += f" ({len(valid)} of {rounds} trials valid)"
     peer, own = zip(*valid, strict=True)
-    ratio = median(own) / median(peer)
-    each = [mine / other for mine, other in zip(own, peer, strict=True)]
-    shown = f"**{ratio:.2f}** ({min(each):.2f} to {max(each):.2f})"
-    row(name, shown, *(f"{median(one):,.0f} ({min(one):,.0f} to {max(one):,.0f})" for one in (own, peer)))
-    return ratio
+    row(name, ratio_and_range(own, peer), median_and_range(own), median_and_range(peer))
+    return median(own) / median(peer)
 
 
 def beside_wrk(work: Path, options: argparse.Namespace) -> bool:
@@ -340,7 +326,7 @@ def main() -> None:
     fourth.set_defaults(compare=over_http2, seconds=3)
     for tool in (first, second, third, fourth):
         tool.add_argument("tally", type=Path, help="the program")
-        tool.add_argument("--rounds", type=int, default=3)
+        tool.add_argument("--rounds", type=int, default=ROUNDS)
         tool.add_argument("--seconds", type=int, default=tool.get_default("seconds"))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="tally-zoo.") as folder:

@@ -10,12 +10,13 @@ import argparse
 import json
 import os
 import random
-import statistics
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
+
+from figures import ROUNDS, median_and_range, row
 
 CLIENTS = 10
 # The function, the value of the invocation, and what applies the operation and returns the type and value of its completion.
@@ -89,8 +90,8 @@ def transactions(count: int) -> Iterator[Operation]:
 
 
 def measure(tally: str, name: str, flags: str, files: list[Path], valid: int, runs: int) -> None:
-    """Prints the median CPU time and the peak memory, after verifying the verdicts."""
-    seconds, peak = [], 0
+    """Prints the CPU time and the peak memory, after verifying the verdicts."""
+    seconds, peaks = [], []
     for _ in range(runs):
         with tempfile.TemporaryFile() as output:
             process = subprocess.Popen([tally, "check", "--json", "--model", *flags.split(), *files], stdout=output)
@@ -100,8 +101,8 @@ def measure(tally: str, name: str, flags: str, files: list[Path], valid: int, ru
         if verdicts != ["valid"] * valid + ["violated"] * (len(files) - valid):
             sys.exit(f"{name}: unexpected verdicts: {verdicts}")
         seconds.append(usage.ru_utime + usage.ru_stime)
-        peak = max(peak, usage.ru_maxrss)
-    print(f"| {name} | {statistics.median(seconds):.3f} s | {peak / 1024:.0f} MiB | {runs} |", flush=True)
+        peaks.append(usage.ru_maxrss / 1024)
+    row(name, median_and_range(seconds, 3), median_and_range(peaks), runs)
 
 
 def main() -> None:
@@ -111,7 +112,7 @@ def main() -> None:
     parser.add_argument("--scale", type=float, default=1, help="multiplies the size of generated histories")
     args = parser.parse_args()
     register, public = "register --failed-cas-is-mismatch", args.histories / "porcupine"
-    print("| history | CPU time | peak memory | runs |\n|---|--:|--:|--:|")
+    print("| history | CPU time, s | peak memory, MiB | runs |\n|---|--:|--:|--:|")
     if public.exists():
         etcd = [file for file in sorted(public.glob("jepsen/*.log")) if file.stat().st_size]
         measure(args.tally, f"{len(etcd)} etcd histories, violations shrunk", register, etcd, 23, 5)
@@ -121,10 +122,10 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory) / "history.edn"
         for keys in (max(1, round(size * args.scale)) for size in (100, 1_000)):
-            measure(args.tally, f"{keys:,} registers", register, [write_history(path, registers(keys))], 1, 3)
-        for size, runs in ((100_000, 3), (1_000_000, 1)):
+            measure(args.tally, f"{keys:,} registers", register, [write_history(path, registers(keys))], 1, ROUNDS)
+        for size in (100_000, 1_000_000):
             count, flags = round(size * args.scale), "append --isolation strict-serializable"
-            measure(args.tally, f"{count:,} transactions", flags, [write_history(path, transactions(count))], 1, runs)
+            measure(args.tally, f"{count:,} transactions", flags, [write_history(path, transactions(count))], 1, ROUNDS)
 
 
 if __name__ == "__main__":

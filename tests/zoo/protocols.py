@@ -20,6 +20,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+from figures import ROUNDS, median_and_range, ratio_and_range, row, unreliable_runs
+
 CLIENTS = 16
 AIM = 0.8
 DRIVER_RATE = 10_000
@@ -89,20 +91,32 @@ def compare(args: argparse.Namespace, work: Path, url: str, request: str, check:
         theirs.append(each * CLIENTS / timed(peer.format(each=each, all=each * CLIENTS).split(), work)[1])
     if not ours:
         sys.exit(f"error: no trial of {request} was valid")
-    ratio = float(median(ours) / median(theirs))
-    name = request.split()[0]
-    rounds = [mine / other for mine, other in zip(ours, theirs, strict=True)]
-    cells = [f"**{ratio:.2f}** ({min(rounds):.2f} to {max(rounds):.2f})"]
-    cells += [f"{median(one):,.0f} ({min(one):,.0f} to {max(one):,.0f})" for one in (ours, theirs)]
-    print(f"| `{name}` ({len(ours)} of {args.runs} trials valid) | {peer.split()[0]} | {' | '.join(cells)} |", flush=True)
-    return ratio >= AIM
+    name = f"`{request.split()[0]}` ({len(ours)} of {args.runs} trials valid)"
+    row(name, peer.split()[0], ratio_and_range(ours, theirs), median_and_range(ours), median_and_range(theirs))
+    return median(ours) / median(theirs) >= AIM
+
+
+def measure_driver(args: argparse.Namespace, work: Path) -> bool:
+    """Prints the table of a driver, and returns whether its closed loop is fast enough."""
+    (work / "echo.py").write_text(ECHO)
+    target = 'driver = ["python3", "echo.py"]'
+    print("\n| load on a driver in Python | operations per second | p50, ms | p99, ms |\n|---|--:|--:|--:|")
+    rates = {}
+    for name, pattern in [("open", f'rate = "{DRIVER_RATE}/s"'), ("closed", f'users = {CLIENTS}, think = "0s"')]:
+        load = pattern + ', request = "echo {{ n }}"'
+        windows = [tally(args, work, target, load, "json('$[0]') == n")[0] for _ in range(args.runs)]
+        # A driver that falls behind completes its operations after the load has ended.
+        rates[name] = [one["counts"]["answered"] / (args.seconds + one["latency"]["max"] / 1e9) for one in windows]
+        latencies = [median_and_range((one["latency"][key] / 1e6 for one in windows), 2) for key in ("p50", "p99")]
+        row(name + unreliable_runs(sum(not one["valid"] for one in windows)), median_and_range(rates[name]), *latencies)
+    return median(rates["closed"]) >= DRIVER_RATE
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=os.path.abspath, help="the binary")
     parser.add_argument("--seconds", type=int, default=3, help="of each run (default: 3)")
-    parser.add_argument("--runs", type=int, default=3, help="of each tool (default: 3)")
+    parser.add_argument("--runs", type=int, default=ROUNDS, help="of each tool (default: %(default)s)")
     args = parser.parse_args()
     os.environ["PATH"] = ":".join([*map(str, Path("/usr/lib/postgresql").glob("*/bin")), os.environ["PATH"]])
     print(f"| requests per CPU-second, {CLIENTS} connections | peer | ratio | Tally | the peer |")
@@ -120,16 +134,7 @@ def main() -> int:
             url = f"postgres://127.0.0.1:{port}/postgres"
             peer = f"pgbench -n -U postgres -M prepared -f select.sql -c {CLIENTS} -t {{each}} {url}"
             met &= compare(args, work, url, "SELECT {{ n }}::bigint AS n", "json('$.value') == n", peer)
-        (work / "echo.py").write_text(ECHO)
-        print("\n| load on a driver in Python | operations per second | p50 | p99 |\n|---|--:|--:|--:|")
-        for name, load in [("open", f'rate = "{DRIVER_RATE}/s"'), ("closed", f'users = {CLIENTS}, think = "0s"')]:
-            target = 'driver = ["python3", "echo.py"]'
-            window, _ = tally(args, work, target, load + ', request = "echo {{ n }}"', "json('$[0]') == n")
-            latency = window["latency"]
-            # A driver that falls behind completes its operations after the load has ended.
-            rate = window["counts"]["answered"] / (args.seconds + latency["max"] / 1e9)
-            print(f"| {name} | {rate:,.0f} | {latency['p50'] / 1e6:.2f} ms | {latency['p99'] / 1e6:.2f} ms |")
-            met &= name == "open" or rate >= DRIVER_RATE
+        met &= measure_driver(args, work)
     return 0 if met else 1
 
 

@@ -15,7 +15,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
 
-from bench import NOBODY, Run, head, row, serving, spread, tally, values
+from bench import NOBODY, Run, serving, spread, tally, values
+from figures import head, row
 
 
 @contextmanager

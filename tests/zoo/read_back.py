@@ -13,10 +13,21 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+from typing import NamedTuple
+
+from figures import ROUNDS, head, median_and_range, row
 
 EXPERIMENT = Path(__file__).resolve().parent / "read-back.toml"
 RATE = 10_000
 MAX_MIB = 256
+
+
+class Run(NamedTuple):
+    read_back: int
+    validity: str
+    seconds_after: float
+    cpu_seconds: float
+    peak_mib: float
 
 
 def usage(pid: int) -> tuple[float, float] | None:
@@ -28,8 +39,7 @@ def usage(pid: int) -> tuple[float, float] | None:
     return None if peak is None else (cpu, peak / 1024)
 
 
-def measure(tally: Path, writes: int) -> bool:
-    seconds = writes // RATE
+def run(tally: Path, seconds: int) -> Run:
     with tempfile.TemporaryDirectory() as folder, open(f"{folder}/out", "w+") as output:
         command = [str(tally), "--json", "--progress", "none", "run", str(EXPERIMENT)]
         began = time.monotonic()
@@ -48,9 +58,22 @@ def measure(tally: Path, writes: int) -> bool:
         report = json.load(output)["experiments"][0]["report"]
     checkers = report["trials"][0]["correctness"]["checkers"]
     durability = next(one for one in checkers if one["checker"] == "durability")
-    read = durability["examined"]
-    print(f"| {read:,} | {durability['validity']} | {after:.1f} s | {cpu:.1f} s | {peak:.0f} MiB |", flush=True)
-    return read == seconds * RATE and durability["validity"] == "valid" and peak < MAX_MIB
+    return Run(durability["examined"], durability["validity"], after, cpu, peak)
+
+
+def measure(tally: Path, writes: int) -> bool:
+    """Prints a row, and returns whether every run met the aims."""
+    seconds = writes // RATE
+    counts, validities, after, cpu, peaks = zip(*(run(tally, seconds) for _ in range(ROUNDS)), strict=True)
+    is_complete = set(counts) == {seconds * RATE}
+    row(
+        f"{counts[0]:,}" if is_complete else median_and_range(counts),
+        ", ".join(sorted(set(validities))),
+        median_and_range(after, 1),
+        median_and_range(cpu, 1),
+        median_and_range(peaks),
+    )
+    return is_complete and set(validities) == {"valid"} and max(peaks) < MAX_MIB
 
 
 def main() -> None:
@@ -58,8 +81,7 @@ def main() -> None:
     parser.add_argument("tally", type=Path, help="the program")
     parser.add_argument("--writes", nargs="+", type=int, default=[100_000, 1_000_000])
     options = parser.parse_args()
-    print("| writes read back | durability | time after the load | Tally's CPU time | Tally's peak memory |")
-    print("|---|---|---|---|---|")
+    head("writes read back", "durability", "time after the load, s", "Tally's CPU time, s", "Tally's peak memory, MiB")
     results = [measure(options.tally.resolve(), writes) for writes in options.writes]
     sys.exit(0 if all(results) else 1)
 

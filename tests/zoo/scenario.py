@@ -11,10 +11,14 @@ import resource
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from statistics import median
 
-from bench import HERE, efficiency_row, head, in_zoo, row, serving
+from bench import HERE, efficiency_row, in_zoo, serving
+from figures import ROUNDS, head, median_and_range, ratio_and_range, row
 
 USERS = 16
 CROWD = 5_000
@@ -80,27 +84,34 @@ def cpu(program: Path, url: str) -> bool:
         f"three steps, {USERS} users, no think time",
         lambda: tally(program, url, USERS, 0, 5).efficiency(),
         lambda: k6(url, USERS, 0, 5).efficiency(),
-        rounds=3,
+        rounds=ROUNDS,
     )
     return ratio >= 8
 
 
-def memory_table(runs: dict[str, Usage]) -> float:
-    """Prints the runs, and returns the peak memory of the last relative to the first."""
-    head(f"{CROWD:,} users that think for 1 to 3 s", "ratio", "peak memory", "requests", "requests per CPU-second")
-    first, *_, last = runs.values()
-    for name, run in runs.items():
-        ratio = run.peak_mib / first.peak_mib
-        row(name, f"**{ratio:.3f}**", f"{run.peak_mib:,.0f} MiB", f"{run.requests:,}", f"{run.efficiency():,.0f}")
-    return last.peak_mib / first.peak_mib
+def memory_table(subjects: dict[str, Callable[[], Usage]]) -> float:
+    """Runs two subjects in turn, prints them, and returns the median peak memory of the second relative to the first."""
+    rounds = [{name: run() for name, run in subjects.items()} for _ in range(ROUNDS)]
+    peaks = {name: [runs[name].peak_mib for runs in rounds] for name in subjects}
+    first, second = subjects
+    head(f"{CROWD:,} users that think for 1 to 3 s", "ratio", "peak memory, MiB", "requests", "requests per CPU-second")
+    for name in subjects:
+        row(
+            name,
+            "" if name == first else ratio_and_range(peaks[name], peaks[first], 3),
+            median_and_range(peaks[name]),
+            median_and_range(runs[name].requests for runs in rounds),
+            median_and_range(runs[name].efficiency() for runs in rounds),
+        )
+    return median(peaks[second]) / median(peaks[first])
 
 
 def memory(program: Path, url: str) -> bool:
-    return memory_table({"k6": k6(url, CROWD, 1, 15), "Tally": tally(program, url, CROWD, 1, 15)}) <= 0.1
+    return memory_table({"k6": partial(k6, url, CROWD, 1, 15), "Tally": partial(tally, program, url, CROWD, 1, 15)}) <= 0.1
 
 
 def flat(program: Path, url: str, seconds: int) -> bool:
-    return memory_table({f"{one} s": tally(program, url, CROWD, 1, one) for one in (seconds, 10 * seconds)}) <= 1.25
+    return memory_table({f"{one} s": partial(tally, program, url, CROWD, 1, one) for one in (seconds, 10 * seconds)}) <= 1.25
 
 
 def main() -> None:

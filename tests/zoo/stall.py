@@ -5,7 +5,7 @@ A tenth of the requests is due during the stall, and waits between 0 and 1 s, so
 waits for responses before it sends more misses that (coordinated omission).
 
 nginx's listen backlog holds only 511 of those connections; the others wait for TCP's retry after 1 s. So this exits with 1
-unless Tally's p99 is between 900 ms and 1 s, give or take 5 %.
+unless Tally's median p99 is between 900 ms and 1 s, give or take 5 %.
 """
 
 import os
@@ -16,8 +16,10 @@ import tempfile
 import threading
 import time
 from pathlib import Path
+from statistics import median
 
-from bench import h2load, head, row, serving, tally
+from bench import h2load, serving, tally
+from figures import ROUNDS, head, median_and_range, ratio_and_range, row
 
 RATE = 1_000
 SECONDS = 10
@@ -45,15 +47,17 @@ def main() -> None:
             "Tally": lambda: tally(work, target, RATE, SECONDS),
             "h2load": lambda: h2load(work, target[0], RATE, SECONDS),
         }
-        head("tool", "ratio to the true p99", "reported p99")
-        p99 = {}
-        for name, run in tools.items():
-            timer = threading.Timer(SECONDS / 2, stall, [worker_of(work / "nginx")])
-            timer.start()
-            p99[name] = run().p99
-            timer.join()
-            row(name, f"**{p99[name] / TRUE_P99:.3f}**", f"{p99[name]:.1f} ms")
-    sys.exit(not 0.95 * TRUE_P99 <= p99["Tally"] <= 1.05 * SYN_RETRY)
+        p99: dict[str, list[float]] = {name: [] for name in tools}
+        for _ in range(ROUNDS):
+            for name, run in tools.items():
+                timer = threading.Timer(SECONDS / 2, stall, [worker_of(work / "nginx")])
+                timer.start()
+                p99[name].append(run().p99)
+                timer.join()
+    head("tool", "ratio to the true p99", "reported p99, ms")
+    for name, reported in p99.items():
+        row(name, ratio_and_range(reported, [TRUE_P99] * ROUNDS, 3), median_and_range(reported, 1))
+    sys.exit(not 0.95 * TRUE_P99 <= median(p99["Tally"]) <= 1.05 * SYN_RETRY)
 
 
 if __name__ == "__main__":
