@@ -16,16 +16,16 @@ topics=(
   'builds 55 tests/builds "$CARGO_TARGET_DIR"'
   'workloads 9 cargo bench workloads'
   'k6 5 tests/zoo/bench.py k6 "$TALLY"'
-  'h2load 5 tests/zoo/bench.py h2load "$TALLY"'
+  'h2load 3 tests/zoo/bench.py h2load "$TALLY"'
   'rates 1 tests/zoo/rates.py cost "$TALLY"'
   'scheduling 1 tests/zoo/rates.py scheduling "$TALLY" --rounds 3 --seconds 3'
   'stall 1 tests/zoo/stall.py "$TALLY"'
   'wrk 2 tests/zoo/bench.py wrk "$TALLY" --rounds 5'
-  'http2 2 tests/zoo/bench.py http2 "$TALLY"'
-  'protocols 1 tests/zoo/protocols.py "$TALLY" --runs 5'
+  'http2 1 tests/zoo/bench.py http2 "$TALLY" --rounds 5'
+  'protocols 2 tests/zoo/protocols.py "$TALLY" --runs 5'
   'scenario-cpu 1 tests/zoo/scenario.py cpu "$TALLY"'
-  'scenario-memory 1 tests/zoo/scenario.py memory "$TALLY"'
-  'soak 1 tests/zoo/scenario.py flat "$TALLY"'
+  'scenario-memory 2 tests/zoo/scenario.py memory "$TALLY"'
+  'soak 3 tests/zoo/scenario.py flat "$TALLY"'
   'long-runs 22 tests/benchmarks/soak.py "$TALLY"'
   'killed-run 2 tests/benchmarks/killed_soak.py "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
@@ -35,9 +35,9 @@ topics=(
   'failover 5 tests/benchmarks/failover.py "$TALLY"'
   'checkers 1 tests/zoo/checkers.py "$TALLY"'
   'disk 1 tests/service/crash-states --cost "$TALLY"'
-  'read-back 3 tests/zoo/read_back.py "$TALLY"'
+  'read-back 3 tests/zoo/read_back.py "$TALLY" --writes 30000 300000'
   'rehearsal 1 tests/benchmarks/rehearsal.py "$TALLY" 3'
-  'functions 3 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'
+  'functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'
   'http-functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions --http'
   'idle 1 tests/benchmarks/idle.py "$TALLY"'
   'reaction 2 cargo bench reaction'
@@ -47,6 +47,7 @@ topics=(
   'agreement 2 cargo bench --features peer --bench platform agreement'
   'simulation 3 tests/simulation.py local "$TALLY"'
   'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
+  'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
   'kubernetes 115 "$TALLY" evaluate --target kind --out reports/results'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
@@ -97,7 +98,7 @@ for topic in "${topics[@]}"; do
   [ "$name" != builds ] || rm -rf "$target/benchmarks/build"
   status=0
   CARGO_TARGET_DIR=$target/benchmarks/build TALLY_RUNS_DIR=$kept/runs bash -c "$command" | tee "$work/output" || status=$?
-  if [ "$name" = kubernetes ] || [ "$name" = control-plane ]; then
+  if [ "$name" = kubernetes ] || [ "$name" = control-plane ] || [ "$name" = port-forward ]; then
     # An idle cluster would take CPU time from the topics that follow.
     "$TALLY" down --target kind --delete-cluster || true
     # The table is the report's summary. Exit code 3 is an invalid trial, which the report leaves out.
