@@ -1,4 +1,6 @@
 //! The six steps of every fault, as in CockroachDB's failure-injection library.
+//!
+//! The steps are: set up, inject, confirm the effect, recover, confirm the recovery, and clean up.
 
 use tally_history::{Aftermath, Effect, FaultScope};
 

@@ -74,7 +74,9 @@ pub(crate) fn annotate(record: &mut FaultRecord, selector: &Selector, nodes: &[V
     let Some(role) = &selector.node_role else { return };
     record.role = role.clone();
     let (holders, _) = partition_by_role(selector, role, nodes);
-    if let (Some(effect), [_, _, ..]) = (&mut record.effective, &holders[..]) {
+    if holders.len() > 1
+        && let Some(effect) = &mut record.effective
+    {
         effect.evidence += &format!(
             "; {} nodes had the role `{role}`: {}",
             holders.len(),

@@ -53,7 +53,7 @@ pub struct FaultSpec {
 }
 
 impl FaultSpec {
-    /// Whether this is its name in the file, without the number of the occurrence.
+    /// Whether this is an occurrence of the fault `name` of the experiment file, as `crash#2` is of `crash`.
     pub fn is_of(&self, name: &str) -> bool {
         self.name.split('#').next() == Some(name)
     }
@@ -70,7 +70,7 @@ impl FaultSpec {
     /// Whether it may begin while the faults `active` have not ended.
     ///
     /// # Errors
-    /// If one of them is of its schedule: both together could be more than the system has to tolerate.
+    /// If an active fault belongs to the same schedule: both together could be more than the system has to tolerate.
     pub fn may_begin<'a>(&self, mut active: impl Iterator<Item = &'a Self>) -> Result<(), FaultError> {
         match active.find(|other| self.schedule.is_some() && other.schedule == self.schedule) {
             Some(other) => Err(FaultError(format!(
@@ -119,12 +119,12 @@ pub fn run_faults(
                 let allowed = spec.may_begin(active.map(|(index, _)| &faults[*index]));
                 let rendezvous = Rendezvous(Arc::clone(&barrier));
                 let run = move || {
-                    let record = run_one(spec, capabilities, cx, allowed, rendezvous, &|| {
-                        let mut all = faults.iter().zip(is_over);
-                        all.all(|(other, is_over)| {
+                    let are_earlier_over = || {
+                        faults.iter().zip(is_over).all(|(other, is_over)| {
                             other.start >= spec.start || is_over.load(Ordering::Acquire)
                         })
-                    });
+                    };
+                    let record = run_one(spec, capabilities, cx, allowed, rendezvous, &are_earlier_over);
                     is_over[index].store(true, Ordering::Release);
                     on_record(&record);
                     record
@@ -139,6 +139,7 @@ pub fn run_faults(
 }
 
 /// Chooses the victims of one fault and runs it. A fault that cannot begin still gets a record, which says why.
+/// `allowed` is the result of [`FaultSpec::may_begin`].
 fn run_one(
     spec: &FaultSpec,
     capabilities: &Capabilities<'_>,
@@ -151,6 +152,7 @@ fn run_one(
     let mut rendezvous = Some(rendezvous);
     let mut nodes = Vec::new();
     match &capabilities.nodes {
+        // The fault is aimed at the next holder of a role, such as the leader that is about to be elected.
         Some(source) if spec.selector.successor_within.is_some() => {
             // Passes the barrier now, so that simultaneous faults do not wait for the successor too.
             drop(rendezvous.take());

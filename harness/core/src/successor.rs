@@ -1,4 +1,6 @@
-//! Holds a fault back until a node takes up its role.
+//! Delays a fault until a new node has taken up the role that the fault is aimed at.
+//!
+//! For example, one fault kills the leader, and a second waits for the election and then kills the *successor*.
 
 use tally_history::Victim;
 

@@ -1,6 +1,11 @@
 //! An index of a trial, from which every metric of every window is computed.
 //!
 //! Memory does not grow with the number of requests: each takes 56 bytes of a temporary file.
+//!
+//! Each request becomes a compact *row*. Requests with the same endpoint, node, status and cause of failure share a
+//! *class*, which the row refers to by index. A request is *due* when the schedule says to send it, and its *arrival*
+//! is when its successful response is complete. A fault's *impact window* has the due times of the requests that the
+//! fault can have harmed.
 
 mod checks;
 mod classes;
@@ -19,14 +24,14 @@ pub use distribution::Distribution;
 
 use hdrhistogram::Histogram;
 
-use self::classes::Classes;
+use self::classes::{ClassMatch, Classes};
 use self::rows::Rows;
 use crate::carriers::{CARRIERS, Carriers};
 use crate::cluster::RolePeriod;
 use crate::error::Result;
 use crate::frame::Tail;
 use crate::history::{Line, read_history};
-use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_one, of_shutdowns};
+use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_shutdowns, of_single_value};
 use crate::op::{Cause, Outcome, RequestRecord};
 use crate::plugin::{Measurements, Plugin};
 use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
@@ -125,7 +130,7 @@ impl Analysis {
         let row = match line {
             Line::Request(record) => {
                 self.is_synchronous = true;
-                let class = self.classes.of(record);
+                let class = self.classes.classify(record);
                 let at = self.caught_at(record).unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 Some(Row::of(record, class).move_to(at))
@@ -150,7 +155,7 @@ impl Analysis {
         }
 
         self.faults.iter().rev().find_map(|fault| {
-            let strike = window::of_fault(fault).from;
+            let fault_start = window::of_fault(fault).from;
             let harmful = if is_stream {
                 fault.excused()?
             } else {
@@ -158,7 +163,7 @@ impl Analysis {
             };
             let is_explained_by_fault =
                 done.outcome == Outcome::Ok || end <= harmful.to || done.cause == Some(Cause::Timeout);
-            (after_first_second.contains(&strike) && is_explained_by_fault).then_some(strike)
+            (after_first_second.contains(&fault_start) && is_explained_by_fault).then_some(fault_start)
         })
     }
 
@@ -170,19 +175,19 @@ impl Analysis {
 
     /// The time in which the load ran. If its end is not stated, it is when the next request would have been due, or the last
     /// success if that is later.
-    fn load(&self) -> Window {
+    fn load_window(&self) -> Window {
         let spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
         let next_due = self.rows.last_due.saturating_add(spacing.max(1));
         let estimate = next_due.max(self.last_arrival.map_or(0, |at| at.saturating_add(1)));
         // Fixed numbers of iterations may be done before their time is up.
-        let is_fixed = self.users.end > 0
+        let has_fixed_iterations = self.users.end > 0
             && self
                 .classes
                 .contract
                 .loads
                 .iter()
                 .all(|load| load.iterations.is_some());
-        let iterations_end = if is_fixed {
+        let iterations_end = if has_fixed_iterations {
             estimate.max(self.users.end)
         } else {
             u64::MAX
@@ -197,7 +202,7 @@ impl Analysis {
     /// them while the load ran.
     fn scan_with_arrivals(&self, spans: &[Window], mut each: impl FnMut(&Row, bool, bool)) {
         let spans = window::merged(spans.iter().copied());
-        let load = self.load();
+        let load = self.load_window();
         let is_inside = |at| {
             let next = spans.partition_point(|span| span.to <= at);
             spans.get(next).is_some_and(|span| span.contains(at))
@@ -298,15 +303,16 @@ impl Analysis {
         let mut completed = 0;
 
         self.scan_with_arrivals(&spans, |row, is_due, has_arrived| {
-            completed += u64::from(has_arrived && selected[row.class as usize] == Some(true));
+            completed += u64::from(has_arrived && selected[row.class as usize] == ClassMatch::Selected);
             if !is_due {
                 return;
             }
-            let Some(has_status) = selected[row.class as usize] else {
+            let class_match = selected[row.class as usize];
+            if class_match == ClassMatch::Excluded {
                 return;
-            };
+            }
             // A request with another status than the selected one still counts in the denominator of shares.
-            if !has_status {
+            if class_match == ClassMatch::OtherStatus {
                 window.counts.offered += 1;
                 window.counts.sent += u64::from(row.lag().is_some());
                 return;
@@ -331,8 +337,10 @@ impl Analysis {
         window.too_few = window.latency.too_few();
         window.counts.completed = Some(completed);
         let lengths = window::merged(spans.iter().copied()).into_iter();
-        window.length = lengths.map(|span| span.intersect(self.load()).length()).sum();
-        self.classes.count(requests, &mut window);
+        window.length = lengths
+            .map(|span| span.intersect(self.load_window()).length())
+            .sum();
+        self.classes.add_counts(requests, &mut window);
         window.spans = spans;
         for plugin in &self.plugins {
             plugin.extend_window(&mut window, &[&tagged]);
@@ -366,43 +374,46 @@ impl Analysis {
         let spans = &window.spans;
 
         match metric.source() {
-            Source::Requests(of, stored) => function
+            Source::Requests(extract, stored) => function
                 .of_quantiles(stored(window))
-                .or_else(|| function.of_histogram(&self.times(selection, spans, of))),
-            Source::Iterations(Form::Counter) => of_one(
-                self.of_users(selection, Function::Count, metric, spans)?,
+                .or_else(|| function.of_histogram(&self.times(selection, spans, extract))),
+            Source::Iterations(Form::Counter) => of_single_value(
+                self.sampled_number(selection, Function::Count, metric, spans)?,
                 function,
                 window,
             ),
             Source::Iterations(_) | Source::Custom(_) | Source::Sampled => {
-                self.of_users(selection, function, metric, spans)
+                self.sampled_number(selection, function, metric, spans)
             }
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
-            Source::Faults(of) => of_faults(&self.fault_times(selection), of, function, fault?),
-            Source::Failovers(of) => of_failovers(&self.failovers(selection), of, function, fault?),
-            Source::Shutdowns(of) => of_one(of_shutdowns(&self.faults, of, fault?)?, function, window),
-            Source::Bytes(of) => {
+            Source::Faults(extract) => of_faults(&self.fault_times(selection), extract, function, fault?),
+            Source::Failovers(extract) => of_failovers(&self.failovers(selection), extract, function, fault?),
+            Source::Shutdowns(extract) => {
+                of_single_value(of_shutdowns(&self.faults, extract, fault?)?, function, window)
+            }
+            Source::Bytes(extract) => {
                 let inside = self
                     .samples
                     .iter()
                     .filter(|sample| Window::any_contains(spans, sample.at));
-                function.of_values(inside.filter_map(of).collect())
+                function.of_values(inside.filter_map(extract).collect())
             }
             Source::Reactions(_) | Source::Plugin(Form::Times(_) | Form::Bytes | Form::Levels) => {
-                self.of_scaling(function, metric, spans)
+                self.scaling_number(function, metric, spans)
             }
-            Source::Scaling(_) | Source::Plugin(_) => {
-                of_one(self.of_scaling(Function::Value, metric, spans)?, function, window)
-            }
-            _ => of_one(window.value(metric)?, function, window),
+            Source::Scaling(_) | Source::Plugin(_) => of_single_value(
+                self.scaling_number(Function::Value, metric, spans)?,
+                function,
+                window,
+            ),
+            _ => of_single_value(window.value(metric)?, function, window),
         }
     }
 
     /// A metric that the workload or a plug-in provides.
-    fn of_scaling(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
-        let last = (self.rows.count > 0)
-            .then_some(self.rows.last_due)
-            .max(self.last_arrival);
+    fn scaling_number(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
+        let last_due = (self.rows.count > 0).then_some(self.rows.last_due);
+        let last = last_due.max(self.last_arrival);
         let end = last.map_or(0, |last| (last / SECOND + 1).saturating_mul(SECOND));
         match &self.workload {
             Some(workload) if !matches!(metric, Metric::Plugin(_)) => {
@@ -424,12 +435,12 @@ impl Analysis {
         denominator: Metric,
         spans: &[Window],
     ) -> Option<f64> {
-        let both = self.plugins.iter().find_map(|plugin| {
+        let (numerators, denominators) = self.plugins.iter().find_map(|plugin| {
             plugin
                 .request_times(numerator, spans)
                 .zip(plugin.request_times(denominator, spans))
         })?;
-        let pairs = std::iter::zip(both.0, both.1).filter(|(_, denominator)| *denominator > 0);
+        let pairs = std::iter::zip(numerators, denominators).filter(|(_, denominator)| *denominator > 0);
         let ratios =
             histogram_of(pairs.map(|(numerator, denominator)| {
                 (numerator as f64 / denominator as f64 * RATIO_SCALE) as u64
@@ -453,12 +464,17 @@ impl Analysis {
         self.times(Selection::ALL, &[Window::ALWAYS], Row::lag)
     }
 
-    fn times(&self, selection: &Selection, spans: &[Window], of: fn(&Row) -> Option<u64>) -> Histogram<u64> {
+    fn times(
+        &self,
+        selection: &Selection,
+        spans: &[Window],
+        extract: fn(&Row) -> Option<u64>,
+    ) -> Histogram<u64> {
         let selected = self.classes.select(selection);
         let mut times = histogram();
         self.rows.scan(spans, |row| {
-            if selected[row.class as usize] == Some(true) {
-                record_if_known(&mut times, of(row));
+            if selected[row.class as usize] == ClassMatch::Selected {
+                record_if_known(&mut times, extract(row));
             }
         });
         times
@@ -502,25 +518,23 @@ impl Analysis {
     fn impact(&self, fault: &FaultRecord) -> Window {
         let mut window = window::of_fault(fault);
         // A fault whose end is unconfirmed may have lasted longer than planned, and explains any later error.
-        let is_open = fault.requested.is_some() && fault.healed.is_none() && fault.problem.is_some();
-        if is_open && self.classes.contract.has_coverage {
+        let has_unconfirmed_end =
+            fault.requested.is_some() && fault.healed.is_none() && fault.problem.is_some();
+        if has_unconfirmed_end && self.classes.contract.has_coverage {
             window.to = window.to.max(self.rows.last_due.saturating_add(1));
         }
-        if self.is_synchronous {
-            let from = window.from.saturating_sub(SECOND);
-            let mut recent = Vec::new();
-            self.rows.scan(
-                &[Window {
-                    from,
-                    to: window.from,
-                }],
-                |row| recent.push(*row),
-            );
-            recent.sort_unstable_by_key(|row| row.intended);
-            with_requests_in_flight(window, &recent)
-        } else {
-            window
+        if !self.is_synchronous {
+            return window;
         }
+
+        let preceding_second = Window {
+            from: window.from.saturating_sub(SECOND),
+            to: window.from,
+        };
+        let mut recent = Vec::new();
+        self.rows.scan(&[preceding_second], |row| recent.push(*row));
+        recent.sort_unstable_by_key(|row| row.intended);
+        with_requests_in_flight(window, &recent)
     }
 }
 

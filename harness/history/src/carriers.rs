@@ -1,4 +1,7 @@
-//! What carried each load of a trial. The history does not show a request's connection or its row.
+//! How many connections, and how many rows of its data table, each load of a trial used.
+//!
+//! These *carriers* are stored separately, because the history does not show the connection or the table row of a
+//! request.
 
 use serde::{Deserialize, Serialize};
 

@@ -24,7 +24,7 @@ pub(crate) fn is_data(name: &OsStr) -> bool {
 pub struct DataAccess(Vec<PathBuf>);
 
 impl DataAccess {
-    /// Opens the way to `data` through its run folder and, in a comparison, the folder of that.
+    /// Lets other users pass through the run folder that contains `data` and, in a comparison, the comparison's folder.
     ///
     /// # Errors
     /// If the mode of a folder cannot be changed.
@@ -92,14 +92,14 @@ pub fn remove_data(data: &Path) -> Result<()> {
     if !data.exists() || std::fs::remove_dir_all(data).is_ok() {
         return Ok(());
     }
-    let mut open = vec![data.to_owned()];
-    while let Some(directory) = open.pop() {
+    let mut unvisited = vec![data.to_owned()];
+    while let Some(directory) = unvisited.pop() {
         // Reported below if it matters.
         let _not_ours = set_mode(&directory, PRIVATE_DIRECTORY);
         let entries = std::fs::read_dir(&directory).into_iter().flatten().flatten();
         // Symbolic links are not followed.
-        let below = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        open.extend(below.map(|entry| entry.path()));
+        let subdirectories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        unvisited.extend(subdirectories.map(|entry| entry.path()));
     }
     std::fs::remove_dir_all(data).map_err(HistoryError::io("remove", data))
 }

@@ -131,7 +131,7 @@ impl CheckResult {
     /// Turns *valid* into *cannot tell* if a required situation never occurred.
     pub fn require_coverage(&mut self) {
         let mut situations = self.coverage.iter();
-        let missing = situations.find_map(|one| Some((&one.situation, one.remedy.clone()?)));
+        let missing = situations.find_map(|coverage| Some((&coverage.situation, coverage.remedy.clone()?)));
         if let (Validity::Valid, Some((situation, remedy))) = (self.validity, missing) {
             let cause = format!(
                 "`{}` was not tested, because there were no {situation}",
@@ -144,7 +144,11 @@ impl CheckResult {
 
     /// The end of a sentence: `; reads after the fault: 12`, or nothing.
     pub fn coverage_in_words(&self) -> String {
-        let parts: Vec<_> = self.coverage.iter().map(|one| format!("; {one}")).collect();
+        let parts: Vec<_> = self
+            .coverage
+            .iter()
+            .map(|coverage| format!("; {coverage}"))
+            .collect();
         parts.concat()
     }
 

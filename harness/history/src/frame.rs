@@ -99,6 +99,7 @@ impl FrameWriter {
             self.lines.extend_from_slice(&masked);
         }
         self.lines.push(b'\n');
+        // A huge line gets a frame of its own, so that the earlier lines cannot push it over the limit.
         if self.lines.len() > FRAME_LIMIT / 2 && line_start > 0 {
             let line = self.lines.split_off(line_start);
             self.flush()?;

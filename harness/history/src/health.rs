@@ -18,7 +18,7 @@ pub use timeline::Timeline;
 
 use std::cmp::Reverse;
 
-use self::outage::{Bad, Outage, Quiet, Stretch};
+use self::outage::{Outage, Quiet, Stretch, Symptom};
 use self::standard::{Standard, baseline};
 use self::timeline::{Lane, Slot};
 use crate::record::{Effect, FaultRecord};
@@ -29,7 +29,7 @@ const MAX_NOISE_DURATION: u64 = 250_000_000;
 /// How long a service has to be watched before its state counts as lasting.
 pub const SETTLING: u64 = 2_000_000_000;
 /// The time to recover lasts until both of these have stopped. Only failures can keep a trial from passing.
-const SYMPTOMS: &[Bad] = &[Bad::Failed, Bad::FailedOrSlow];
+const SYMPTOMS: &[Symptom] = &[Symptom::Failed, Symptom::FailedOrSlow];
 
 /// A fault and the time until the next one.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +44,7 @@ struct Episode {
     /// When the service must have recovered; `u64::MAX` if there is no limit.
     deadline: u64,
     /// When the first fault after this one's end begins; `u64::MAX` if none does.
-    next: u64,
+    next_fault_at: u64,
     /// Whether it restarted a process.
     is_restart: bool,
     /// Whether an outage after it may be an election or a start-up, which ends by itself.
@@ -87,7 +87,7 @@ pub struct Unrecovered {
     pub has_ended: bool,
 }
 
-/// What a lane or a load did in an episode.
+/// The outage and recovery of a lane or a load in one episode.
 #[derive(Clone, Copy, Debug, Default)]
 struct Course {
     outage: Option<Outage>,
@@ -102,8 +102,8 @@ struct Course {
 }
 
 impl Course {
-    /// The later outage of the two, which has ended only if both have.
-    fn and(self, other: Self) -> Self {
+    /// Combines two courses of one episode. The outage lasts as long as the later one, and has ended only if both have.
+    fn merge(self, other: Self) -> Self {
         match (self.outage, other.outage) {
             (_, None) => self,
             (None, _) => other,
@@ -121,7 +121,8 @@ impl Course {
         }
     }
 
-    /// An outage that the next fault interrupts ends when the service has recovered from that one, unless it took a restart.
+    /// Continues an outage that was still going on when the next fault began. It ends with the recovery from that fault,
+    /// unless that fault restarted the service (`is_restarted`) and the restart may be what ended the outage.
     fn followed_by(mut self, next: Self, episode: &Episode, is_restarted: bool) -> Self {
         if self.recovered.is_some() {
             return self;
@@ -140,6 +141,7 @@ impl Course {
         self
     }
 
+    /// Stores this course in `fault`, under the `name` of its load or step.
     fn record(self, name: String, fault: &mut FaultRecord) {
         if let Some(outage) = self.outage {
             fault
@@ -167,28 +169,31 @@ struct JudgedLane<'a> {
 
 impl JudgedLane<'_> {
     /// Its course in each of `episodes`, which are sorted. `load` is the lane of the whole load.
-    fn courses(&self, load: &Self, episodes: &[Episode], symptoms: &[Bad]) -> Vec<Course> {
+    fn courses(&self, load: &Self, episodes: &[Episode], symptoms: &[Symptom]) -> Vec<Course> {
         let mut courses = vec![Course::default(); episodes.len()];
         // Backwards, because an outage that the next fault interrupts depends on the course of that fault.
         for (index, episode) in episodes.iter().enumerate().rev() {
-            let own = symptoms
+            let lane_course = symptoms
                 .iter()
-                .map(|bad| self.course(load, episode, *bad))
-                .reduce(Course::and);
-            let next = episodes.partition_point(|other| other.begin < episode.next);
+                .map(|symptom| self.course(load, episode, *symptom))
+                .reduce(Course::merge);
+            let next = episodes.partition_point(|other| other.begin < episode.next_fault_at);
             let is_restarted =
                 episode.deadline != u64::MAX && episodes.get(next).is_some_and(|next| next.is_restart);
             let later = courses.get(next).copied().unwrap_or_default();
-            courses[index] = own.unwrap_or_default().followed_by(later, episode, is_restarted);
+            courses[index] = lane_course
+                .unwrap_or_default()
+                .followed_by(later, episode, is_restarted);
         }
         courses
     }
 
-    fn course(&self, load: &Self, episode: &Episode, bad: Bad) -> Course {
+    /// The lane's course in one episode, without regard to later ones. `load` is the lane of the whole load.
+    fn course(&self, load: &Self, episode: &Episode, symptom: Symptom) -> Course {
         let lane_stretch = Stretch::new(self.slots, self.standard, episode);
         let load_stretch = Stretch::new(load.slots, load.standard, episode);
         let observed_until = load_stretch.last_sent();
-        let failures = lane_stretch.outage(bad, observed_until);
+        let failures = lane_stretch.outage(symptom, observed_until);
         let Some(outage) = lane_stretch.without_acknowledgement(failures).or(failures) else {
             return Course {
                 recovered: lane_stretch.first_success(episode.begin),
@@ -202,12 +207,12 @@ impl JudgedLane<'_> {
         // that it does succeed again.
         let succeeds_again =
             self.is_optional || self.slots.iter().any(|slot| slot.last_served >= after_outage);
-        if matches!(self.lane, Lane::Step(_))
-            && succeeds_again
-            && (recovered.is_some()
-                || load_stretch
-                    .outage(bad, observed_until)
-                    .is_some_and(|load_outage| outage.last <= load_outage.last))
+        let failed_with_load = || {
+            load_stretch
+                .outage(symptom, observed_until)
+                .is_some_and(|load_outage| outage.last <= load_outage.last)
+        };
+        if matches!(self.lane, Lane::Step(_)) && succeeds_again && (recovered.is_some() || failed_with_load())
         {
             recovered = load_stretch.first_success(after_outage);
         }
@@ -225,7 +230,7 @@ impl JudgedLane<'_> {
     }
 
     /// How many of the requests that were sent in `window` failed, and how many succeeded.
-    fn count(&self, window: Window) -> (u64, u64) {
+    fn failed_and_served(&self, window: Window) -> (u64, u64) {
         let slots = self.slots.iter().filter(|slot| window.contains(slot.first_sent));
         slots.fold((0, 0), |(failed, served), slot| {
             (
@@ -244,13 +249,14 @@ impl JudgedLane<'_> {
         self.slots.iter().all(|slot| slot.last_failed < since)
     }
 
-    /// The course of a step by its own successes. One that its load's outage kept from being reached has not recovered either.
-    fn as_step(&self, own: Course, load: Course, episode: &Episode) -> Course {
-        let rest = Episode {
-            next: u64::MAX,
+    /// The course of a step, whose recovery is dated by the step's own successes. A step that sent nothing in the second
+    /// half of its load's outage was not being reached, and so shares that outage.
+    fn as_step(&self, lane_course: Course, load: Course, episode: &Episode) -> Course {
+        let until_trial_end = Episode {
+            next_fault_at: u64::MAX,
             ..*episode
         };
-        let stretch = Stretch::new(self.slots, self.standard, &rest);
+        let stretch = Stretch::new(self.slots, self.standard, &until_trial_end);
         let unreached = load.outage.filter(|outage| {
             let second_half = episode.begin.midpoint(outage.last)..=outage.last;
             !stretch
@@ -258,18 +264,20 @@ impl JudgedLane<'_> {
                 .iter()
                 .any(|slot| second_half.contains(&slot.first_sent))
         });
-        let Some(last) = [own.outage, unreached]
+        let Some(last) = [lane_course.outage, unreached]
             .into_iter()
             .flatten()
             .map(|outage| outage.last)
             .max()
         else {
-            return own;
+            return lane_course;
         };
         Course {
-            outage: own.outage.or(unreached),
-            recovered: own.recovered.and(stretch.first_success(last.saturating_add(1))),
-            ..own
+            outage: lane_course.outage.or(unreached),
+            recovered: lane_course
+                .recovered
+                .and(stretch.first_success(last.saturating_add(1))),
+            ..lane_course
         }
     }
 }
@@ -290,13 +298,13 @@ impl Timeline {
                 let whole = courses
                     .iter()
                     .map(|lane| lane[index])
-                    .fold(courses[0][index], Course::and);
+                    .fold(courses[0][index], Course::merge);
                 whole.record(self.name(load, Lane::Whole), fault);
                 by_episode[index].push((load, whole));
 
-                for (step, own) in lanes.iter().zip(&courses) {
+                for (step, lane_course) in lanes.iter().zip(&courses) {
                     if matches!(step.lane, Lane::Step(_)) {
-                        step.as_step(own[index], whole, episode)
+                        step.as_step(lane_course[index], whole, episode)
                             .record(self.name(load, step.lane), fault);
                     }
                 }
@@ -333,18 +341,18 @@ impl Timeline {
     /// The end of the last outage of any load; without one, the first success.
     fn recovery(&self, loads: &[(u16, Course)]) -> Option<Effect> {
         let outages = loads.iter().filter(|(_, course)| course.outage.is_some());
-        Some(
-            match outages.max_by_key(|(_, course)| course.recovered.unwrap_or(u64::MAX)) {
-                Some((load, course)) => Effect {
-                    at: course.recovered?,
-                    evidence: match self.name(*load, Lane::Whole).as_str() {
-                        "" => "the end of the last outage".to_owned(),
-                        name => format!("the end of the last outage of the load `{name}`"),
-                    },
-                },
-                None => Effect::no_outage(loads.iter().filter_map(|(_, course)| course.recovered).min()?),
+        let Some((load, course)) = outages.max_by_key(|(_, course)| course.recovered.unwrap_or(u64::MAX))
+        else {
+            let first_success = loads.iter().filter_map(|(_, course)| course.recovered).min()?;
+            return Some(Effect::no_outage(first_success));
+        };
+        Some(Effect {
+            at: course.recovered?,
+            evidence: match self.name(*load, Lane::Whole).as_str() {
+                "" => "the end of the last outage".to_owned(),
+                name => format!("the end of the last outage of the load `{name}`"),
             },
-        )
+        })
     }
 
     /// The worst outage that keeps the trial from passing. Slow successes and errors that the file allows do not count.
@@ -354,18 +362,16 @@ impl Timeline {
 
         for (load, mut lanes) in self.lanes(faults) {
             for JudgedLane { standard, .. } in &mut lanes {
-                standard.budget = standard.budget.map(|share| share.max(standard.stated));
+                standard.budget = standard.budget.map(|share| share.max(standard.stated_budget));
             }
+            let whole_load = &lanes[0];
             for lane in &lanes {
-                for (episode, course) in
-                    episodes
-                        .iter()
-                        .zip(lane.courses(&lanes[0], &episodes, &[Bad::Failed]))
-                {
+                let courses = lane.courses(whole_load, &episodes, &[Symptom::Failed]);
+                for (episode, course) in episodes.iter().zip(courses) {
                     let Some(lapse) = self.lapse(lane, episode, course) else {
                         continue;
                     };
-                    let (failed, served) = lane.count(Window {
+                    let (failed, served) = lane.failed_and_served(Window {
                         from: episode.end,
                         to: episode.end + course.lasted + 1,
                     });
@@ -387,7 +393,7 @@ impl Timeline {
         }
         found
             .into_iter()
-            .min_by_key(|one| Reverse((one.lapse, one.lasted)))
+            .min_by_key(|unrecovered| Reverse((unrecovered.lapse, unrecovered.lasted)))
     }
 
     /// Why the outage in `course` keeps the trial from passing; none if it does not.
@@ -405,7 +411,7 @@ impl Timeline {
             let must_show_recovery =
                 episode.planned_end < load_end || (self.has_overtime() && episode.deadline != u64::MAX);
             // The overtime begins when the last request has ended, which a long timeout can delay beyond the deadline.
-            let is_seen_late = episode.next == u64::MAX
+            let is_seen_late = episode.next_fault_at == u64::MAX
                 && course.lasted > 0
                 && course.recovered > Some(episode.deadline.max(load_end));
             let is_unobserved = must_show_recovery && (course.recovered.is_none() || is_seen_late);
@@ -416,8 +422,8 @@ impl Timeline {
             .slots
             .iter()
             .filter(|slot| slot.end > episode.deadline && slot.first_sent <= outage.last);
-        let is_proven =
-            outage.proven > Some(episode.deadline) && slots_after_deadline.any(|slot| slot.has_proof);
+        let is_proven = outage.proven > Some(episode.deadline)
+            && slots_after_deadline.any(|slot| slot.has_service_failure);
         Some(if is_proven {
             Lapse::Proven
         } else {
@@ -429,7 +435,7 @@ impl Timeline {
     pub fn measured_budgets(&self, faults: &[FaultRecord]) -> Vec<(String, f64)> {
         let standards = self.lanes(faults).map(|(load, lanes)| (load, lanes[0].standard));
         standards
-            .filter(|(_, standard)| standard.routine_errors > 0.0 && standard.stated == 0.0)
+            .filter(|(_, standard)| standard.baseline_error_share > 0.0 && standard.stated_budget == 0.0)
             .map(|(load, standard)| (self.name(load, Lane::Whole), standard.budget.strict))
             .collect()
     }
@@ -482,7 +488,7 @@ impl Timeline {
                 end,
                 planned_end: end_of(&planned, span.from),
                 deadline: end.saturating_add(self.promises.recovery.unwrap_or(u64::MAX)),
-                next: begins
+                next_fault_at: begins
                     .find(|at| *at > span.from && *at >= span.to)
                     .unwrap_or(u64::MAX),
             }
@@ -500,45 +506,53 @@ impl Timeline {
         let clients_move = !self.contract.shards.is_empty()
             || faults.iter().any(|fault| !fault.aftermath.retired.is_empty());
 
-        self.loads.iter().filter_map(move |(&load, lanes)| {
-            let promises = self.promises.of_load(load);
-            // If a node turns everything away, only some role serves, and a fault may move that role.
-            let has_roles = lanes.iter().any(|(lane, slots)| {
-                matches!(lane, Lane::Node(_))
-                    && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
-            });
-
-            let mut judged: Vec<JudgedLane<'_>> = Vec::new();
-            for (&lane, slots) in lanes
-                .iter()
-                .filter(|(_, slots)| slots.iter().any(|slot| slot.served > 0))
-            {
-                let mut standard = Standard::of(slots, before_faults, promises);
-                match lane {
-                    Lane::Whole => {
-                        standard.budget = standard
-                            .budget
-                            .map(|share| share.min(promises.error_budget.unwrap_or(1.0)));
-                    }
-                    Lane::Node(_) if clients_move || has_roles => continue,
-                    // All nodes get the same requests, and the whole load is the larger sample.
-                    Lane::Node(_) if standard.routine_errors <= judged[0].standard.routine_errors => {
-                        standard.budget = judged[0].standard.budget;
-                    }
-                    Lane::Node(_) | Lane::Step(_) => {}
-                }
-                let contract = self.contract.loads.get(usize::from(load));
-                let is_optional = matches!(lane, Lane::Step(step)
-                    if contract.is_some_and(|load| load.optional_steps.contains(&step)));
-                judged.push(JudgedLane {
-                    lane,
-                    slots,
-                    standard,
-                    is_optional,
-                });
-            }
+        self.loads.keys().filter_map(move |&load| {
+            let judged = self.lanes_of_load(load, before_faults, clients_move);
             (!judged.is_empty()).then_some((load, judged))
         })
+    }
+
+    /// The lanes of one load with their thresholds, the whole load first. If `clients_move` between nodes, because of
+    /// shards or a removed node, no node is judged on its own.
+    fn lanes_of_load(&self, load: u16, before_faults: Window, clients_move: bool) -> Vec<JudgedLane<'_>> {
+        let lanes = &self.loads[&load];
+        let promises = self.promises.of_load(load);
+        // If a node served nothing before the faults, only the holders of some role serve, and a fault may move that role.
+        let has_roles = lanes.iter().any(|(lane, slots)| {
+            matches!(lane, Lane::Node(_))
+                && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
+        });
+
+        let mut judged: Vec<JudgedLane<'_>> = Vec::new();
+        for (&lane, slots) in lanes
+            .iter()
+            .filter(|(_, slots)| slots.iter().any(|slot| slot.served > 0))
+        {
+            let mut standard = Standard::from_baseline(slots, before_faults, promises);
+            match lane {
+                Lane::Whole => {
+                    standard.budget = standard
+                        .budget
+                        .map(|share| share.min(promises.error_budget.unwrap_or(1.0)));
+                }
+                Lane::Node(_) if clients_move || has_roles => continue,
+                // All nodes get the same requests, and the whole load is the larger sample.
+                Lane::Node(_) if standard.baseline_error_share <= judged[0].standard.baseline_error_share => {
+                    standard.budget = judged[0].standard.budget;
+                }
+                Lane::Node(_) | Lane::Step(_) => {}
+            }
+            let contract = self.contract.loads.get(usize::from(load));
+            let is_optional = matches!(lane, Lane::Step(step)
+                if contract.is_some_and(|load| load.optional_steps.contains(&step)));
+            judged.push(JudgedLane {
+                lane,
+                slots,
+                standard,
+                is_optional,
+            });
+        }
+        judged
     }
 
     /// `LOAD` or `LOAD.STEP`, as expectations select them.

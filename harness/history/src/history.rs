@@ -29,7 +29,8 @@ pub enum Line<'a> {
 }
 
 impl<'a> Line<'a> {
-    /// The same line, but a request of the overtime as one of the load. It changes the service's data like any other.
+    /// Turns a request of the overtime, which is sent after the load to see an outage end, into an ordinary request,
+    /// since it changes the service's data like any other. Other lines stay as they are.
     pub const fn with_overtime(self) -> Self {
         match self {
             Self::Extra(ExtraRequest {
@@ -74,6 +75,7 @@ pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(L
                 continue;
             }
 
+            // The kind is the first quoted string. A line without one goes to `parse_line`, which reports the damage.
             let kind = text.split(|byte| *byte == b'"').nth(1).unwrap_or_default();
             let kind = std::str::from_utf8(kind).unwrap_or_default();
             if matches!(kind, "asked" | "kept" | "extra" | "") {

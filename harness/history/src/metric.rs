@@ -11,7 +11,7 @@ mod number;
 pub use custom::Custom;
 pub use function::Function;
 pub use gate::Gate;
-pub(crate) use number::{of_failovers, of_faults, of_one, of_shutdowns};
+pub(crate) use number::{of_failovers, of_faults, of_shutdowns, of_single_value};
 
 use std::sync::{Mutex, PoisonError};
 
@@ -287,19 +287,19 @@ const OTHER_NAMES: &[(&str, &str)] = &[
 
 /// Names that users may try but that are not among `metrics`, each with what to use instead.
 pub fn other_names(metrics: &[Metric]) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let of_plugins = metrics.iter().flat_map(|metric| metric.def().other_names);
-    OTHER_NAMES.iter().chain(of_plugins).copied()
+    let from_plugins = metrics.iter().flat_map(|metric| metric.def().other_names);
+    OTHER_NAMES.iter().chain(from_plugins).copied()
 }
 
 /// The metrics of plug-ins that [`Metric::all`] has been given. Only deserialization, which takes no arguments, looks here.
-static OF_PLUGINS: Mutex<Vec<Metric>> = Mutex::new(Vec::new());
+static PLUGIN_METRICS: Mutex<Vec<Metric>> = Mutex::new(Vec::new());
 
 impl Metric {
     /// The harness's metrics and those of plug-ins, in the order of the manual. From now on all of them can be deserialized.
-    pub fn all(of_plugins: &[Self]) -> Vec<Self> {
-        let mut known = OF_PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
+    pub fn all(from_plugins: &[Self]) -> Vec<Self> {
+        let mut known = PLUGIN_METRICS.lock().unwrap_or_else(PoisonError::into_inner);
         let mut all = Self::BUILT_IN.to_vec();
-        for metric in of_plugins {
+        for metric in from_plugins {
             let before = all.iter().position(|other| other.name() == metric.def().after);
             all.insert(before.map_or(all.len(), |before| before + 1), *metric);
             if !known.contains(metric) {
@@ -417,10 +417,10 @@ impl<'de> Deserialize<'de> for Metric {
             // Only the experiment file says what its samples are, and expectations are evaluated from that file.
             return Ok(Self::custom(name, Custom::Numbers));
         }
-        let of_plugins = OF_PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
+        let from_plugins = PLUGIN_METRICS.lock().unwrap_or_else(PoisonError::into_inner);
         let found = Self::BUILT_IN
             .iter()
-            .chain(&*of_plugins)
+            .chain(&*from_plugins)
             .find(|metric| metric.name() == name);
         found
             .copied()

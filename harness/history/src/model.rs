@@ -1,4 +1,7 @@
 //! What the history holds about a load with a `model`.
+//!
+//! A model is the data type that the service must behave like, such as a queue or a lock. A consistency checker
+//! compares the recorded inputs and outputs with it.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

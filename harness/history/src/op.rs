@@ -257,6 +257,7 @@ impl Completion {
     /// service that rejects a login, a path or a rate is working.
     pub fn outage(&self) -> Option<Cause> {
         self.cause.filter(|cause| match cause {
+            // The error is a regular result of the model's operation, such as a compare-and-set that did not apply.
             _ if self.output.is_some() => false,
             Cause::Timeout | Cause::Reset | Cause::Refused => true,
             Cause::Status => self.status.is_some_and(Status::suggests_outage),
@@ -266,15 +267,15 @@ impl Completion {
 
     /// The time from due to its first server-sent event, if it had one.
     pub(crate) fn first_event(&self) -> Option<u64> {
-        let sample = |index: usize| {
-            self.samples
-                .iter()
-                .find(|(name, _)| name == STREAM_SAMPLES[index].0)?
-                .1
-                .as_u64()
+        let [(event_count, _), (first_event, _), _] = STREAM_SAMPLES;
+        let sample = |wanted: &str| {
+            let (_, value) = self.samples.iter().find(|(name, _)| name == wanted)?;
+            value.as_u64()
         };
-        // Sample 0 is `stream.events`, and sample 1 is `stream.first_event`.
-        sample(0).filter(|events| *events > 0).and_then(|_| sample(1))
+        if sample(event_count)? == 0 {
+            return None;
+        }
+        sample(first_event)
     }
 
     /// Whether the request certainly had no effect, although a check may expect its status.

@@ -131,7 +131,9 @@ impl RunReader {
         for entry in std::fs::read_dir(&parent).map_err(HistoryError::io("list", &parent))? {
             let entry = entry.map_err(HistoryError::io("list", &parent))?;
             let number = entry.file_name().to_str().and_then(|name| name.parse().ok());
-            if let (Some(number), true) = (number, entry.path().is_dir()) {
+            if let Some(number) = number
+                && entry.path().is_dir()
+            {
                 trials.push(TrialReader {
                     directory: entry.path(),
                     number,

@@ -1,4 +1,4 @@
-//! What an analysis keeps of a request: four times and how it ended.
+//! The compact form in which an analysis keeps a request: its due time, three durations, and how it ended.
 
 use crate::op::{Cause, Outcome, RequestRecord, Timing};
 use crate::window::Window;
@@ -32,7 +32,7 @@ const UNKNOWN: u64 = u64::MAX;
 pub struct Row {
     /// The time that decides its windows: when it was due, unless it was [moved](Row::move_to).
     pub(crate) intended: u64,
-    /// By how much it was moved.
+    /// How much later `intended` is than the real due time.
     moved: u64,
     lag: u64,
     first_byte: u64,
@@ -46,7 +46,7 @@ pub struct Row {
     pub retried: bool,
     /// Free for the plug-in that made the row; 0 in the harness's own.
     pub tag: u8,
-    /// The index of its class; 0 in the rows of plug-ins.
+    /// The index of its class (the requests with the same endpoint, node, status and cause); 0 in the rows of plug-ins.
     pub(crate) class: u32,
     /// Bytes sent and received.
     pub(crate) bytes: [u32; 2],
@@ -228,8 +228,8 @@ pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
     };
     let ended = recent().filter(|row| row.has_response && row.duration < impact.from - row.intended);
     let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
-    let lasted = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));
-    let oldest = recent().find(|row| lasted(row) >= impact.from - row.intended);
+    let time_in_flight = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));
+    let oldest = recent().find(|row| time_in_flight(row) >= impact.from - row.intended);
     Window {
         from: oldest.map_or(impact.from, |row| row.intended),
         ..impact

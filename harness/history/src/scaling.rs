@@ -89,10 +89,13 @@ pub fn reversals(series: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
         let Some(before) = last.replace(value).filter(|before| *before != value) else {
             continue;
         };
+        let grows = value > before;
+        let shrinks = value < before;
         // The direction has changed if the series grew last time and shrinks now, or the reverse.
-        if grew.replace(value > before) == Some(value < before) {
+        if grew == Some(shrinks) {
             times.push(at);
         }
+        grew = Some(grows);
     }
     times
 }

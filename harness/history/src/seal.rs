@@ -31,7 +31,7 @@ pub fn seal(directory: &Path) -> Result<()> {
 /// # Errors
 /// If there are no checksums or a file cannot be read.
 pub fn verify_seal(directory: &Path) -> Result<Vec<PathBuf>> {
-    let text = sums(directory)?;
+    let text = read_checksum_file(directory)?;
     let mut present = Vec::new();
     collect(directory, Path::new(""), &mut present)?;
     let mut wrong = Vec::new();
@@ -65,13 +65,13 @@ pub(crate) fn changed(directory: &Path) -> Result<Vec<PathBuf>> {
 
 /// A text that names the files that changed since the run ended; none if there are none.
 pub fn describe_changes(files: &[PathBuf]) -> Option<String> {
-    const NAMED: usize = 5;
+    const MAX_NAMES_SHOWN: usize = 5;
     let names: Vec<String> = files
         .iter()
-        .take(NAMED)
+        .take(MAX_NAMES_SHOWN)
         .map(|file| file.display().to_string())
         .collect();
-    let more = match files.len().saturating_sub(NAMED) {
+    let more = match files.len().saturating_sub(MAX_NAMES_SHOWN) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -91,14 +91,14 @@ pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
         return seal(directory);
     }
     let line = format!("{}  {name}", checksum(&directory.join(name))?);
-    let text = sums(directory)?;
+    let text = read_checksum_file(directory)?;
     let is_other = |known: &&str| known.split_once("  ").is_none_or(|(_, file)| file != name);
     let mut lines: Vec<&str> = text.lines().filter(is_other).chain([line.as_str()]).collect();
     lines.sort_by_key(|line| line.split_once("  ").map(|(_, file)| Path::new(file)));
     write_verbatim(directory, CHECKSUM_FILE, (lines.join("\n") + "\n").as_bytes())
 }
 
-fn sums(directory: &Path) -> Result<String> {
+fn read_checksum_file(directory: &Path) -> Result<String> {
     let path = directory.join(CHECKSUM_FILE);
     let mut text = String::new();
     open(&path)?

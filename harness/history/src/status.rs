@@ -1,4 +1,7 @@
 //! The status of a response in each protocol, and what it says of the request.
+//!
+//! Besides HTTP and gRPC, there are protocols of *commands*, such as those of Redis and PostgreSQL, which name their
+//! errors.
 
 use std::fmt;
 

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::error::Result;
 use crate::lines::for_each_line;
 
+const SECOND: u64 = 1_000_000_000;
+/// Times beyond a day count in its last second, which bounds the memory.
+const LAST_SECOND: u64 = 86_399;
 pub(crate) const FILE: &str = "usage.jsonl";
 
 /// One line of `usage.jsonl`: one program, with all its processes, at one moment.
@@ -35,43 +38,67 @@ pub struct ProgramUsage {
     pub cpu_percent: Vec<u64>,
 }
 
+/// Builds the summary of one program from its samples. Times are in nanoseconds.
+struct UsageAccumulator {
+    usage: ProgramUsage,
+    /// The CPU time in the program's first sample.
+    initial_cpu: u64,
+    /// When the first sample of the current second was taken.
+    second_started_at: u64,
+    /// The value of `usage.cpu_time` at `second_started_at`.
+    cpu_at_second_start: u64,
+}
+
+impl UsageAccumulator {
+    fn new(first: &UsageSample) -> Self {
+        Self {
+            usage: ProgramUsage {
+                name: first.program.clone(),
+                ..ProgramUsage::default()
+            },
+            initial_cpu: first.cpu,
+            second_started_at: first.at,
+            cpu_at_second_start: 0,
+        }
+    }
+
+    fn add(&mut self, sample: &UsageSample) {
+        let usage = &mut self.usage;
+        // The time of a process that has exited is missing until it is reaped.
+        usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(self.initial_cpu));
+
+        let second = (sample.at / SECOND).min(LAST_SECOND) as usize;
+        let starts_new_second = second >= usage.rss.len();
+        if starts_new_second {
+            let cpu_used = usage.cpu_time - self.cpu_at_second_start;
+            let elapsed = sample.at.saturating_sub(self.second_started_at).max(1);
+            usage
+                .cpu_percent
+                .resize(second, cpu_used.saturating_mul(100) / elapsed);
+            usage.rss.resize(second + 1, sample.rss);
+            self.second_started_at = sample.at;
+            self.cpu_at_second_start = usage.cpu_time;
+        }
+        usage.rss[second] = usage.rss[second].max(sample.rss);
+    }
+}
+
 /// Summarizes the samples in a trial's directory, if it has any.
 pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
-    // Each with its CPU time at the start, and the time and CPU time of the first sample of the current second.
-    let mut programs: Vec<(ProgramUsage, u64, (u64, u64))> = Vec::new();
+    let mut programs: Vec<UsageAccumulator> = Vec::new();
     let add = |sample: UsageSample| {
         let index = programs
             .iter()
-            .position(|(usage, ..)| usage.name == sample.program)
+            .position(|program| program.usage.name == sample.program)
             .unwrap_or(programs.len());
         if index == programs.len() {
-            programs.push((
-                ProgramUsage {
-                    name: sample.program,
-                    ..ProgramUsage::default()
-                },
-                sample.cpu,
-                (sample.at, 0),
-            ));
+            programs.push(UsageAccumulator::new(&sample));
         }
-
-        let (usage, initial_cpu, second_start) = &mut programs[index];
-        // The time of a process that has exited is missing until it is reaped.
-        usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(*initial_cpu));
-        // Times beyond a day count in its last second, which bounds the memory.
-        let second = (sample.at / 1_000_000_000).min(86_399) as usize;
-        if second >= usage.rss.len() {
-            let percent = (usage.cpu_time - second_start.1).saturating_mul(100)
-                / sample.at.saturating_sub(second_start.0).max(1);
-            usage.cpu_percent.resize(second, percent);
-            usage.rss.resize(second + 1, sample.rss);
-            *second_start = (sample.at, usage.cpu_time);
-        }
-        usage.rss[second] = usage.rss[second].max(sample.rss);
+        programs[index].add(&sample);
     };
 
     if directory.join(FILE).exists() {
         for_each_line(&directory.join(FILE), add)?;
     }
-    Ok(programs.into_iter().map(|(usage, ..)| usage).collect())
+    Ok(programs.into_iter().map(|program| program.usage).collect())
 }

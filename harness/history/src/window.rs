@@ -105,19 +105,9 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
 pub(crate) fn named(
     measure: Window,
     faults: &[FaultRecord],
-    span: impl Fn(&FaultRecord) -> Window,
+    impact_of: impl Fn(&FaultRecord) -> Window,
 ) -> Vec<(String, Vec<Window>)> {
-    let mut impacts: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), span(f))).collect();
-    // The outage of a one-way change that is still going on when the next fault begins lasts until then.
-    let begins: Vec<u64> = impacts.iter().map(|(_, window)| window.from).collect();
-    for (fault, (_, window)) in faults.iter().zip(&mut impacts) {
-        if fault.aftermath.one_way && fault.aftermath.deadline.is_none() && !fault.failing_by_load.is_empty()
-        {
-            let next = begins.iter().copied().filter(|begin| *begin > window.from).min();
-            window.to = window.to.max(next.unwrap_or(measure.to));
-        }
-    }
-    impacts.sort_by_key(|(name, window)| (*window, *name));
+    let impacts = sorted_impacts(measure, faults, impact_of);
 
     let within_measure = |from: u64, to: u64| {
         Window {
@@ -131,7 +121,7 @@ pub(crate) fn named(
         .map(|(_, impact)| impact.from)
         .min()
         .unwrap_or(u64::MAX);
-    let last = impacts.iter().map(|(_, impact)| impact.to).max();
+    let last_fault_end = impacts.iter().map(|(_, impact)| impact.to).max();
     let during = merged(impacts.iter().map(|(_, window)| *window));
     let mut windows = vec![
         ("always".to_owned(), vec![measure]),
@@ -143,32 +133,33 @@ pub(crate) fn named(
         ),
         (
             "after".to_owned(),
-            last.map(|last| within_measure(last, u64::MAX))
+            last_fault_end
+                .map(|end| within_measure(end, u64::MAX))
                 .into_iter()
                 .collect(),
         ),
     ];
 
     for (name, window) in &impacts {
-        let previous = impacts
+        let previous_end = impacts
             .iter()
             .map(|(_, impact)| impact.to)
             .filter(|to| *to <= window.from)
             .max()
             .unwrap_or(0);
-        let next = impacts
+        let next_start = impacts
             .iter()
             .map(|(_, impact)| impact.from)
             .filter(|from| *from >= window.to)
             .min()
             .unwrap_or(u64::MAX);
         let spans = [
-            ("before", within_measure(previous, window.from)),
+            ("before", within_measure(previous_end, window.from)),
             ("during", window.intersect(measure)),
-            ("after", within_measure(window.to, next)),
+            ("after", within_measure(window.to, next_start)),
         ];
         for (part, span) in spans {
-            let name = format!("{part}:{}", called(name));
+            let name = format!("{part}:{}", without_occurrence(name));
             match windows.iter_mut().find(|(known, _)| *known == name) {
                 Some((_, spans)) => spans.push(span),
                 None => windows.push((name, vec![span])),
@@ -178,8 +169,31 @@ pub(crate) fn named(
     windows
 }
 
+/// The name and the impact window of each fault, in the order of time.
+fn sorted_impacts(
+    measure: Window,
+    faults: &[FaultRecord],
+    impact_of: impl Fn(&FaultRecord) -> Window,
+) -> Vec<(&str, Window)> {
+    let mut impacts: Vec<(&str, Window)> = faults
+        .iter()
+        .map(|fault| (fault.name.as_str(), impact_of(fault)))
+        .collect();
+    // If a fault is never undone, has no deadline and left a load failing, its window lasts until the next fault.
+    let begins: Vec<u64> = impacts.iter().map(|(_, window)| window.from).collect();
+    for (fault, (_, window)) in faults.iter().zip(&mut impacts) {
+        if fault.aftermath.one_way && fault.aftermath.deadline.is_none() && !fault.failing_by_load.is_empty()
+        {
+            let next = begins.iter().copied().filter(|begin| *begin > window.from).min();
+            window.to = window.to.max(next.unwrap_or(measure.to));
+        }
+    }
+    impacts.sort_by_key(|(name, window)| (*window, *name));
+    impacts
+}
+
 /// The name of a fault in the experiment: `crash` for `crash#2`, the second occurrence of a repeated fault.
-pub(crate) fn called(name: &str) -> &str {
+pub(crate) fn without_occurrence(name: &str) -> &str {
     name.split('#').next().unwrap_or(name)
 }
 

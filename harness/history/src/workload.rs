@@ -146,6 +146,6 @@ pub struct PodState {
 }
 
 /// Converts to a time within the trial; earlier times become 0.
-fn since(at: i64) -> u64 {
+fn trial_time(at: i64) -> u64 {
     at.max(0).unsigned_abs()
 }

@@ -1,4 +1,6 @@
 //! Which links a network fault affects, and in which direction.
+//!
+//! A *link* is the connections from one program to another. The *victims* are the nodes that the fault is aimed at.
 
 use serde::{Deserialize, Serialize};
 
@@ -53,10 +55,14 @@ impl LinkFilter {
             };
             return Some(matches!(ends.map(side), [Some(one), Some(other)] if one % 2 != other % 2));
         }
+        if self.sets.is_empty() {
+            return None;
+        }
+
         let has = |set: &[String], end: &str| set.iter().any(|node| node == end);
         let are_listed = ends.iter().all(|end| self.sets.iter().any(|set| has(set, end)));
         let share_a_set = self.sets.iter().any(|set| ends.iter().all(|end| has(set, end)));
-        (!self.sets.is_empty()).then_some(are_listed && !share_a_set)
+        Some(are_listed && !share_a_set)
     }
 }
 
@@ -72,9 +78,9 @@ impl NetworkFault {
         let is_chosen = self
             .from
             .as_ref()
-            .is_none_or(|only| only == from || is_partition && only == to);
+            .is_none_or(|only| only == from || (is_partition && only == to));
         // Programs on the same side of a partition can still reach each other.
-        if !is_chosen || is_partition && is_victim(from) == is_victim(to) {
+        if !is_chosen || (is_partition && is_victim(from) == is_victim(to)) {
             return None;
         }
         let is_peer =
@@ -95,6 +101,6 @@ impl NetworkFault {
     pub fn may_affect(&self, from: &str, to: &str, among: &[String]) -> bool {
         among
             .iter()
-            .any(|one| self.direction_on(from, to, |name| name == one).is_some())
+            .any(|victim| self.direction_on(from, to, |name| name == victim).is_some())
     }
 }

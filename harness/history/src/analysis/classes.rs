@@ -1,4 +1,7 @@
-//! Sorts requests into classes with the same endpoint, node, status and cause, so that a row needs only an index.
+//! Sorts requests into classes with the same endpoint, node, status and cause of failure.
+//!
+//! A trial has millions of requests but few classes, so the compact row of a request stores only the index of its
+//! class.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +16,7 @@ use crate::summary::WindowSummary;
 /// The most distinct request lines, and the most error codes, that are told apart. The rest are counted together.
 const MAX_NAMES: usize = 200;
 
-/// Strings by index; 0 is none.
+/// Interned strings, numbered from 1. Index 0 means no string, and `u16::MAX` any string beyond [`MAX_NAMES`].
 #[derive(Debug, Default)]
 struct Names {
     indices: BTreeMap<String, u16>,
@@ -50,7 +53,7 @@ pub(super) struct Class {
     /// See [`Status::http`]; 0 without a response.
     status: u16,
     /// Whether the protocol names its statuses, as gRPC does.
-    is_named: bool,
+    has_named_status: bool,
     is_reset: bool,
     code: u16,
     cause: Option<Cause>,
@@ -59,9 +62,20 @@ pub(super) struct Class {
     followed_redirect: bool,
     is_unconfirmed: bool,
     session_expired: bool,
+    /// Whether the requests went to another origin than the target.
     pub(super) elsewhere: bool,
     /// Whether it is a write, if the experiment says so.
     is_write: Option<bool>,
+}
+
+/// How the requests of a class relate to a [`Selection`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClassMatch {
+    /// They belong to another load, step or node.
+    Excluded,
+    /// Only their status differs, so they still count in the denominator of shares.
+    OtherStatus,
+    Selected,
 }
 
 /// The classes of a trial. Class 0 has the rows of plug-ins.
@@ -91,7 +105,7 @@ impl Classes {
     }
 
     /// Counts the request's checks, and returns the index of its class.
-    pub(super) fn of(&mut self, record: &RequestRecord) -> u32 {
+    pub(super) fn classify(&mut self, record: &RequestRecord) -> u32 {
         self.check_counter.add(record);
 
         let RequestRecord { op, done } = record;
@@ -101,7 +115,7 @@ impl Classes {
             .split_once('?')
             .map(|(path, _)| path)
             .filter(|path| path.contains(" /"));
-        let register = op
+        let is_register_write = op
             .register
             .as_ref()
             .map(|access| matches!(access, RegisterOp::Write { .. }));
@@ -111,7 +125,7 @@ impl Classes {
             request: self.requests.index(path.unwrap_or(&op.function)),
             node: op.node,
             status: done.status.map_or(0, Status::http),
-            is_named: matches!(done.status, Some(Status::Grpc(_) | Status::Named(..))),
+            has_named_status: matches!(done.status, Some(Status::Grpc(_) | Status::Named(..))),
             is_reset: done.outcome == Outcome::Unknown
                 && matches!(done.cause, Some(Cause::Reset | Cause::Refused | Cause::Tls)),
             code: done.code.as_ref().map_or(0, |code| self.codes.index(code)),
@@ -125,13 +139,15 @@ impl Classes {
             is_unconfirmed: done.unconfirmed,
             session_expired: done.session_expired,
             elsewhere: done.elsewhere,
-            is_write: register.or(done.needs_read_back.then_some(true)),
+            is_write: is_register_write.or(done.needs_read_back.then_some(true)),
         };
+        // In a load with a consistency model, every operation but `read` counts as a write.
         if op.input.is_some() {
             class.is_write = Some(self.step(&class) != Some("read"));
         }
         *self.indices.entry(class).or_insert_with(|| {
-            if let (Some(_), Some(_), Some(transcript)) = (done.cause, done.status, &done.transcript) {
+            let is_error_response = done.cause.is_some() && done.status.is_some();
+            if is_error_response && let Some(transcript) = &done.transcript {
                 self.responses.insert(class, transcript.response.clone());
             }
             self.all.push(class);
@@ -164,8 +180,9 @@ impl Classes {
     /// The status as its protocol names it; none without a response.
     fn status(&self, class: &Class) -> Option<String> {
         // Older histories have 200 for a success in any protocol.
-        let is_http =
-            !class.is_named && !self.contract.has_named_statuses && !self.request(class).starts_with("GRPC ");
+        let is_http = !class.has_named_status
+            && !self.contract.has_named_statuses
+            && !self.request(class).starts_with("GRPC ");
         match (class.status, self.codes.name(class.code)) {
             (0, _) => None,
             (_, Some(code)) => Some(code.to_owned()),
@@ -176,9 +193,10 @@ impl Classes {
 
     /// Why the requests failed, with a count of 0.
     pub(super) fn failure(&self, class: &Class) -> Option<FailureCount> {
-        let cause = class
-            .cause
-            .filter(|cause| !(self.ignores_stop && *cause == Cause::Stopped))?;
+        let cause = class.cause?;
+        if self.ignores_stop && cause == Cause::Stopped {
+            return None;
+        }
         let detail = match cause {
             Cause::Status => self.status(class),
             Cause::Check => self.checks.name(class.check).map(str::to_owned),
@@ -192,8 +210,8 @@ impl Classes {
         })
     }
 
-    /// For each class: none if `selection` excludes its load or node, otherwise whether it has the selected status.
-    pub(super) fn select(&self, selection: &Selection) -> Vec<Option<bool>> {
+    /// How each class relates to `selection`.
+    pub(super) fn select(&self, selection: &Selection) -> Vec<ClassMatch> {
         let select = |class: &Class| {
             let has_load = selection
                 .load
@@ -211,20 +229,26 @@ impl Classes {
                     || class.status.to_string() == name
                     || format!("{}xx", class.status / 100) == name
             });
-            (has_load && has_node).then_some(has_status)
+            if !has_load || !has_node {
+                ClassMatch::Excluded
+            } else if has_status {
+                ClassMatch::Selected
+            } else {
+                ClassMatch::OtherStatus
+            }
         };
         self.all.iter().map(select).collect()
     }
 
     /// For each class, whether a success acknowledges a write. If the experiment declares no writes, the method decides.
     pub(super) fn writes(&self) -> Vec<bool> {
-        let is_declared = self.all.iter().any(|class| class.is_write == Some(true));
+        let declares_writes = self.all.iter().any(|class| class.is_write == Some(true));
         let is_write = |class: &Class| {
             let method = self.request(class).split(' ').next().unwrap_or_default();
-            let reads = ["GET", "HEAD", "OPTIONS", "SELECT"]
+            let is_read_method = ["GET", "HEAD", "OPTIONS", "SELECT"]
                 .iter()
                 .any(|read| read.eq_ignore_ascii_case(method));
-            !class.is_unconfirmed && class.is_write.unwrap_or(!is_declared && !reads)
+            !class.is_unconfirmed && class.is_write.unwrap_or(!declares_writes && !is_read_method)
         };
         self.all.iter().map(is_write).collect()
     }
@@ -240,7 +264,7 @@ impl Classes {
     }
 
     /// Adds statuses and causes to `window`, from the number of requests in each class.
-    pub(super) fn count(&self, requests: impl IntoIterator<Item = u64>, window: &mut WindowSummary) {
+    pub(super) fn add_counts(&self, requests: impl IntoIterator<Item = u64>, window: &mut WindowSummary) {
         let mut failures = BTreeMap::new();
         for (class, count) in self.all.iter().zip(requests).filter(|(_, count)| *count > 0) {
             window.counts.reset += u64::from(class.is_reset) * count;

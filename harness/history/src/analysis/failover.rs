@@ -1,5 +1,9 @@
 //! Finds who led a cluster, and how soon a new leader took over and acknowledged writes.
+//!
+//! A *period* is a time in which the same nodes held a role. For each fault, the periods before it show the old leader,
+//! and those after it the new one.
 
+use super::classes::ClassMatch;
 use super::{Analysis, gaps};
 use crate::cluster::{ClusterSummary, Failover, RoleObservation, RolePeriod};
 use crate::record::FaultRecord;
@@ -65,16 +69,17 @@ impl Analysis {
 
     /// The failovers, timed by the writes among `selection`.
     pub(super) fn failovers(&self, selection: &Selection) -> Vec<Failover> {
-        let roles = || {
+        // The periods are sorted by program and role, and only the last period of each role has no end.
+        let leader_roles = || {
             self.roles
                 .split_inclusive(|period| period.until.is_none())
                 .filter(|role| role[0].is_leader)
         };
-        let of_fault = |fault| roles().find_map(|role| self.failover(fault, role, selection));
+        let of_fault = |fault| leader_roles().find_map(|role| self.failover(fault, role, selection));
         self.faults.iter().filter_map(of_fault).collect()
     }
 
-    /// `role` are the periods of one role, in order.
+    /// The failover that `fault` caused, if any. `role` has the periods of one leader role, in order.
     fn failover(&self, fault: &FaultRecord, role: &[RolePeriod], selection: &Selection) -> Option<Failover> {
         let from = fault.effective.as_ref()?.at;
         let impact = window::of_fault(fault);
@@ -88,20 +93,7 @@ impl Analysis {
             .iter()
             .find(|leader| fault.scope.victims.iter().any(|victim| victim.node == **leader));
 
-        // A change of leader after another fault has begun belongs to that one, unless this one still holds the leader down.
-        let (attributed_until, election_delay) = if hit_leader.is_some() {
-            (impact.to, MAX_ELECTION_DELAY)
-        } else {
-            (from + 1, 0)
-        };
-        let fault_starts = self
-            .faults
-            .iter()
-            .filter_map(|other| Some(other.effective.as_ref()?.at));
-        let until = fault_starts
-            .filter(|at| *at >= attributed_until)
-            .fold(impact.to.saturating_add(election_delay), u64::min);
-
+        let until = self.election_cutoff(from, impact, hit_leader);
         let elected = after
             .iter()
             .take_while(|period| period.seen.at < until)
@@ -111,31 +103,23 @@ impl Analysis {
                     period.seen.at,
                 ))
             });
-        // A step that ran on the leader, or a fault that missed it, is a failover only if a new leader was elected.
-        let old_leader = hit_leader
-            .filter(|_| !fault.is_step())
-            .or(elected.and(leaders.first()))?;
+        let new_leader = elected.map(|(node, _)| node);
+        let old_leader = match hit_leader {
+            Some(leader) if !fault.is_step() => leader,
+            // An operator's step on the leader, or a fault that missed it, is a failover only if a new leader was elected.
+            _ if new_leader.is_some() => leaders.first()?,
+            _ => return None,
+        };
 
-        // An isolated leader may go on acknowledging writes, which says nothing about its successor.
-        let classes = self
-            .classes
-            .all
-            .iter()
-            .zip(self.classes.writes())
-            .zip(self.classes.select(selection));
-        // Nor do the writes of other shards.
-        let shard_leader = role[0]
-            .seen
-            .shard()
-            .map(|_| elected.map_or(old_leader, |(node, _)| node));
-        let is_counted_class: Vec<bool> = classes
-            .map(|((class, is_write), selected)| {
-                is_write
-                    && selected == Some(true)
-                    && shard_leader.is_none_or(|shard_leader| self.classes.node(class) == Some(shard_leader))
-                    && (elected.is_none() || self.classes.node(class) != Some(old_leader))
-            })
-            .collect();
+        let is_sharded = role[0].seen.shard().is_some();
+        let current_leader = new_leader.unwrap_or(old_leader);
+        let is_counted_class = self.write_classes(selection, |node| {
+            // An isolated leader may go on acknowledging writes, which says nothing about its successor.
+            let is_deposed = new_leader.is_some() && node == Some(old_leader.as_str());
+            // Nor do the writes of other shards.
+            let may_be_other_shard = is_sharded && node != Some(current_leader.as_str());
+            !is_deposed && !may_be_other_shard
+        });
 
         let span = Window {
             from,
@@ -145,9 +129,46 @@ impl Analysis {
         Some(Failover {
             fault: fault.name.clone(),
             old_leader: old_leader.clone(),
-            new_leader: elected.map(|(node, _)| node.clone()),
+            new_leader: new_leader.cloned(),
             time_to_new_leader: elected.map(|(_, at)| at - from),
             time_to_first_write: gaps::resumed(&writes, span).map(|at| at - from),
         })
+    }
+
+    /// Until when an election is attributed to a fault that took effect at `from`. An election after another fault has
+    /// begun belongs to that other fault, unless this fault still held the leader down when the other began.
+    fn election_cutoff(&self, from: u64, impact: Window, hit_leader: Option<&String>) -> u64 {
+        let (attributed_until, election_delay) = if hit_leader.is_some() {
+            (impact.to, MAX_ELECTION_DELAY)
+        } else {
+            (from + 1, 0)
+        };
+        let fault_starts = self
+            .faults
+            .iter()
+            .filter_map(|other| Some(other.effective.as_ref()?.at));
+        fault_starts
+            .filter(|at| *at >= attributed_until)
+            .fold(impact.to.saturating_add(election_delay), u64::min)
+    }
+
+    /// For each class of requests, whether they are writes within `selection` to a node that `is_counted_node` accepts.
+    fn write_classes(
+        &self,
+        selection: &Selection,
+        is_counted_node: impl Fn(Option<&str>) -> bool,
+    ) -> Vec<bool> {
+        let is_write = self.classes.writes();
+        let selected = self.classes.select(selection);
+        self.classes
+            .all
+            .iter()
+            .enumerate()
+            .map(|(index, class)| {
+                is_write[index]
+                    && selected[index] == ClassMatch::Selected
+                    && is_counted_node(self.classes.node(class))
+            })
+            .collect()
     }
 }

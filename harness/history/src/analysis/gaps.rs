@@ -1,4 +1,4 @@
-//! Gaps between successful responses.
+//! Measures for how long a service gave no successful response during a fault, and when responses resumed.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::window::Window;
 
 /// The total time of the faults is divided into this many parts. Only the first and last response of each part are
 /// kept, which bounds the memory. A gap that is longer than a part is still exact.
-const PARTS: u64 = 1 << 16;
+const PART_COUNT: u64 = 1 << 16;
 
 impl Analysis {
     /// When successful responses of the chosen classes arrived, ascending: the first and last of each short part of `spans`, and of
@@ -19,7 +19,7 @@ impl Analysis {
             to: self.last_arrival.unwrap_or(0),
         };
         let length: u64 = spans.iter().map(|span| span.intersect(whole).length()).sum();
-        let part_length = (length / PARTS).max(1);
+        let part_length = (length / PART_COUNT).max(1);
 
         let mut parts = BTreeMap::new();
         self.rows.scan(&[Window::ALWAYS], |row| {
@@ -49,7 +49,9 @@ impl Analysis {
 /// The response that ends the longest pause which begins in `span`; none if no response came after `span`. The very first response
 /// will not do, because it may have been under way when the fault struck.
 pub(super) fn resumed(responses: &[u64], span: Window) -> Option<u64> {
-    responses.last().filter(|last| **last >= span.to)?;
+    if *responses.last()? < span.to {
+        return None;
+    }
     let after = &responses[responses.partition_point(|at| *at <= span.from)..];
     let pauses = std::iter::once(&span.from)
         .chain(after)
@@ -66,12 +68,10 @@ pub(crate) fn longest(responses: &[u64], impact: Window, last_due: u64) -> Optio
     if *responses.last()? < impact.to.min(last_due) {
         return None;
     }
-    let first = responses.partition_point(|at| *at <= impact.from);
-    let after = responses.get(first..).filter(|after| !after.is_empty())?;
-    // Time before the first response does not count.
-    let before = first.checked_sub(1).and_then(|index| responses.get(index));
-    let starts = before.into_iter().chain(after);
-    let gaps = starts.zip(before.map_or(&after[1..], |_| after));
+    let first_after = responses.partition_point(|at| *at <= impact.from);
+    // The first gap begins with the last response before the impact. Time before the very first response does not count.
+    let relevant = &responses[first_after.saturating_sub(1)..];
+    let gaps = relevant.iter().zip(&relevant[1..]);
     gaps.take_while(|(start, _)| **start < impact.to)
         .map(|(start, end)| end - start)
         .max()

@@ -1,10 +1,13 @@
-//! Computes the [`Breakdown`] of a trial.
+//! Computes the [`Breakdown`] of a trial: its results by load, by node and by endpoint.
+//!
+//! Requests are already sorted into *classes* with the same endpoint, node, status and cause of failure. Each group of
+//! the breakdown is a set of classes.
 
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 
-use super::classes::Class;
+use super::classes::{Class, ClassMatch, Classes};
 use super::{Analysis, LAST_SECOND};
 use crate::metric::Function;
 use crate::row::Row;
@@ -14,48 +17,68 @@ use crate::summary::{Breakdown, Group, Quantiles, WindowSummary, growing_histogr
 /// One way to divide the requests into groups: by load, by node or by endpoint.
 struct Division {
     /// The group of each class.
-    of_class: Vec<Option<usize>>,
+    group_of_class: Vec<Option<usize>>,
     /// Each group with the histogram of its latencies.
     groups: Vec<(Group, Histogram<u64>)>,
+}
+
+impl Division {
+    /// Completes each group with its rate, percentiles, statuses and failures. `window_length` is in nanoseconds.
+    fn into_groups(self, classes: &Classes, requests_by_class: &[u64], window_length: u64) -> Vec<Group> {
+        let mut groups = Vec::new();
+        for (index, (mut group, latency)) in self.groups.into_iter().enumerate() {
+            let mut summary = WindowSummary {
+                counts: std::mem::take(&mut group.counts),
+                ..WindowSummary::default()
+            };
+            let requests_in_group = self
+                .group_of_class
+                .iter()
+                .zip(requests_by_class)
+                .map(|(owner, count)| if *owner == Some(index) { *count } else { 0 });
+            classes.add_counts(requests_in_group, &mut summary);
+
+            groups.push(Group {
+                rate: summary.counts.sent as f64 * 1e9 / window_length.max(1) as f64,
+                counts: summary.counts,
+                latency: Quantiles::of(&latency),
+                statuses: summary.statuses,
+                failures: summary.failures,
+                ..group
+            });
+        }
+        groups
+    }
 }
 
 impl Analysis {
     /// The results in `window` by load, endpoint and node; none for the system of a plug-in.
     pub(super) fn breakdown(&self, window: &WindowSummary) -> Option<Breakdown> {
         let classes = &self.classes;
-        classes.contract.loads.first()?;
+        if classes.contract.loads.is_empty() {
+            return None;
+        }
         let mut divisions = [
             self.divide(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
             self.divide(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
-            self.divide(|class| {
-                let load = classes.load(class)?;
-                let request = classes.request(class);
-                Some(match classes.step(class) {
-                    Some(step) => {
-                        // Steps of one name count together.
-                        let first = classes.contract.loads[usize::from(class.load)]
-                            .steps
-                            .iter()
-                            .position(|name| name == step);
-                        ((class.load, first, ""), format!("{load}.{step}"), request)
-                    }
-                    None => ((class.load, None, request), load.to_owned(), request),
-                })
-            }),
+            self.divide_by_endpoint(),
         ];
 
-        let mut requests = vec![0; classes.all.len()];
+        let mut requests_by_class = vec![0; classes.all.len()];
         self.scan_with_arrivals(&window.spans, |row, is_due, has_arrived| {
-            requests[row.class as usize] += u64::from(is_due);
+            requests_by_class[row.class as usize] += u64::from(is_due);
             for division in &mut divisions {
-                let Some(index) = division.of_class[row.class as usize] else {
+                let Some(index) = division.group_of_class[row.class as usize] else {
                     continue;
                 };
                 let (group, latency) = &mut division.groups[index];
                 *group.counts.completed.get_or_insert(0) += u64::from(has_arrived);
                 if is_due {
                     group.counts.add(row);
-                    let _grows = row.latency().map(|nanos| latency.record(nanos));
+                    if let Some(nanos) = row.latency() {
+                        // The histogram grows to fit the value.
+                        _ = latency.record(nanos);
+                    }
                 }
             }
         });
@@ -63,28 +86,7 @@ impl Analysis {
         // Only loads and nodes get a series per second.
         let errors = self.add_series(&mut divisions[..2]);
         let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
-            divisions.map(|Division { of_class, groups }| {
-                let finish = |(index, (mut group, latency)): (usize, (Group, Histogram<u64>))| {
-                    let mut summary = WindowSummary {
-                        counts: std::mem::take(&mut group.counts),
-                        ..WindowSummary::default()
-                    };
-                    let counts = of_class.iter().zip(&requests);
-                    classes.count(
-                        counts.map(|(owner, count)| u64::from(*owner == Some(index)) * count),
-                        &mut summary,
-                    );
-                    Group {
-                        rate: summary.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
-                        counts: summary.counts,
-                        latency: Quantiles::of(&latency),
-                        statuses: summary.statuses,
-                        failures: summary.failures,
-                        ..group
-                    }
-                };
-                groups.into_iter().enumerate().map(finish).collect()
-            });
+            divisions.map(|division| division.into_groups(classes, &requests_by_class, window.length));
         self.add_unreached_steps(&mut endpoints);
 
         let (users, metrics) = self.summarize_users(&window.spans, &loads);
@@ -99,6 +101,24 @@ impl Analysis {
             endpoints,
             nodes,
             errors,
+        })
+    }
+
+    /// One group for each step of a load or, if the load has no steps, for each of its distinct requests.
+    fn divide_by_endpoint(&self) -> Division {
+        let classes = &self.classes;
+        self.divide(|class| {
+            let load = classes.load(class)?;
+            let request = classes.request(class);
+            let Some(step) = classes.step(class) else {
+                let sort_key = (class.load, None, request);
+                return Some((sort_key, load.to_owned(), request));
+            };
+
+            // Steps with the same name count together, at the position of the first.
+            let steps = &classes.contract.loads[usize::from(class.load)].steps;
+            let sort_key = (class.load, steps.iter().position(|name| name == step), "");
+            Some((sort_key, format!("{load}.{step}"), request))
         })
     }
 
@@ -129,19 +149,20 @@ impl Analysis {
         self.rows.by_second(|second, rows| {
             let rows = rows
                 .iter()
-                .filter(|row| selected[row.class as usize] == Some(true));
+                .filter(|row| selected[row.class as usize] == ClassMatch::Selected);
             let value = function.of_values(rows.filter_map(Row::latency).collect());
             series[second.min(LAST_SECOND) as usize] = value.unwrap_or(0.0) as u64;
         });
         series
     }
 
-    /// `describe` returns the sort key, the name and the request of a class's group.
+    /// Groups the classes that have the same sort key. `describe` returns the sort key, the name and the request of a class's group.
     fn divide<'a, K: Ord>(
         &'a self,
         describe: impl Fn(&'a Class) -> Option<(K, String, &'a str)>,
     ) -> Division {
         let mut members = BTreeMap::<K, (Group, Vec<usize>)>::new();
+        // Class 0 has the requests of plug-ins, which belong to no group.
         for (index, class) in self.classes.all.iter().enumerate().skip(1) {
             if let Some((key, name, request)) = describe(class) {
                 let group = Group {
@@ -153,12 +174,12 @@ impl Analysis {
             }
         }
         let mut division = Division {
-            of_class: vec![None; self.classes.all.len()],
+            group_of_class: vec![None; self.classes.all.len()],
             groups: Vec::new(),
         };
         for (group, classes) in members.into_values() {
             for class in classes {
-                division.of_class[class] = Some(division.groups.len());
+                division.group_of_class[class] = Some(division.groups.len());
             }
             division.groups.push((group, growing_histogram()));
         }
@@ -201,7 +222,7 @@ impl Analysis {
             for division in &mut divisions {
                 let mut latencies = vec![Vec::new(); division.groups.len()];
                 for row in rows {
-                    let Some(index) = division.of_class[row.class as usize] else {
+                    let Some(index) = division.group_of_class[row.class as usize] else {
                         continue;
                     };
                     latencies[index].extend(row.latency());

@@ -1,7 +1,12 @@
-//! For each fault: the times to detect and to recover, the longest gap in responses, and the coverage that they need.
+//! Computes for each fault the time to detect it, the time to recover, and the longest gap between successful
+//! responses.
+//!
+//! It also reports their *coverage*: whether the situations occurred without which these times mean nothing, such as
+//! requests during the fault. Older trials lack `has_coverage`, and keep the rules by which they were first judged.
 
 use std::collections::BTreeMap;
 
+use super::classes::ClassMatch;
 use super::{Analysis, gaps};
 use crate::coverage::Coverage;
 use crate::metric::{Function, Metric, Source, of_faults};
@@ -18,20 +23,8 @@ impl Analysis {
         }
 
         let spans: Vec<Window> = self.faults.iter().map(window::of_fault).collect();
-        let selected = self.classes.select(selection).into_iter();
-        let selected: Vec<bool> = selected.map(|selected| selected == Some(true)).collect();
-        let mut arrivals = self.arrivals_around(&spans, &selected);
+        let arrivals = self.gap_boundaries(selection, &spans);
         let has_coverage = self.classes.contract.has_coverage;
-        if has_coverage && spans.iter().any(|span| arrivals.first() > Some(&span.from)) {
-            // No success precedes a fault, so its gap begins with the first request.
-            let mut first = arrivals[0];
-            self.rows.scan(&[Window { from: 0, to: first }], |row| {
-                if selected[row.class as usize] {
-                    first = first.min(row.intended);
-                }
-            });
-            arrivals.insert(0, first);
-        }
 
         let final_gap = arrivals
             .last()
@@ -57,6 +50,32 @@ impl Analysis {
         self.faults.iter().map(times).collect()
     }
 
+    /// The times between which gaps are measured, ascending: the arrivals of successful responses around `fault_spans`.
+    fn gap_boundaries(&self, selection: &Selection, fault_spans: &[Window]) -> Vec<u64> {
+        let class_matches = self.classes.select(selection).into_iter();
+        let is_selected: Vec<bool> = class_matches.map(|class| class == ClassMatch::Selected).collect();
+        let mut arrivals = self.arrivals_around(fault_spans, &is_selected);
+
+        // If no success precedes a fault, its gap begins with the first request.
+        if self.classes.contract.has_coverage
+            && let Some(&first_success) = arrivals.first()
+            && fault_spans.iter().any(|span| span.from < first_success)
+        {
+            let mut first_due = first_success;
+            let before_success = Window {
+                from: 0,
+                to: first_success,
+            };
+            self.rows.scan(&[before_success], |row| {
+                if is_selected[row.class as usize] {
+                    first_due = first_due.min(row.intended);
+                }
+            });
+            arrivals.insert(0, first_due);
+        }
+        arrivals
+    }
+
     /// Like [`Analysis::number_of`], but a lower bound on a time of faults. It exists even if an outage never ended.
     pub fn at_least(
         &self,
@@ -65,42 +84,44 @@ impl Analysis {
         metric: Metric,
         fault: &str,
     ) -> Option<f64> {
-        let (Source::Faults(of), false) = (metric.source(), function == Function::Count) else {
+        let Source::Faults(extract) = metric.source() else {
             return None;
         };
+        if function == Function::Count {
+            return None;
+        }
+
         let selected = self.classes.select(selection);
         let mut last_success = 0;
         self.rows.scan(&[Window::ALWAYS], |row| {
-            if selected[row.class as usize] == Some(true) {
+            if selected[row.class as usize] == ClassMatch::Selected {
                 last_success = last_success.max(row.arrival().unwrap_or(0));
             }
         });
-        let mut all = self.fault_times(selection);
-        for (times, fault) in all.iter_mut().zip(&self.faults) {
+        let mut lower_bounds = self.fault_times(selection);
+        for (times, fault) in lower_bounds.iter_mut().zip(&self.faults) {
             let Some(effect) = &fault.effective else { continue };
             let latest = |by_load: &BTreeMap<String, u64>| match &selection.load {
                 Some(load) => by_load.get(load).copied(),
                 None => by_load.values().max().copied(),
             };
 
+            let proven_until = latest(&fault.aftermath.proven_by_load);
             let failing_until = latest(&fault.failing_by_load);
             // Without an outage, the time until the next success is only the spacing of the requests.
             let unharmed = latest(&fault.recovered_by_load).map(|_| 0);
-            if let Some(until) = latest(&fault.aftermath.proven_by_load)
-                .or(failing_until)
-                .or(unharmed)
-            {
+            if let Some(until) = proven_until.or(failing_until).or(unharmed) {
                 times.time_to_recover = Some(until.saturating_sub(effect.at));
             }
-            if let Some(until) = failing_until.or_else(|| latest(&fault.aftermath.proven_by_load)) {
-                // The requests of the overtime are not among the rows, and some of them may have succeeded.
+            if let Some(until) = failing_until.or(proven_until) {
+                // The requests sent after the planned end of the load are not among the rows, and some of them may have succeeded.
                 let until = until.min(self.rows.last_due);
                 times
                     .answer_gap
                     .get_or_insert(until.saturating_sub(last_success.max(effect.at)));
             }
         }
-        of_faults(&all, of, function, fault)
+        of_faults(&lower_bounds, extract, function, fault)
     }
 
     /// The situations that the times of faults and failovers need. Where one is missing, such a time has no value.

@@ -1,4 +1,6 @@
 //! The rows of a trial in bounded memory: all but the latest go to an unnamed temporary file, in sorted chunks.
+//!
+//! A *row* is the compact form of one request. Queries find rows by their due time, and load one chunk at a time.
 
 use std::fs::File;
 use std::io;
@@ -11,6 +13,8 @@ use crate::error::{HistoryError, Result};
 use crate::row::{End, Row, due_in};
 use crate::window::{Window, merged};
 
+/// A new row is moved back past at most this many rows to keep its chunk sorted.
+const MAX_INSERTION_DISTANCE: usize = 32;
 /// Rows in a chunk: 448 KiB.
 const ROWS_PER_CHUNK: usize = if cfg!(test) { 64 } else { 8_192 };
 
@@ -56,7 +60,7 @@ impl Rows {
             .open
             .iter()
             .rev()
-            .take(32)
+            .take(MAX_INSERTION_DISTANCE)
             .take_while(|other| other.intended > row.intended);
         self.open.insert(self.open.len() - later.count(), row);
         if self.open.len() == ROWS_PER_CHUNK {
@@ -122,7 +126,7 @@ impl Rows {
                     }
                 }
             }
-            (own, _) => rows.extend_from_slice(own),
+            (in_memory, _) => rows.extend_from_slice(in_memory),
         }
         if let Some(cut) = self.cut {
             rows.retain(|row| row.end != End::Stopped && row.intended < cut);

@@ -1,7 +1,11 @@
 //! What virtual users record besides their requests: iterations, and the samples of custom metrics.
+//!
+//! Both are stored as rows, in the format of requests, so that they can be queried by window and by load. The `tag` of
+//! a row says whether it is an iteration or a sample, and of which metric.
 
 use std::path::Path;
 
+use super::classes::ClassMatch;
 use super::rows::Rows;
 use super::values::Values;
 use super::{Analysis, LAST_SECOND, SECOND};
@@ -29,12 +33,13 @@ pub(super) struct Users {
     pub(super) end: u64,
 }
 
+/// Which users of one load ran iterations, and when.
 #[derive(Clone, Debug, Default)]
 struct Activity {
     /// By user.
     took_part: Vec<bool>,
     /// For each second, the nanoseconds of all iterations within it.
-    busy: Vec<u64>,
+    busy_nanos: Vec<u64>,
 }
 
 impl Activity {
@@ -43,9 +48,10 @@ impl Activity {
         let last = (span.to / SECOND).min(LAST_SECOND);
         self.took_part.resize(self.took_part.len().max(user + 1), false);
         self.took_part[user] = true;
-        self.busy.resize(self.busy.len().max(last as usize + 1), 0);
+        self.busy_nanos
+            .resize(self.busy_nanos.len().max(last as usize + 1), 0);
         for second in span.from / SECOND..=last {
-            self.busy[second as usize] += span
+            self.busy_nanos[second as usize] += span
                 .intersect(Window {
                     from: second * SECOND,
                     to: (second + 1) * SECOND,
@@ -74,6 +80,37 @@ impl Users {
         }
     }
 
+    /// Summarizes `samples`, which has an entry for each metric. The metrics of streams are left out if they are empty.
+    fn summarize_metrics(&self, samples: &[Values]) -> Vec<CustomSummary> {
+        let functions = [
+            Function::Sum,
+            Function::Min,
+            Function::Avg,
+            Function::Median,
+            Function::P95,
+            Function::Max,
+        ];
+        samples
+            .iter()
+            .zip(&self.metrics)
+            .filter(|(values, (name, _))| {
+                values.count > 0
+                    || STREAM_SAMPLES
+                        .iter()
+                        .all(|(stream_metric, _)| stream_metric != name)
+            })
+            .map(|(values, (name, is_duration))| CustomSummary {
+                name: name.clone(),
+                is_duration: *is_duration,
+                count: values.count,
+                values: functions
+                    .iter()
+                    .filter_map(|function| Some((function.to_string(), values.get(*function)?)))
+                    .collect(),
+            })
+            .collect()
+    }
+
     fn tag(&self, name: &str) -> Option<u8> {
         self.metrics
             .iter()
@@ -87,14 +124,11 @@ impl Users {
             if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
                 // `at` is later than the due time if a fault caught the stream. A first event that had arrived by then
                 // stays at the due time, so that it does not count toward the fault.
-                let is_earlier = name == STREAM_SAMPLES[1].0 && op.intended.saturating_add(value as u64) < at;
-                self.rows.push(Row::sample(
-                    if is_earlier { op.intended } else { at },
-                    class,
-                    tag,
-                    End::Answered,
-                    value,
-                ));
+                let [_, (first_event, _), _] = STREAM_SAMPLES;
+                let precedes_fault = name == first_event && op.intended.saturating_add(value as u64) < at;
+                let sampled_at = if precedes_fault { op.intended } else { at };
+                self.rows
+                    .push(Row::sample(sampled_at, class, tag, End::Answered, value));
             }
         }
         if let Some(Iteration {
@@ -121,7 +155,7 @@ impl Users {
 
 impl Analysis {
     /// A function of `iterations`, of `iteration_duration` or of a metric that is sampled.
-    pub(super) fn of_users(
+    pub(super) fn sampled_number(
         &self,
         selection: &Selection,
         function: Function,
@@ -145,7 +179,7 @@ impl Analysis {
         let is_count = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {
             if row.tag == tag
-                && selected[row.class as usize] == Some(true)
+                && selected[row.class as usize] == ClassMatch::Selected
                 && (row.end == End::Answered || is_count && row.end == End::Failed)
             {
                 values.add(row.value());
@@ -199,10 +233,10 @@ impl Analysis {
                 load,
                 users: activity.took_part.iter().filter(|took_part| **took_part).count() as u64,
                 active_per_second: activity
-                    .busy
+                    .busy_nanos
                     .iter()
                     .take(seconds)
-                    .map(|busy| busy.div_ceil(SECOND))
+                    .map(|busy_nanos| busy_nanos.div_ceil(SECOND))
                     .collect(),
                 completed: durations.len(),
                 duration: Quantiles::of(&durations),
@@ -210,29 +244,6 @@ impl Analysis {
             })
         });
 
-        let functions = [
-            Function::Sum,
-            Function::Min,
-            Function::Avg,
-            Function::Median,
-            Function::P95,
-            Function::Max,
-        ];
-        let metrics = metrics
-            .iter()
-            .zip(&self.users.metrics)
-            .filter(|(values, (name, _))| {
-                values.count > 0 || STREAM_SAMPLES.iter().all(|(own, _)| own != name)
-            })
-            .map(|(values, (name, is_duration))| CustomSummary {
-                name: name.clone(),
-                is_duration: *is_duration,
-                count: values.count,
-                values: functions
-                    .iter()
-                    .filter_map(|function| Some((function.to_string(), values.get(*function)?)))
-                    .collect(),
-            });
-        (loads.collect(), metrics.collect())
+        (loads.collect(), self.users.summarize_metrics(&metrics))
     }
 }

@@ -7,10 +7,17 @@ use crate::metric::Function;
 /// A bucket ignores these low bits of a float. The ten that remain of its mantissa are three decimal digits.
 const IGNORED_BITS: u32 = 42;
 
+/// Values that are equal to about three digits.
+#[derive(Clone, Copy, Debug)]
+struct Bucket {
+    count: u64,
+    max: f64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Values {
-    /// The count and the largest value of each bucket, in ascending order.
-    buckets: BTreeMap<i64, (u64, f64)>,
+    /// In ascending order of their values.
+    buckets: BTreeMap<i64, Bucket>,
     pub(super) count: u64,
     nonzero: u64,
     sum: f64,
@@ -19,12 +26,14 @@ pub(super) struct Values {
 
 impl Values {
     pub(super) fn add(&mut self, value: f64) {
-        let size = (value.abs().to_bits() >> IGNORED_BITS).cast_signed();
+        // The bits of non-negative floats sort in the same order as their values.
+        let magnitude = (value.abs().to_bits() >> IGNORED_BITS).cast_signed();
         let bucket = self
             .buckets
-            .entry(if value < 0.0 { -size } else { size })
-            .or_insert((0, value));
-        *bucket = (bucket.0 + 1, bucket.1.max(value));
+            .entry(if value < 0.0 { -magnitude } else { magnitude })
+            .or_insert(Bucket { count: 0, max: value });
+        bucket.count += 1;
+        bucket.max = bucket.max.max(value);
         self.count += 1;
         self.nonzero += u64::from(value != 0.0);
         self.sum = (self.sum + value).clamp(f64::MIN, f64::MAX);
@@ -41,15 +50,15 @@ impl Values {
             Function::Avg => self.sum / count,
             Function::Rate => self.nonzero as f64 / count,
             Function::Min => self.min?,
-            Function::Max => self.buckets.values().next_back()?.1,
+            Function::Max => self.buckets.values().next_back()?.max,
             _ => {
                 let rank = (function.share()? * count).ceil() as u64;
                 let mut seen = 0;
-                let found = self.buckets.values().find(|(count, _)| {
-                    seen += count;
+                let found = self.buckets.values().find(|bucket| {
+                    seen += bucket.count;
                     seen >= rank
                 });
-                found?.1
+                found?.max
             }
         })
     }

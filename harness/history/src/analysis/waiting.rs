@@ -1,11 +1,14 @@
-//! Counts the users of a closed load by the time that they wait. A service that hangs gets few of their requests, so it hardly
-//! shows in a share of requests.
+//! Computes the share of their time that the users of a closed load lost to bad requests.
+//!
+//! These users send nothing while they wait. If a service hangs for half of a trial, it may fail only one request per
+//! user, so the share of failed requests would hide the outage.
 //!
 //! A request is *bad* if it took longer than the given limit or, without a limit, if it failed. It *hung* if it also
 //! had no response after a wait of `SETTLING` or more.
 
 use std::collections::BTreeMap;
 
+use super::classes::ClassMatch;
 use super::{Analysis, LAST_SECOND, SECOND};
 use crate::health::SETTLING;
 use crate::record::FaultRecord;
@@ -27,7 +30,7 @@ struct Pending {
 impl Pending {
     /// The nanoseconds of the users' time that count as lost. If hung requests took more than half of the users' time,
     /// all wasted time counts. Otherwise it is weighted by the share of bad requests.
-    fn lost(&self, users: u32) -> f64 {
+    fn lost_nanos(&self, users: u32) -> f64 {
         if 2 * self.hung_nanos > u64::from(users) * SECOND {
             return self.wasted_nanos as f64;
         }
@@ -46,22 +49,14 @@ impl Analysis {
         users: u32,
         limit: Option<u64>,
     ) -> f64 {
-        let spans = merged(spans.iter().map(|span| span.intersect(self.load())));
+        let spans = merged(spans.iter().map(|span| span.intersect(self.load_window())));
         let selected = self.classes.select(selection);
-        let endpoint = |row: &Row| {
+        let selected_endpoint = |row: &Row| {
             let class = &self.classes.all[row.class as usize];
-            (class.load == load && selected[row.class as usize] == Some(true))
+            (class.load == load && selected[row.class as usize] == ClassMatch::Selected)
                 .then_some((class.step, class.request))
         };
-        let is_bad = |row: &Row| match limit {
-            // Until it is sent, a request may be waiting for Tally.
-            Some(limit) => row.latency() > Some(limit.saturating_add(row.lag().unwrap_or(0))),
-            None if self.classes.is_exempt(&self.classes.all[row.class as usize]) => false,
-            None => matches!(
-                row.end,
-                End::Refused | End::Failed | End::Unanswered | End::Stopped
-            ),
-        };
+        let is_bad = |row: &Row| self.is_bad_request(row, limit);
 
         let mut has_bad_request = false;
         self.rows
@@ -75,24 +70,21 @@ impl Analysis {
         let mut good_minus_bad = BTreeMap::<_, i64>::new();
         let mut requests = 0_u64;
         self.rows.scan(&spans, |row| {
-            requests += u64::from(selected[row.class as usize].is_some());
-            if let Some(endpoint) = endpoint(row) {
+            requests += u64::from(selected[row.class as usize] != ClassMatch::Excluded);
+            if let Some(endpoint) = selected_endpoint(row) {
                 *good_minus_bad.entry(endpoint).or_default() += if is_bad(row) { -1 } else { 1 };
             }
         });
 
-        // A hung request that was due before the spans counts in them only if it began after a fault and overlaps none.
         let faults: Vec<Window> = self.faults.iter().filter_map(FaultRecord::active).collect();
-        let follows_fault = |wait: Window| {
-            faults.iter().any(|fault| fault.to <= wait.from)
-                && faults.iter().all(|fault| fault.intersect(wait).length() == 0)
-        };
 
         // The successes of one node say nothing about the users who wait for another.
         let mut nodes = BTreeMap::<Option<u16>, BTreeMap<u64, Pending>>::new();
         let mut requests_of_load = 0_u64;
         self.rows.scan(&[Window::ALWAYS], |row| {
-            let Some(endpoint) = endpoint(row) else { return };
+            let Some(endpoint) = selected_endpoint(row) else {
+                return;
+            };
             let wait = Window {
                 from: row.due(),
                 to: row.due().saturating_add(row.waited().unwrap_or(0)),
@@ -101,31 +93,49 @@ impl Analysis {
                 return;
             };
 
-            let counts_as_bad = is_bad(row)
-                && good_minus_bad
-                    .get(&endpoint)
-                    .is_none_or(|good_minus_bad| *good_minus_bad > 0);
+            let is_mostly_good = || good_minus_bad.get(&endpoint).is_none_or(|balance| *balance > 0);
+            let counts_as_bad = is_bad(row) && is_mostly_good();
             let has_hung = counts_as_bad && row.duration().is_none() && wait.length() >= SETTLING;
             requests_of_load += u64::from(span.contains(wait.from));
-            if span.contains(wait.from) || (has_hung && follows_fault(wait)) {
+            // A request that was due before the span counts in it only if it hung after a fault.
+            if span.contains(wait.from) || (has_hung && follows_fault(wait, &faults)) {
                 let seconds = nodes
                     .entry(self.classes.all[row.class as usize].node)
                     .or_default();
-                add(seconds, wait.intersect(*span), counts_as_bad, has_hung);
+                add_wait(seconds, wait.intersect(*span), counts_as_bad, has_hung);
             }
         });
 
         let users_per_node = users.div_ceil(nodes.len().max(1) as u32);
         let seconds = nodes.values().flat_map(BTreeMap::values);
-        let wasted_nanos: f64 = seconds.map(|second| second.lost(users_per_node)).sum();
+        let lost_nanos: f64 = seconds.map(|second| second.lost_nanos(users_per_node)).sum();
         let length: u64 = spans.iter().map(|span| span.length()).sum();
         let share_of_load = requests_of_load as f64 / requests.max(1) as f64;
-        (wasted_nanos / (length.max(1) as f64 * f64::from(users.max(1)))).min(1.0) * share_of_load
+        let total_user_nanos = length.max(1) as f64 * f64::from(users.max(1));
+        (lost_nanos / total_user_nanos).min(1.0) * share_of_load
+    }
+
+    fn is_bad_request(&self, row: &Row, limit: Option<u64>) -> bool {
+        match limit {
+            // Until it is sent, a request may be waiting for Tally.
+            Some(limit) => row.latency() > Some(limit.saturating_add(row.lag().unwrap_or(0))),
+            None if self.classes.is_exempt(&self.classes.all[row.class as usize]) => false,
+            None => matches!(
+                row.end,
+                End::Refused | End::Failed | End::Unanswered | End::Stopped
+            ),
+        }
     }
 }
 
+/// Whether `wait` began after one of `faults` had ended, and overlaps none of them.
+fn follows_fault(wait: Window, faults: &[Window]) -> bool {
+    faults.iter().any(|fault| fault.to <= wait.from)
+        && faults.iter().all(|fault| fault.intersect(wait).length() == 0)
+}
+
 /// Counts one request in every second that its `wait` overlaps.
-fn add(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, has_hung: bool) {
+fn add_wait(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, has_hung: bool) {
     for second in wait.from / SECOND..=(wait.to / SECOND).min(LAST_SECOND) {
         let length = wait
             .intersect(Window {

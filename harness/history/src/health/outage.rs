@@ -1,19 +1,26 @@
 //! Finds the last outage of one lane after one fault.
 //!
+//! A *lane* is a load, one of its steps, or its requests to one node. A *slot* counts its requests that were sent at about
+//! the same time, and an *episode* is a fault and the time until the next one.
+//!
 //! The slots of the lane become *marks*, which count good and bad requests. A statistical test, [`Stretch::scan`], then
 //! looks for a *run* of marks with more bad requests than the error budget explains. A *lull* is a time of successes
 //! between two bad requests of one outage. Times are in nanoseconds.
+
+use std::ops::Range;
 
 use super::standard::Standard;
 use super::timeline::Slot;
 use super::{Episode, MAX_NOISE_DURATION, SETTLING};
 
-/// Bad requests prove an outage once it explains them this many times better than the budget does.
+/// An outage is proven once the bad requests are this many times as likely with it as within the error budget.
 const PROOF_ODDS: f64 = 10_000.0;
+/// Bounds the memory for a very long wait.
+const MAX_MARKS_PER_WAIT: usize = 65_535;
 
 /// Which requests count as bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Bad {
+pub(super) enum Symptom {
     Failed,
     FailedOrSlow,
 }
@@ -79,11 +86,11 @@ impl<'a> Stretch<'a> {
     pub(super) fn new(lane: &'a [Slot], standard: Standard, episode: &'a Episode) -> Self {
         // A request that a fault catches in flight belongs to that fault.
         let first_hit = |fault: u64| {
-            let recent =
-                lane.partition_point(|slot| slot.first_sent.saturating_add(standard.patience) < fault);
+            let recent = lane
+                .partition_point(|slot| slot.first_sent.saturating_add(standard.max_ordinary_wait) < fault);
             recent + lane[recent..].iter().take_while(|slot| slot.end < fault).count()
         };
-        let slots = &lane[first_hit(episode.begin)..first_hit(episode.next)];
+        let slots = &lane[first_hit(episode.begin)..first_hit(episode.next_fault_at)];
         Self {
             slots,
             standard,
@@ -91,7 +98,7 @@ impl<'a> Stretch<'a> {
         }
     }
 
-    /// When the first success arrived of those that were sent from `sent` on.
+    /// When the first successful response arrived, among the requests sent at or after `sent`.
     pub(super) fn first_success(&self, sent: u64) -> Option<u64> {
         let later = self
             .slots
@@ -123,12 +130,12 @@ impl<'a> Stretch<'a> {
     }
 
     /// The last outage. `observed_until` is when the last request of the lane's load was sent.
-    pub(super) fn outage(&self, bad: Bad, observed_until: u64) -> Option<Outage> {
-        let marks = self.marks(bad);
-        let (budget, horizon) = match bad {
-            Bad::Failed => (self.standard.budget, self.over_budget_until(&marks)),
+    pub(super) fn outage(&self, symptom: Symptom, observed_until: u64) -> Option<Outage> {
+        let marks = self.marks(symptom);
+        let (budget, horizon) = match symptom {
+            Symptom::Failed => (self.standard.budget, self.over_budget_until(&marks)),
             // Slowness that sets in only later may come from the load, and is left to the limits on latency.
-            Bad::FailedOrSlow => (self.standard.budget.with_slow(), self.episode.deadline),
+            Symptom::FailedOrSlow => (self.standard.budget.with_slow(), self.episode.deadline),
         };
 
         // A few scattered errors may be routine. They count only near the fault, and only if they then stop.
@@ -150,10 +157,10 @@ impl<'a> Stretch<'a> {
         let last = lingering.map(|run| run.last).or(evident_end)?;
 
         // The strict budget finds an outage, but only the lenient one can prove it.
-        let proofs = outage_shares(budget.lenient)
+        let [partial_proof, total_proof] = outage_shares(budget.lenient)
             .map(|share| self.scan(&marks, budget.lenient, share, horizon)?.proven);
         Some(Outage {
-            proven: proofs[0].max(proofs[1]).min(Some(last)),
+            proven: partial_proof.max(total_proof).min(Some(last)),
             last,
             quiet: self.quiet(&marks, last, observed_until),
         })
@@ -161,26 +168,27 @@ impl<'a> Stretch<'a> {
 
     /// Whether the time after the fault, taken as a whole, keeps the budget that the file states.
     pub(super) fn keeps_stated_budget(&self) -> bool {
-        let marks = self.marks(Bad::Failed);
+        let marks = self.marks(Symptom::Failed);
         let later = marks.iter().filter(|mark| mark.at > self.episode.end);
         later
-            .map(|mark| mark.bad - self.standard.stated * (mark.good + mark.bad))
+            .map(|mark| mark.bad - self.standard.stated_budget * (mark.good + mark.bad))
             .sum::<f64>()
             < 0.0
     }
 
     /// One mark for each slot, and more for the time in which users waited.
-    fn marks(&self, symptom: Bad) -> Vec<Mark> {
+    fn marks(&self, symptom: Symptom) -> Vec<Mark> {
         let mut marks = Vec::new();
         for (index, slot) in self.slots.iter().enumerate() {
-            let has_waited = slot.end.saturating_sub(slot.first_sent) > self.standard.patience;
+            let has_waited = slot.end.saturating_sub(slot.first_sent) > self.standard.max_ordinary_wait;
             let failed = slot.failed + if has_waited { slot.cut_off } else { 0 };
-            let (good, bad, at) = if symptom == Bad::FailedOrSlow && slot.fastest > self.standard.slow {
-                (0, failed + slot.served, slot.last_failed.max(slot.last_served))
-            } else {
-                (slot.served, failed, slot.last_failed.max(slot.first_sent))
-            };
-            let next = self.slots.get(index + 1).map_or(slot.end, |next| next.first_sent);
+            let (good, bad, at) =
+                if symptom == Symptom::FailedOrSlow && slot.fastest > self.standard.slow_threshold {
+                    (0, failed + slot.served, slot.last_failed.max(slot.last_served))
+                } else {
+                    (slot.served, failed, slot.last_failed.max(slot.first_sent))
+                };
+            let next_slot_start = self.slots.get(index + 1).map_or(slot.end, |next| next.first_sent);
             // A pause in the load lies on only one side of a slot, and is no time of failure.
             let previous = self.slots[..index]
                 .last()
@@ -188,7 +196,7 @@ impl<'a> Stretch<'a> {
             let latest_end = slot
                 .end
                 .max(slot.first_sent.saturating_add(slot.first_sent - previous));
-            let length = next.min(latest_end).saturating_sub(slot.first_sent);
+            let length = next_slot_start.min(latest_end).saturating_sub(slot.first_sent);
             marks.push(Mark {
                 at,
                 good: good.into(),
@@ -196,35 +204,37 @@ impl<'a> Stretch<'a> {
                 length,
             });
 
-            // Users who wait send nothing, so their wait stands for the requests that they would have sent.
-            if let Some(pause) = self.standard.pause
-                && good == 0
-                && bad > 0
-            {
-                // A request that the fault swallowed says nothing about the time after it.
+            if good == 0 && bad > 0 {
+                // A request that the fault swallowed says nothing about the time after the fault.
                 let is_swallowed = failed > 0 && at < self.episode.end;
                 let limit = if is_swallowed {
                     self.episode.end
                 } else {
-                    self.episode.next
+                    self.episode.next_fault_at
                 };
-                let waits = (at..slot.end.min(next).min(limit))
-                    .step_by(pause as usize)
-                    .skip(1);
-                marks.extend(waits.take(u16::MAX.into()).map(|at| Mark {
-                    at,
-                    good: 0.0,
-                    bad: 1.0,
-                    length: 0,
-                }));
+                self.add_waiting_marks(&mut marks, at..slot.end.min(next_slot_start).min(limit));
             }
         }
         marks
     }
 
+    /// Users of a closed load send nothing while they wait. Adds a bad mark for each request that they would have sent.
+    fn add_waiting_marks(&self, marks: &mut Vec<Mark>, wait: Range<u64>) {
+        let Some(send_gap) = self.standard.max_send_gap else {
+            return;
+        };
+        let missed_sends = wait.step_by(send_gap as usize).skip(1).take(MAX_MARKS_PER_WAIT);
+        marks.extend(missed_sends.map(|at| Mark {
+            at,
+            good: 0.0,
+            bad: 1.0,
+            length: 0,
+        }));
+    }
+
     /// Until when an outage counts as the fault's: the deadline, and for as long as the time since then is over budget.
     fn over_budget_until(&self, marks: &[Mark]) -> u64 {
-        let budget = self.standard.budget.strict.max(self.standard.stated);
+        let budget = self.standard.budget.strict.max(self.standard.stated_budget);
         let mut until = self.episode.deadline;
         let mut excess = 0.0;
         for mark in marks.iter().filter(|mark| mark.at > self.episode.deadline) {
@@ -254,7 +264,7 @@ impl<'a> Stretch<'a> {
             });
             run.evidence += mark.bad * per_bad + mark.good * per_good;
             run.bad_time += mark.length as f64 * (mark.bad / (mark.good + mark.bad).max(1.0) - budget);
-            let is_unusual = run.bad_time.max(0.0) >= 2.0 * self.standard.routine_burst as f64;
+            let is_unusual = run.bad_time.max(0.0) >= 2.0 * self.standard.longest_baseline_burst as f64;
             if run.evidence >= PROOF_ODDS.ln() && is_unusual {
                 run.proven.get_or_insert(mark.at);
             }
@@ -273,35 +283,41 @@ impl<'a> Stretch<'a> {
     /// Classifies the time since `last`, the last bad request of an outage.
     fn quiet(&self, marks: &[Mark], last: u64, observed_until: u64) -> Quiet {
         let episode = self.episode;
-        let quiet = observed_until.saturating_sub(last);
+        let quiet_time = observed_until.saturating_sub(last);
         if last <= episode.deadline && observed_until >= episode.deadline.saturating_add(SETTLING) {
             return Quiet::Lasting;
         }
 
         // An outage that has paused before may only be pausing again.
         let from = episode.planned_end.min(last.saturating_sub(SETTLING));
-        let mut longest_lull = 0;
-        let mut previous = None;
-        let mut was_served = false;
-        for mark in marks.iter().take_while(|mark| mark.at <= last) {
-            was_served |= mark.good > 0.0;
-            if mark.bad > 0.0 {
-                if let Some(previous) = previous
-                    && was_served
-                {
-                    longest_lull = longest_lull.max(mark.at.saturating_sub(from.max(previous)));
-                }
-                previous = Some(mark.at);
-                was_served = false;
-            }
-        }
+        let longest_lull = longest_lull_between(marks, from, last);
 
-        if quiet < 2 * longest_lull {
+        if quiet_time < 2 * longest_lull {
             Quiet::Lull
-        } else if quiet < SETTLING.min(observed_until.saturating_sub(episode.end) / 4) {
+        } else if quiet_time < SETTLING.min(observed_until.saturating_sub(episode.end) / 4) {
             Quiet::Brief
         } else {
             Quiet::Lasting
         }
     }
+}
+
+/// The longest time between `from` and `last` that lies between two bad marks and has a success.
+fn longest_lull_between(marks: &[Mark], from: u64, last: u64) -> u64 {
+    let mut longest_lull = 0;
+    let mut previous_bad = None;
+    let mut was_served = false;
+    for mark in marks.iter().take_while(|mark| mark.at <= last) {
+        was_served |= mark.good > 0.0;
+        if mark.bad > 0.0 {
+            if let Some(previous_bad) = previous_bad
+                && was_served
+            {
+                longest_lull = longest_lull.max(mark.at.saturating_sub(from.max(previous_bad)));
+            }
+            previous_bad = Some(mark.at);
+            was_served = false;
+        }
+    }
+    longest_lull
 }

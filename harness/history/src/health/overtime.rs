@@ -2,8 +2,11 @@
 //!
 //! That extra time is the *overtime*. For example, if the service still fails when the load ends and its deadline is 10
 //! s away, only further requests can show whether it recovers in time.
+//!
+//! A *lane* is a load, one of its steps, or its requests to one node. An *episode* is a fault and the time until the
+//! next one. A *streak* is the time for which a service has worked since an outage.
 
-use super::outage::{Bad, Stretch};
+use super::outage::{Stretch, Symptom};
 use super::timeline::{Lane, Timeline};
 use super::{Episode, JudgedLane, MAX_NOISE_DURATION, SETTLING, SYMPTOMS};
 use crate::record::FaultRecord;
@@ -14,7 +17,7 @@ pub const PROOF_TIME: u64 = 5_000_000_000;
 /// Replaces [`PROOF_TIME`] for a load that fails after the deadline, but sends too few requests in that time to rule
 /// out chance.
 pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
-/// So many requests tell a service that fails half of them from one that failed none of 25 before the fault.
+/// This many requests suffice to prove that a service fails half of them, if it failed none of 25 before the fault.
 const PROOF_REQUESTS: u64 = 150;
 /// The shortest time in which a service shows that it has recovered, or that it has missed its deadline.
 const SHORTEST_STREAK: u64 = 1_000_000_000;
@@ -35,7 +38,7 @@ impl Timeline {
     pub fn open_loads(&self, faults: &[FaultRecord], overdue: u64) -> Vec<u16> {
         let mut episodes = self.episodes(faults);
         // Later requests say nothing about a fault that another has followed, or about one that is still in effect.
-        episodes.retain(|episode| episode.next == u64::MAX && episode.end != u64::MAX);
+        episodes.retain(|episode| episode.next_fault_at == u64::MAX && episode.end != u64::MAX);
         // Without a deadline, a change at the very end of the load asks for no recovery.
         episodes
             .retain(|episode| episode.deadline != u64::MAX || episode.planned_end < self.promises.measure.to);
@@ -50,7 +53,7 @@ impl Timeline {
                     .any(|lane| {
                         SYMPTOMS
                             .iter()
-                            .any(|bad| lane.is_open(&lanes[0], episode, *bad, load_end))
+                            .any(|symptom| lane.is_open(&lanes[0], episode, *symptom, load_end))
                     })
             };
             if episodes.iter().any(is_open) {
@@ -64,8 +67,8 @@ impl Timeline {
 impl JudgedLane<'_> {
     /// Whether the lane's outage is still undecided. This asks for more evidence of a recovery than the verdict does,
     /// because a few successes at the end of a short load may be only a pause in the outage.
-    fn is_open(&self, load: &Self, episode: &Episode, bad: Bad, load_end: u64) -> bool {
-        let course = self.course(load, episode, bad);
+    fn is_open(&self, load: &Self, episode: &Episode, symptom: Symptom, load_end: u64) -> bool {
+        let course = self.course(load, episode, symptom);
         let Some(outage) = course.outage else {
             return false;
         };
@@ -82,26 +85,7 @@ impl JudgedLane<'_> {
             return true;
         }
 
-        // A service has to work for as long as it had failed without a fault, because it may be flapping.
-        let end_of_streak = |from: u64, length: u64| {
-            (from + length)
-                .min(episode.deadline.saturating_add(SETTLING))
-                .max(from + SHORTEST_STREAK)
-        };
-        let mut streak_end = end_of_streak(recovered, course.lasted);
-        // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak. An outage that had
-        // outlasted its fault may have gone on through all of it.
-        let first_overtime_slot = load.slots.partition_point(|slot| slot.first_sent < load_end);
-        if let Some(resumed) = load.slots.get(first_overtime_slot).map(|slot| slot.first_sent)
-            && streak_end > load_end
-            && resumed - load_end > MAX_NOISE_DURATION
-        {
-            let longest_possible_outage = match course.lasted {
-                0 => 0,
-                lasted => lasted.max(resumed.saturating_sub(episode.end)),
-            };
-            streak_end = end_of_streak(resumed.max(recovered), longest_possible_outage);
-        }
+        let streak_end = load.required_streak_end(episode, recovered, course.lasted, load_end);
 
         // A step may be too rare for so many successes of its own.
         let counted_lane = if matches!(self.lane, Lane::Step(_)) {
@@ -109,7 +93,7 @@ impl JudgedLane<'_> {
         } else {
             self
         };
-        let (_, successes) = counted_lane.count(Window {
+        let (_, successes) = counted_lane.failed_and_served(Window {
             from: outage.last,
             to: u64::MAX,
         });
@@ -121,19 +105,52 @@ impl JudgedLane<'_> {
         successes < required_successes || observed_until < streak_end
     }
 
+    /// Until when this load must be observed to confirm the recovery at `recovered`, from an outage that outlasted its
+    /// fault by `outage_length`.
+    fn required_streak_end(
+        &self,
+        episode: &Episode,
+        recovered: u64,
+        outage_length: u64,
+        load_end: u64,
+    ) -> u64 {
+        // A service has to work for as long as it had failed without a fault, because it may be flapping.
+        let end_of_streak = |from: u64, length: u64| {
+            (from + length)
+                .min(episode.deadline.saturating_add(SETTLING))
+                .max(from + SHORTEST_STREAK)
+        };
+        let mut streak_end = end_of_streak(recovered, outage_length);
+        // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak. An outage that had
+        // outlasted its fault may have gone on through all of it.
+        let first_overtime_slot = self.slots.partition_point(|slot| slot.first_sent < load_end);
+        if let Some(resumed) = self.slots.get(first_overtime_slot).map(|slot| slot.first_sent)
+            && streak_end > load_end
+            && resumed - load_end > MAX_NOISE_DURATION
+        {
+            let longest_possible_outage = match outage_length {
+                0 => 0,
+                lasted => lasted.max(resumed.saturating_sub(episode.end)),
+            };
+            streak_end = end_of_streak(resumed.max(recovered), longest_possible_outage);
+        }
+        streak_end
+    }
+
     /// Whether it has failed since the deadline, among too few requests to decide.
     fn needs_more_requests(&self, episode: &Episode) -> bool {
         let late = Window {
             from: episode.deadline,
             to: u64::MAX,
         };
-        let (failed, served) = self.count(late);
+        let (failed, served) = self.failed_and_served(late);
         let mut slots = self.slots.iter();
-        failed + served < PROOF_REQUESTS && slots.any(|slot| slot.has_proof && late.contains(slot.first_sent))
+        failed + served < PROOF_REQUESTS
+            && slots.any(|slot| slot.has_service_failure && late.contains(slot.first_sent))
     }
 
     fn is_over_budget_after(&self, sent: u64) -> bool {
-        let budget = self.standard.budget.strict.max(self.standard.stated);
+        let budget = self.standard.budget.strict.max(self.standard.stated_budget);
         let later = self.slots.iter().filter(|slot| slot.first_sent > sent);
         let excess = later.map(|slot| f64::from(slot.failed) - budget * f64::from(slot.failed + slot.served));
         excess.sum::<f64>() > 0.0

@@ -1,6 +1,8 @@
 //! What counts as healthy in a lane, which is a load, one of its steps, or its requests to one node.
 //!
 //! Only the experiment file and the *baseline*, the requests before the first fault, decide that.
+//!
+//! A *slot* counts the requests of a lane that were sent at about the same time.
 
 use super::MAX_NOISE_DURATION;
 use super::timeline::Slot;
@@ -9,8 +11,9 @@ use crate::window::Window;
 
 /// The error budget of a lane without routine errors.
 const DEFAULT_BUDGET: f64 = 0.01;
-/// A response is slow if it takes this many times as long as all but [`SLOW_SHARE`] did before the faults.
+/// A response is slow if it takes this many times the baseline's p90 latency.
 const SLOW_FACTOR: u64 = 4;
+/// The share of responses that may be slow. It also sets the percentile for [`SLOW_FACTOR`].
 const SLOW_SHARE: f64 = 0.1;
 
 /// The share of requests that may be bad. A measured share has a sampling error, so it is an interval.
@@ -50,26 +53,26 @@ impl Budget {
     }
 }
 
-/// The standard of one lane. Times are in nanoseconds.
+/// The thresholds by which one lane is judged. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standard {
     pub(super) budget: Budget,
     /// The share that failed before the first fault.
-    pub(super) routine_errors: f64,
+    pub(super) baseline_error_share: f64,
     /// The longest run of failures before the first fault.
-    pub(super) routine_burst: u64,
+    pub(super) longest_baseline_burst: u64,
     /// The budget that the file states; 0 without one.
-    pub(super) stated: f64,
+    pub(super) stated_budget: f64,
     /// The longest wait for a response that still counts as ordinary.
-    pub(super) patience: u64,
+    pub(super) max_ordinary_wait: u64,
     /// A success that takes longer is slow.
-    pub(super) slow: u64,
+    pub(super) slow_threshold: u64,
     /// For a closed load: the longest time in which its users usually send nothing.
-    pub(super) pause: Option<u64>,
+    pub(super) max_send_gap: Option<u64>,
 }
 
 impl Standard {
-    pub(super) fn of(slots: &[Slot], before_faults: Window, promises: LoadPromises) -> Self {
+    pub(super) fn from_baseline(slots: &[Slot], before_faults: Window, promises: LoadPromises) -> Self {
         let baseline_slots: Vec<&Slot> = baseline(slots, before_faults)
             .skip_while(|slot| slot.served == 0)
             .collect();
@@ -83,7 +86,8 @@ impl Standard {
         let mut latencies: Vec<u64> = successes.map(|slot| slot.fastest).collect();
         latencies.sort_unstable();
         let latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
-        let patience = latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
+        let max_ordinary_wait =
+            latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
 
         let bursts = baseline_slots.split(|slot| slot.failed <= slot.served);
         let bursts = bursts.filter_map(|burst| Some(burst.last()?.last_failed - burst.first()?.first_sent));
@@ -92,12 +96,14 @@ impl Standard {
             .map(|pair| pair[1].first_sent - pair[0].first_sent);
         Self {
             budget: Budget::measured(failed, failed + served),
-            routine_errors: failed / (failed + served).max(1.0),
-            routine_burst: bursts.max().unwrap_or(0),
-            stated: promises.error_budget.unwrap_or(0.0),
-            patience: patience.unwrap_or(MAX_NOISE_DURATION),
-            slow: patience.unwrap_or(u64::MAX).max(promises.latency.unwrap_or(0)),
-            pause: promises
+            baseline_error_share: failed / (failed + served).max(1.0),
+            longest_baseline_burst: bursts.max().unwrap_or(0),
+            stated_budget: promises.error_budget.unwrap_or(0.0),
+            max_ordinary_wait: max_ordinary_wait.unwrap_or(MAX_NOISE_DURATION),
+            slow_threshold: max_ordinary_wait
+                .unwrap_or(u64::MAX)
+                .max(promises.latency.unwrap_or(0)),
+            max_send_gap: promises
                 .is_closed
                 .then(|| pauses.fold(MAX_NOISE_DURATION, u64::max)),
         }

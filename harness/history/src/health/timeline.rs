@@ -1,4 +1,7 @@
 //! Counts successes and failures over time. The size of the result does not depend on the number of requests.
+//!
+//! Requests are counted in short *slots* of time, separately for each *lane*: a whole load, one of its steps, or its
+//! requests to one node. Outages and recoveries are found from these counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +76,7 @@ pub(super) struct Slot {
     pub(super) failed: u32,
     pub(super) cut_off: u32,
     /// Whether one of the failures is certainly the service's.
-    pub(super) has_proof: bool,
+    pub(super) has_service_failure: bool,
     pub(super) first_sent: u64,
     /// When the last success was sent.
     pub(super) last_served: u64,
@@ -83,6 +86,7 @@ pub(super) struct Slot {
     pub(super) last_declined: u64,
     /// The shortest time from sending to a success.
     pub(super) fastest: u64,
+    /// When the first successful response arrived.
     pub(super) first_arrival: u64,
     /// When the last client stopped waiting.
     pub(super) end: u64,
@@ -92,7 +96,7 @@ impl Slot {
     fn add(&mut self, Request { sent, end, fate }: Request) {
         self.first_sent = self.first_sent.min(sent);
         self.end = self.end.max(end);
-        self.has_proof |= fate == Fate::Failed;
+        self.has_service_failure |= fate == Fate::Failed;
 
         match fate {
             Fate::Served => self.served += 1,
@@ -142,7 +146,7 @@ impl Timeline {
     pub fn add(&mut self, line: Line<'_>) {
         match line.with_overtime() {
             Line::Request(record) => {
-                let Some(request) = self.request(record) else {
+                let Some(request) = self.classify(record) else {
                     return;
                 };
                 let op = &record.op;
@@ -169,7 +173,8 @@ impl Timeline {
         }
     }
 
-    fn request(&mut self, RequestRecord { op, done }: &RequestRecord) -> Option<Request> {
+    /// What a request shows about the availability of the service; none if it shows nothing.
+    fn classify(&mut self, RequestRecord { op, done }: &RequestRecord) -> Option<Request> {
         let is_unsent = done.timing.sent.is_none() && done.cause == Some(Cause::Stopped);
         if done.elsewhere || done.session_expired || is_unsent || done.cause == Some(Cause::Undecided) {
             return None;
@@ -187,6 +192,7 @@ impl Timeline {
         let is_abort = op.input.is_some() && matches!(done.code.as_deref(), Some("40001" | "40P01"));
 
         let fate = match (done.cause, done.outage()) {
+            // These may count as failed requests, but the service did process them.
             _ if done.observed.is_some() || done.too_slow || is_abort => Fate::Served,
             _ if lacks_acknowledgement && is_redirect => Fate::Rejected,
             // An error status may be the result of a model's operation, as for a compare-and-set that did not apply.
@@ -203,6 +209,7 @@ impl Timeline {
         })
     }
 
+    /// The slot for a request that was sent at `sent`. It is created if it does not exist.
     fn slot(&mut self, load: u16, lane: Lane, sent: u64) -> &mut Slot {
         let slots = self.loads.entry(load).or_default().entry(lane).or_default();
         let start = sent - sent % self.slot_length;

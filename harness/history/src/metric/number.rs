@@ -7,7 +7,7 @@ use crate::record::FaultRecord;
 use crate::scaling::Scaling;
 use crate::summary::{FaultTimes, Summary, WindowSummary};
 use crate::validity::is_decided;
-use crate::window::{Window, called};
+use crate::window::{Window, without_occurrence};
 
 impl Summary {
     /// The window of that name; an empty name is `always`.
@@ -24,15 +24,17 @@ impl Summary {
             Source::Requests(_, stored) => function.of_quantiles(stored(window)),
             Source::PluginTimes => function.of_quantiles(&window.extra.get(metric.name())),
             Source::Faults(_) | Source::Failovers(_) => self.of_fault(function, metric, ""),
-            _ => of_one(window.value(metric)?, function, window),
+            _ => of_single_value(window.value(metric)?, function, window),
         }
     }
 
     /// A function of a per-fault metric over the occurrences of the fault `name`, or over all faults if that is empty.
     pub fn of_fault(&self, function: Function, metric: Metric, name: &str) -> Option<f64> {
         match metric.source() {
-            Source::Faults(of) => of_faults(&self.faults, of, function, name),
-            Source::Failovers(of) => of_failovers(&self.cluster.as_ref()?.failovers, of, function, name),
+            Source::Faults(extract) => of_faults(&self.faults, extract, function, name),
+            Source::Failovers(extract) => {
+                of_failovers(&self.cluster.as_ref()?.failovers, extract, function, name)
+            }
             _ => None,
         }
     }
@@ -81,7 +83,7 @@ impl Scaling {
             Source::Reactions(event) => {
                 function.of_values(self.delays(spans, event).into_iter().collect::<Option<_>>()?)
             }
-            Source::Scaling(of) => of(self, spans),
+            Source::Scaling(extract) => extract(self, spans),
             _ => None,
         }
     }
@@ -99,17 +101,17 @@ impl WindowSummary {
     /// A count, share or rate that the summary holds.
     pub(crate) fn value(&self, metric: Metric) -> Option<f64> {
         match metric.source() {
-            Source::Requested(of) => Some(of(&self.counts) as f64),
-            Source::Counted(of) => Some(of(self) as f64),
-            Source::Share(of) => of(&self.counts),
-            Source::Pace(of) => of(self),
+            Source::Requested(extract) => Some(extract(&self.counts) as f64),
+            Source::Counted(extract) => Some(extract(self) as f64),
+            Source::Share(extract) => extract(&self.counts),
+            Source::Pace(extract) => extract(self),
             _ => None,
         }
     }
 }
 
 /// A function of a single-valued metric: the value itself, or its ratio to the requests that were due.
-pub(crate) fn of_one(value: f64, function: Function, window: &WindowSummary) -> Option<f64> {
+pub(crate) fn of_single_value(value: f64, function: Function, window: &WindowSummary) -> Option<f64> {
     match function {
         Function::Value | Function::Count => Some(value),
         Function::Rate => (window.counts.offered > 0).then(|| value / window.counts.offered as f64),
@@ -127,7 +129,7 @@ pub(crate) fn of_faults(
 ) -> Option<f64> {
     let chosen = faults
         .iter()
-        .filter(|fault| name.is_empty() || called(&fault.name) == name);
+        .filter(|fault| name.is_empty() || without_occurrence(&fault.name) == name);
     let times: Option<Vec<u64>> = chosen.map(time).collect();
     function.of_values(times?)
 }
@@ -141,7 +143,7 @@ pub(crate) fn of_failovers(
 ) -> Option<f64> {
     let chosen = failovers
         .iter()
-        .filter(|failover| name.is_empty() || called(&failover.fault) == name);
+        .filter(|failover| name.is_empty() || without_occurrence(&failover.fault) == name);
     function.of_values(chosen.map(time).collect::<Option<_>>()?)
 }
 
@@ -149,7 +151,7 @@ pub(crate) fn of_failovers(
 pub(crate) fn of_shutdowns(faults: &[FaultRecord], count: fn(&Shutdown) -> u64, name: &str) -> Option<f64> {
     let chosen = faults
         .iter()
-        .filter(|fault| name.is_empty() || called(&fault.name) == name);
+        .filter(|fault| name.is_empty() || without_occurrence(&fault.name) == name);
     let all = chosen
         .flat_map(|fault| &fault.aftermath.shutdowns)
         .filter(|shutdown| shutdown.in_flight > 0);

@@ -147,6 +147,8 @@ impl Stored<'_> {
             (_, Some(code), _) => Status::Grpc(Code::numbered(code.into())),
             (StoredStatus::Name(name), _, None) if name == "OK" => Status::OK,
             (StoredStatus::Name(name), ..) => error(name, self.definite),
+            // Older histories store an error of any protocol as its nearest HTTP status, with its name in `code`.
+            // For commands, 400 stands for a definite refusal and 500 for an unknown outcome.
             (StoredStatus::Number(number @ 400..), _, Some(name)) => {
                 match Code::named(name).map(Status::Grpc) {
                     Some(call) if call.http() == *number => call,
@@ -245,7 +247,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
         // that got a response.
         let unconfirmed =
             stored.unconfirmed || (stored.fate == Outcome::Ok && status.is_some_and(Status::is_error));
-        let has_seen = (stored.fate == Outcome::Ok && !unconfirmed)
+        let has_observed_key = (stored.fate == Outcome::Ok && !unconfirmed)
             || status.is_some_and(|status| matches!(status.http(), 404 | 410));
 
         let (register, observed) = match stored.access {
@@ -257,7 +259,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                     let value = value.unwrap_or_default();
                     (Some(RegisterOp::Write { key, value }), None)
                 } else {
-                    let observed = has_seen.then(|| value.map_or(Observed::Absent, Observed::Value));
+                    let observed = has_observed_key.then(|| value.map_or(Observed::Absent, Observed::Value));
                     (Some(RegisterOp::Read { key }), observed)
                 }
             }

@@ -1,5 +1,8 @@
 //! How an autoscaler reacted, from the rise in load until latency recovered, computed from the stored lines and per-second data
 //! alone.
+//!
+//! A *rise* is one increase in load together with the scale-up that followed it. Its *stages* are the moments on the
+//! way, such as the decision to scale and the first new pod becoming ready.
 
 mod pods;
 
@@ -9,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use self::pods::Pods;
 use super::status::{demand, messages};
-use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine, since};
+use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine, trial_time};
 use crate::scaling::{Reaction, Scaling, reversals};
 use crate::summary::{Second, Summary};
 use crate::window::Window;
@@ -119,7 +122,7 @@ impl WorkloadRise {
         self.stages.iter().flatten().min().copied().unwrap_or(0)
     }
 
-    const fn reach(&mut self, stage: WorkloadStage, at: Option<u64>) {
+    const fn set_stage(&mut self, stage: WorkloadStage, at: Option<u64>) {
         match stage {
             WorkloadStage::ImageThere => self.image_there = at,
             _ => self.stages[stage as usize] = at,
@@ -228,15 +231,15 @@ impl WorkloadSummary {
         summary.flaps = scaling.flaps(&[Window::ALWAYS]).unwrap_or(0.0) as u32;
         summary.restarts = pods.restarts;
         summary.stuck = pods.stuck.clone();
-        summary.undecided = messages(lines, |one| one.kind == PROGRAM);
+        summary.undecided = messages(lines, |condition| condition.kind == PROGRAM);
         summary.metric_errors = messages(lines, HpaCondition::lacks_metric);
         summary.demand = demand(lines);
-        summary.rises = rises(&summary.sizes, seconds);
+        summary.rises = find_rises(&summary.sizes, seconds);
 
-        let mut next = u64::MAX;
+        let mut next_rise = u64::MAX;
         for rise in summary.rises.iter_mut().rev() {
             find_metric_seen(rise, lines);
-            pods.follow(rise, faults);
+            pods.fill_stages(rise, faults);
             rise.decision_after_fault = rise.at(WorkloadStage::Decision).is_some_and(|decision| {
                 let risen = rise.at(WorkloadStage::LoadRises);
                 overlaps(
@@ -245,8 +248,8 @@ impl WorkloadSummary {
                     decision + 1,
                 )
             });
-            latency(rise, seconds, faults, next);
-            next = rise.begin();
+            find_latency_recovery(rise, seconds, faults, next_rise);
+            next_rise = rise.begin();
         }
         Some(summary)
     }
@@ -259,7 +262,7 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
         let WorkloadFact::Size { wanted, there, ready } = line.fact else {
             continue;
         };
-        let at = since(line.at);
+        let at = trial_time(line.at);
         let size = [wanted, there, ready];
         if at >= end {
             continue;
@@ -276,7 +279,7 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
 }
 
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
-fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
+fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut found: Vec<WorkloadRise> = Vec::new();
     let mut is_scaling_up = false;
     let mut searched_from = 0;
@@ -295,8 +298,11 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
                         to: after,
                         ..WorkloadRise::default()
                     };
-                    rise.reach(WorkloadStage::LoadRises, risen(seconds, searched_from, at));
-                    rise.reach(WorkloadStage::Decision, Some(at));
+                    rise.set_stage(
+                        WorkloadStage::LoadRises,
+                        load_rise_time(seconds, searched_from, at),
+                    );
+                    rise.set_stage(WorkloadStage::Decision, Some(at));
                     found.push(rise);
                 }
             }
@@ -305,7 +311,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     }
 
     if found.is_empty()
-        && let Some(at) = risen(seconds, 0, u64::MAX)
+        && let Some(at) = load_rise_time(seconds, 0, u64::MAX)
     {
         let pods = sizes.first().map_or(0, |(_, [wanted, ..])| *wanted);
         let mut rise = WorkloadRise {
@@ -313,7 +319,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
             to: pods,
             ..WorkloadRise::default()
         };
-        rise.reach(WorkloadStage::LoadRises, Some(at));
+        rise.set_stage(WorkloadStage::LoadRises, Some(at));
         found.push(rise);
     }
     found
@@ -321,7 +327,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
 
 /// The first second between `from` and `to` whose request count exceeds the midpoint of the lowest and highest level in that
 /// range.
-fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
+fn load_rise_time(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
     let inside = |second: &&Second| (from..=to).contains(&(second.second * SECOND));
     let due: Vec<(u64, f64)> = seconds
         .iter()
@@ -331,7 +337,7 @@ fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
     // Random arrivals vary from second to second, so a level is the mean of three seconds.
     let levels: Vec<f64> = due
         .windows(3)
-        .map(|three| three.iter().map(|one| one.1).sum::<f64>() / 3.0)
+        .map(|three| three.iter().map(|(_, offered)| offered).sum::<f64>() / 3.0)
         .collect();
     let low = levels.iter().copied().fold(f64::INFINITY, f64::min);
     let high = levels.iter().copied().fold(0.0, f64::max);
@@ -354,12 +360,14 @@ fn find_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
             pressure: Some(pressure),
             age,
             ..
-        } if *pressure > 1.0 && (from..=until).contains(&since(line.at)) => Some((since(line.at), *age)),
+        } if *pressure > 1.0 && (from..=until).contains(&trial_time(line.at)) => {
+            Some((trial_time(line.at), *age))
+        }
         _ => None,
     });
     let Some((at, age)) = seen else { return };
     // The autoscaler writes its status after it has scaled, in the same reconcile, so the time is capped at the decision.
-    rise.reach(
+    rise.set_stage(
         WorkloadStage::MetricSeen,
         Some(decision.map_or(at, |decision| at.min(decision))),
     );
@@ -371,42 +379,55 @@ fn overlaps(faults: &[Window], from: u64, to: u64) -> bool {
     faults.iter().any(|fault| fault.from < to && from < fault.to)
 }
 
-/// Latency after the rise, against the seconds before it. A slowdown that begins with a fault, or with the `next_rise` rise, is not
-/// this rise's.
-fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
-    let has_fault = |first: u64, last: u64| overlaps(faults, first * SECOND, (last + 1) * SECOND);
-    let from = rise.begin() / SECOND;
-    let answered = |second: &&Second| second.answered > 0;
+/// The highest p99 that counts as normal, from the seconds without a fault before `rise_second`.
+fn latency_bound(seconds: &[Second], faults: &[Window], rise_second: u64) -> Option<u64> {
     let mut earlier_p99s: Vec<u64> = seconds
         .iter()
-        .filter(|second| second.second < from && !has_fault(second.second, second.second))
-        .filter(answered)
+        .filter(|second| second.second < rise_second && second.answered > 0)
+        .filter(|second| !overlaps(faults, second.second * SECOND, (second.second + 1) * SECOND))
         .map(|second| second.p99)
         .collect();
     earlier_p99s.sort_unstable();
-    let Some(median) = earlier_p99s.get(earlier_p99s.len() / 2) else {
-        return;
-    };
-    let bound = median * SLOW_LATENCY_FACTOR;
-    rise.bound = Some(bound);
+    let median = earlier_p99s.get(earlier_p99s.len() / 2)?;
+    Some(median * SLOW_LATENCY_FACTOR)
+}
 
-    let after: Vec<&Second> = seconds
+/// The seconds with load after `rise_second`, each with whether it was *calm*: all its requests succeeded, with a p99
+/// within `bound`.
+fn classify_seconds(seconds: &[Second], rise_second: u64, bound: u64) -> Vec<(u64, bool)> {
+    let with_load: Vec<&Second> = seconds
         .iter()
-        .filter(|second| second.second >= from && second.offered > 0)
+        .filter(|second| second.second >= rise_second && second.offered > 0)
         .collect();
-    // A second with unanswered requests does not count as fast.
-    let is_calm = |second: &&&Second| second.p99 <= bound && second.answered == second.offered;
     // A single slow second among fast ones, or the reverse, is noise: each second takes the majority of itself and its two
     // neighbours.
-    let calm_by_second = after
+    with_load
         .windows(3)
-        .map(|row| (row[1].second, row.iter().filter(is_calm).count() >= 2));
-    let calm_by_second: Vec<(u64, bool)> = calm_by_second.collect();
+        .map(|three| {
+            let calm = three
+                .iter()
+                .filter(|second| second.p99 <= bound && second.answered == second.offered);
+            (three[1].second, calm.count() >= 2)
+        })
+        .collect()
+}
 
+/// Records whether the rise pushed latency over its bound, and when latency recovered. A slowdown that begins with a
+/// fault, or at or after `next_rise`, is not attributed to this rise.
+fn find_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
+    let has_fault = |first: u64, last: u64| overlaps(faults, first * SECOND, (last + 1) * SECOND);
+    let from = rise.begin() / SECOND;
+    let Some(bound) = latency_bound(seconds, faults, from) else {
+        return;
+    };
+    rise.bound = Some(bound);
+    let calm_by_second = classify_seconds(seconds, from, bound);
+
+    // Each pass takes the next slowdown, until one is found that no fault explains.
     let mut rest = &calm_by_second[..];
     while let Some(start) = rest.iter().position(|(_, calm)| !calm) {
         rest = &rest[start..];
-        let began = rest[0].0;
+        let (began, _) = rest[0];
         if began * SECOND >= next_rise {
             return;
         }
@@ -426,7 +447,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_
             } else {
                 recovered_second
             };
-            rise.reach(
+            rise.set_stage(
                 WorkloadStage::LatencyBack,
                 recovered_second.map(|second| second * SECOND),
             );

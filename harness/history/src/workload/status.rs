@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{HpaCondition, WorkloadFact, WorkloadLine, since};
+use super::{HpaCondition, WorkloadFact, WorkloadLine, trial_time};
 
 /// The distinct messages of the conditions that `is_wanted` selects.
 pub(super) fn messages(
@@ -13,13 +13,13 @@ pub(super) fn messages(
         WorkloadFact::Status { conditions, .. } => conditions.as_slice(),
         _ => &[],
     });
-    let wanted = conditions.filter(|one| is_wanted(one));
-    wanted.map(|one| one.message.clone()).collect()
+    let wanted = conditions.filter(|condition| is_wanted(condition));
+    wanted.map(|condition| condition.message.clone()).collect()
 }
 
 /// The ready pods times the ratio of metric to target, at each reading: the HPA's own formula, before rounding and bounds.
 ///
-/// A reading is left out if the ready pods changed since the one before, because its samples may be of the pods before.
+/// A reading is left out if the ready pods changed since the previous reading, because it may describe the old pods.
 pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
     let mut pods = None;
     let mut has_changed = false;
@@ -32,8 +32,11 @@ pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
             WorkloadFact::Status {
                 pressure: Some(pressure),
                 ..
-            } if !std::mem::take(&mut has_changed) => {
-                demand.extend(pods.map(|pods| (since(line.at), pressure * f64::from(pods))));
+            } => {
+                if !has_changed && let Some(pods) = pods {
+                    demand.push((trial_time(line.at), pressure * f64::from(pods)));
+                }
+                has_changed = false;
             }
             _ => {}
         }

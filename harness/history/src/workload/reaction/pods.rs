@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{WorkloadRise, WorkloadStage};
 use crate::window::Window;
-use crate::workload::{PodState, WorkloadFact, WorkloadLine, since};
+use crate::workload::{PodState, WorkloadFact, WorkloadLine, trial_time};
 
 /// Watches of different objects may report simultaneous events out of order by up to this many nanoseconds.
 const MAX_WATCH_SKEW: u64 = 500_000_000;
@@ -17,7 +17,7 @@ pub(super) struct Pods {
     /// By uid: when the pod was created, scheduled, started and ready, in nanoseconds since the start of the trial.
     stage_times: BTreeMap<String, [Option<u64>; 4]>,
     /// When each pod got the last image that it needed to start.
-    images: BTreeMap<String, u64>,
+    image_pulled_at: BTreeMap<String, u64>,
     /// Restarts of containers.
     pub(super) restarts: u32,
     /// The distinct reasons why pods were stuck.
@@ -30,7 +30,7 @@ impl Pods {
         let mut restarts: BTreeMap<&str, u32> = BTreeMap::new();
         for line in lines {
             if let WorkloadFact::Pulled { uid } = &line.fact {
-                pods.pulled(uid, since(line.at));
+                pods.record_image_pull(uid, trial_time(line.at));
             }
             let WorkloadFact::Pod(pod) = &line.fact else {
                 continue;
@@ -46,15 +46,15 @@ impl Pods {
         pods
     }
 
-    fn pulled(&mut self, uid: &str, at: u64) {
+    fn record_image_pull(&mut self, uid: &str, at: u64) {
         let started = self
             .stage_times
             .get(uid)
-            .and_then(|stage_times| stage_times[2])
+            .and_then(|&[_, _, started, _]| started)
             .unwrap_or(at);
         // A later pull event belongs to a restart, or arrived too late to be a usable time.
         if at <= started + MAX_WATCH_SKEW {
-            self.images.insert(uid.to_owned(), at.min(started));
+            self.image_pulled_at.insert(uid.to_owned(), at.min(started));
         }
     }
 
@@ -66,13 +66,13 @@ impl Pods {
             .zip(reached)
             .filter(|(_, reached)| *reached)
         {
-            stage_time.get_or_insert(since(at));
+            stage_time.get_or_insert(trial_time(at));
         }
     }
 
     /// Fills in the stages of the first pod to become ready among those created after the decision, or else of the one that got
     /// furthest. A pod created later during one of the `faults` is a replacement, and no part of the scale-up.
-    pub(super) fn follow(&self, rise: &mut WorkloadRise, faults: &[Window]) {
+    pub(super) fn fill_stages(&self, rise: &mut WorkloadRise, faults: &[Window]) {
         let Some(decision) = rise.at(WorkloadStage::Decision) else {
             return;
         };
@@ -81,8 +81,8 @@ impl Pods {
             created > decision + MAX_POD_CREATION_DELAY && faults.iter().any(|fault| fault.contains(created))
         };
         let is_new = |stage_times: &&[Option<u64>; 4]| {
-            stage_times[0]
-                .is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
+            let [created, ..] = **stage_times;
+            created.is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
         };
         let rank = |stage_times: &&[Option<u64>; 4]| {
             let [created, scheduled, started, ready] = stage_times.map(|at| at.unwrap_or(u64::MAX));
@@ -96,9 +96,9 @@ impl Pods {
             return;
         };
 
-        rise.reach(
+        rise.set_stage(
             WorkloadStage::ImageThere,
-            self.images.get(uid).map(|at| decision.max(*at)),
+            self.image_pulled_at.get(uid).map(|at| decision.max(*at)),
         );
         let stages = [
             WorkloadStage::Created,
@@ -107,7 +107,7 @@ impl Pods {
             WorkloadStage::Ready,
         ];
         for (stage, at) in stages.into_iter().zip(stage_times) {
-            rise.reach(stage, at.map(|at| at.max(decision)));
+            rise.set_stage(stage, at.map(|at| at.max(decision)));
         }
     }
 }
