@@ -1,4 +1,7 @@
 //! Runs a probe or a setup step against one node.
+//!
+//! An action is a call (a request, a command, or a test for a label) and an optional condition on its reply, which the
+//! experiment writes under the key `that`.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -12,7 +15,7 @@ use tally_trial::TrialError;
 use crate::nodes::{CommandOutput, Nodes};
 
 /// The errors of PostgreSQL and Redis between opening their port and being able to serve.
-const STARTING: [&str; 2] = ["57P03", "LOADING"];
+const STARTING_ERROR_CODES: [&str; 2] = ["57P03", "LOADING"];
 
 /// Why an action did not succeed.
 #[derive(Debug)]
@@ -36,7 +39,7 @@ impl From<Failure> for String {
 pub(crate) struct Action {
     pub(crate) spec: NodeAction,
     call: Call,
-    that: Option<BoundCheck>,
+    condition: Option<BoundCheck>,
 }
 
 #[derive(Debug)]
@@ -46,6 +49,7 @@ enum Call {
     Label(String),
 }
 
+/// The result of a call, and how long the call took.
 pub(crate) enum Reply {
     Response(Response, Duration),
     Exited(CommandOutput, Duration),
@@ -61,7 +65,7 @@ impl Action {
         scope: &Scope,
         place: &str,
     ) -> Result<Self, TrialError> {
-        let request = |request: &Request, service: &Service| {
+        let bind_request = |request: &Request, service: &Service| {
             let no_port = || {
                 TrialError::input(
                     format!("{place}: the program has no port"),
@@ -84,21 +88,21 @@ impl Action {
         };
 
         let call = match &spec.call {
-            NodeCall::Request(own) => request(own, service)?,
-            NodeCall::Http(own) => request(own, &plain_http(service))?,
+            NodeCall::Request(request) => bind_request(request, service)?,
+            NodeCall::Http(request) => bind_request(request, &plain_http(service))?,
             NodeCall::Label(label) => Call::Label(label.clone()),
             NodeCall::Command(words) => Call::Command(scope::words(words, scope, place)?),
         };
 
-        let that = spec
+        let condition = spec
             .that
             .as_ref()
-            .map(|that| with_ports(that, scope)?.bind(scope))
+            .map(|condition| with_ports(condition, scope)?.bind(scope))
             .transpose();
         Ok(Self {
             spec: spec.clone(),
             call,
-            that: that.map_err(|error| flawed(place, error))?,
+            condition: condition.map_err(|error| flawed(place, error))?,
         })
     }
 
@@ -117,9 +121,9 @@ impl Action {
         let begun = Instant::now();
         let reply = match &self.call {
             Call::Request(call) => {
-                let response = call
-                    .0
-                    .fetch(&call.1, "probe", timeout)
+                let (request, endpoint) = &**call;
+                let response = request
+                    .fetch(endpoint, "probe", timeout)
                     .map_err(|error| error.to_string());
                 response.map(|response| Reply::Response(response, begun.elapsed()))
             }
@@ -145,34 +149,40 @@ impl Action {
         reply.map_err(Failure::Unknown)
     }
 
+    /// Succeeds if the call succeeded and the condition holds. The output of a command is checked as if it were the
+    /// body of a response with status 200.
     pub(crate) fn judge(&self, reply: &Reply) -> Result<(), Failure> {
-        let holds =
-            |view: &ResponseView<'_>| match self.that.as_ref().map(|that| that.judge(view, &Values::NONE)) {
-                None | Some(CheckOutcome::Passed) => Ok(()),
-                Some(CheckOutcome::Undecided(why)) => Err(Failure::Unknown(why)),
-                Some(CheckOutcome::Failed(why) | CheckOutcome::Gone(why) | CheckOutcome::NotJson(why)) => {
-                    Err(Failure::Refused(why))
-                }
-            };
+        let check_condition = |view: &ResponseView<'_>| match self
+            .condition
+            .as_ref()
+            .map(|condition| condition.judge(view, &Values::NONE))
+        {
+            None | Some(CheckOutcome::Passed) => Ok(()),
+            Some(CheckOutcome::Undecided(why)) => Err(Failure::Unknown(why)),
+            Some(CheckOutcome::Failed(why) | CheckOutcome::Gone(why) | CheckOutcome::NotJson(why)) => {
+                Err(Failure::Refused(why))
+            }
+        };
         match (reply, &self.call) {
             (Reply::Exited(CommandOutput::Failure(why), _), _) => Err(Failure::Refused(why.clone())),
-            (Reply::Exited(CommandOutput::Success(output), took), _) => holds(&ResponseView::new(
-                200,
-                &|_| None,
-                output.trim_end().as_bytes(),
-                *took,
-            )),
-            (Reply::Response(response, took), Call::Request(call)) => {
-                let request = &call.0;
-                if !self.that.as_ref().is_some_and(BoundCheck::asks_status) {
-                    let is_starting = error_code(response).is_some_and(|code| STARTING.contains(&code));
+            (Reply::Exited(CommandOutput::Success(output), latency), _) => check_condition(
+                &ResponseView::new(200, &|_| None, output.trim_end().as_bytes(), *latency),
+            ),
+            (Reply::Response(response, latency), Call::Request(call)) => {
+                let (request, _) = &**call;
+                // An error status is a failure, unless the condition tests the status itself.
+                if !self.condition.as_ref().is_some_and(BoundCheck::asks_status) {
+                    let is_starting =
+                        error_code(response).is_some_and(|code| STARTING_ERROR_CODES.contains(&code));
                     request.succeeded(response).map_err(if is_starting {
                         Failure::Starting
                     } else {
                         Failure::Refused
                     })?;
                 }
-                request.decode(response, *took, holds).map_err(Failure::Unknown)?
+                request
+                    .decode(response, *latency, check_condition)
+                    .map_err(Failure::Unknown)?
             }
             (Reply::Response(..), Call::Command(_) | Call::Label(_)) => {
                 unreachable!("a command gets no response")
@@ -182,8 +192,8 @@ impl Action {
 }
 
 /// A condition with the ports in its strings filled in, such as that of `'127.0.0.1:{{ port }}'`.
-fn with_ports(that: &Check, scope: &Scope) -> Result<Check, ParseError> {
-    let mut parts = that.text().split("{{");
+fn with_ports(condition: &Check, scope: &Scope) -> Result<Check, ParseError> {
+    let mut parts = condition.text().split("{{");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let filled = part.split_once("}}").and_then(|(name, rest)| {

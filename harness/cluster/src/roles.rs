@@ -1,4 +1,8 @@
-//! Probes which roles the nodes have: when a fault fires, and all through the trial for the report and for clients that follow one.
+//! Tracks which nodes have which roles, such as `leader`, by running the probes that the experiment defines.
+//!
+//! Nodes are probed when a fault selects its victim by role, and throughout the trial for the report and for clients
+//! that send their requests to the holder of a role. A node claims a role when its probe succeeds. If several nodes
+//! claim the same role, clients prefer the newest claim.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,6 +49,14 @@ struct State {
     writer: Option<(SharedWriter, Instant)>,
 }
 
+/// Who has one role within one program or shard.
+#[derive(Default)]
+struct RoleStatus<'a> {
+    observation: RoleObservation,
+    /// The time of each claim, and the name of the node that made it.
+    claims: Vec<(Instant, &'a str)>,
+}
+
 /// The result of probing one node.
 #[derive(Debug)]
 struct Reading {
@@ -75,24 +87,27 @@ impl Roles {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read(&self, index: usize) -> Reading {
+    fn probe_node(&self, index: usize) -> Reading {
         let node = &self.members[index];
         let mut reading = Reading {
             begun: Instant::now(),
             roles: BTreeMap::new(),
         };
-        let mut last: Option<(&Action, Result<Reply, String>)> = None;
-        for (role, probe) in node.roles.iter().filter(|_| self.nodes.is_running(index)) {
-            last.take_if(|(other, _)| !other.has_same_call(probe));
-            let call = || {
-                probe.call(&*self.nodes, index, PROBE_TIMEOUT, &|| {
-                    self.is_over.load(Ordering::Acquire)
-                })
-            };
-            let result = match &last
-                .get_or_insert_with(|| (probe, call().map_err(String::from)))
-                .1
-            {
+
+        let is_cancelled = || self.is_over.load(Ordering::Acquire);
+        // Consecutive probes that differ only in their condition share one reply.
+        let mut last_call: Option<(&Action, Result<Reply, String>)> = None;
+        for (role, probe) in &node.roles {
+            // A fault may stop the node between two probes.
+            if !self.nodes.is_running(index) {
+                continue;
+            }
+            last_call.take_if(|(previous, _)| !previous.has_same_call(probe));
+            let (_, reply) = last_call.get_or_insert_with(|| {
+                let reply = probe.call(&*self.nodes, index, PROBE_TIMEOUT, &is_cancelled);
+                (probe, reply.map_err(String::from))
+            });
+            let result = match &*reply {
                 Ok(reply) => probe.judge(reply),
                 Err(why) => Err(Failure::Unknown(why.clone())),
             };
@@ -101,15 +116,15 @@ impl Roles {
         reading
     }
 
-    fn read_all(&self, is_meant: impl Fn(usize) -> bool) -> Vec<(usize, Reading)> {
-        let meant = (0..self.members.len())
-            .filter(|index| !self.members[*index].roles.is_empty() && is_meant(*index));
-        in_parallel(meant, |index| (index, self.read(index)))
+    fn probe_nodes(&self, is_selected: impl Fn(usize) -> bool) -> Vec<(usize, Reading)> {
+        let selected = (0..self.members.len())
+            .filter(|index| !self.members[*index].roles.is_empty() && is_selected(*index));
+        in_parallel(selected, |index| (index, self.probe_node(index)))
     }
 
     /// Probes the nodes of `program`. Returns those that have `role`, or else why the first has not.
     pub(crate) fn holders(&self, program: &str, role: &str) -> Result<Vec<usize>, String> {
-        let readings = self.read_all(|index| self.members[index].group == program);
+        let readings = self.probe_nodes(|index| self.members[index].group == program);
         let holders: Vec<usize> = readings
             .iter()
             .filter(|(_, reading)| reading.has(role))
@@ -136,44 +151,15 @@ impl Roles {
             }
         }
 
-        let mut seen: BTreeMap<(String, String), (RoleObservation, Vec<(Instant, &str)>)> = BTreeMap::new();
-        for (index, member) in self.members.iter().enumerate() {
-            let Member {
-                name, group, roles, ..
-            } = member;
-            let reading = state.latest.get(&index).filter(|_| self.nodes.is_running(index));
-            let group = state.shards.get(&index).unwrap_or(group);
-            for (role, _) in roles {
-                let (observation, claims) = seen.entry((group.clone(), role.clone())).or_default();
-                match reading.and_then(|reading| reading.roles.get(role)) {
-                    Some(Ok(())) => {
-                        let since = *state
-                            .claims
-                            .entry((index, role.clone()))
-                            .or_insert_with(Instant::now);
-                        claims.push((since, name.as_str()));
-                        observation.holders.push(name.clone());
-                    }
-                    Some(Err(Failure::Refused(_) | Failure::Starting(_))) => {
-                        state.claims.remove(&(index, role.clone()));
-                    }
-                    _ => {
-                        // One slow probe of the new leader must not send clients back to a deposed one.
-                        let claim = state
-                            .claims
-                            .get(&(index, role.clone()))
-                            .filter(|_| reading.is_some_and(|reading| !reading.roles.is_empty()));
-                        claims.extend(claim.map(|since| (*since, name.as_str())));
-                        observation.unreachable.push(name.clone());
-                    }
-                }
-            }
-        }
-
-        for (key, (observation, mut claims)) in seen {
+        for (key, status) in self.update_claims(state) {
+            let RoleStatus {
+                observation,
+                mut claims,
+            } = status;
+            let (_, role) = &key;
             claims.sort_unstable();
             self.clients
-                .set_claimants(&key.1, claims.iter().rev().map(|(_, node)| *node));
+                .set_claimants(role, claims.iter().rev().map(|(_, node)| *node));
 
             if let Some((writer, start)) = &state.writer
                 && state.published.get(&key) != Some(&observation)
@@ -191,6 +177,49 @@ impl Roles {
                 state.published.insert(key, observation);
             }
         }
+    }
+
+    /// Updates the claims from the latest readings. Returns the status of each role, by program (or shard) and role.
+    fn update_claims(&self, state: &mut State) -> BTreeMap<(String, String), RoleStatus<'_>> {
+        let mut statuses: BTreeMap<(String, String), RoleStatus<'_>> = BTreeMap::new();
+        for (index, member) in self.members.iter().enumerate() {
+            let Member {
+                name, group, roles, ..
+            } = member;
+            let reading = if self.nodes.is_running(index) {
+                state.latest.get(&index)
+            } else {
+                None
+            };
+            let group = state.shards.get(&index).unwrap_or(group);
+            for (role, _) in roles {
+                let RoleStatus { observation, claims } =
+                    statuses.entry((group.clone(), role.clone())).or_default();
+                match reading.and_then(|reading| reading.roles.get(role)) {
+                    Some(Ok(())) => {
+                        let since = *state
+                            .claims
+                            .entry((index, role.clone()))
+                            .or_insert_with(Instant::now);
+                        claims.push((since, name.as_str()));
+                        observation.holders.push(name.clone());
+                    }
+                    Some(Err(Failure::Refused(_) | Failure::Starting(_))) => {
+                        state.claims.remove(&(index, role.clone()));
+                    }
+                    _ => {
+                        // One slow probe of the new leader must not send clients back to a deposed one.
+                        let was_probed = reading.is_some_and(|reading| !reading.roles.is_empty());
+                        if was_probed && let Some(since) = state.claims.get(&(index, role.clone())) {
+                            claims.push((*since, name.as_str()));
+                        }
+                        observation.unreachable.push(name.clone());
+                    }
+                }
+            }
+        }
+
+        statuses
     }
 
     /// Probes every node that has roles, each on its own thread, until the result is dropped.
@@ -215,23 +244,23 @@ impl Roles {
     }
 
     fn observe_node(&self, index: usize) {
-        let mut fastest = None;
+        let mut fastest_probe = None;
         while !self.is_over.load(Ordering::Acquire) {
-            let reading = self.read(index);
+            let reading = self.probe_node(index);
             if reading
                 .roles
                 .values()
                 .any(|result| !matches!(result, Err(Failure::Unknown(_))))
             {
-                fastest = Some(reading.begun.elapsed().min(fastest.unwrap_or(MAX_PAUSE)));
+                fastest_probe = Some(reading.begun.elapsed().min(fastest_probe.unwrap_or(MAX_PAUSE)));
             }
             // Before a new claim is recorded, the other holders are probed again: stale readings must not look like two leaders.
             let rivals = self.rivals(index, &reading);
-            let mut readings = self.read_all(|other| rivals.contains(&other));
+            let mut readings = self.probe_nodes(|other| rivals.contains(&other));
             readings.push((index, reading));
             self.publish(readings);
             std::thread::park_timeout(
-                (fastest.unwrap_or_default() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
+                (fastest_probe.unwrap_or_default() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
             );
         }
     }
@@ -275,7 +304,7 @@ impl RoleSource for Roles {
 
     fn roles(&self, selector: &Selector) -> Vec<Victim> {
         if selector.node_role.is_some() {
-            self.publish(self.read_all(|index| selector.among.contains(&self.members[index].name)));
+            self.publish(self.probe_nodes(|index| selector.among.contains(&self.members[index].name)));
         }
         let latest = &self.state().latest;
         let nodes = self.members.iter().enumerate().map(|(index, node)| {

@@ -50,7 +50,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
             let chosen = match &step.spec.on {
                 None => vec![first],
                 Some(SetupNodes::All) => all.clone(),
-                Some(SetupNodes::Role(role)) => self.until_held(&members[first], role)?,
+                Some(SetupNodes::Role(role)) => self.wait_for_holders(&members[first], role)?,
             };
             for node in chosen {
                 self.run_step(node, index)?;
@@ -71,9 +71,9 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
         client.trial.status(&place);
         let poller = Poller::new(timeout, POLL_INTERVAL);
         while let Err(why) = self.run(step, node, timeout) {
-            let waits = step.spec.wait || matches!(why, Failure::Starting(_));
-            if !(waits && self.pause(&poller)?) {
-                let how_long = if waits {
+            let may_retry = step.spec.wait || matches!(why, Failure::Starting(_));
+            if !(may_retry && self.wait_for_retry(&poller)?) {
+                let how_long = if may_retry {
                     format!(" for {timeout:?}")
                 } else {
                     String::new()
@@ -99,12 +99,14 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
         {
             let is_target = service.targets().iter().any(|target| target.name == first.name);
             for (role, _) in &first.roles {
-                let is_selected =
-                    |fault: &tally_config::Fault| fault.selector.node_role.as_ref() == Some(role);
-                if is_target && service.client.follow.as_ref() == Some(role)
-                    || trial.experiment.faults.iter().any(is_selected)
-                {
-                    self.until_held(first, role)?;
+                let is_followed_by_load = is_target && service.client.follow.as_ref() == Some(role);
+                let is_selected_by_fault = trial
+                    .experiment
+                    .faults
+                    .iter()
+                    .any(|fault| fault.selector.node_role.as_ref() == Some(role));
+                if is_followed_by_load || is_selected_by_fault {
+                    self.wait_for_holders(first, role)?;
                 } else if let Err(why) = self.roles.holders(&first.group, role) {
                     // No error: a role such as `candidate` rarely has a holder.
                     trial.event(&format!("no node has the role `{role}` yet: {why}"));
@@ -115,7 +117,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     }
 
     /// Waits until a node of the group that begins with `first` has `role`, and returns all that have it.
-    fn until_held(&self, first: &Member, role: &str) -> Result<Vec<usize>, TrialError> {
+    fn wait_for_holders(&self, first: &Member, role: &str) -> Result<Vec<usize>, TrialError> {
         let (Member { group, name, .. }, timeout) = (first, self.client.service.ready_timeout);
         self.client
             .trial
@@ -126,7 +128,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
                 Ok(holders) => return Ok(holders),
                 Err(why) => why,
             };
-            if !self.pause(&poller)? {
+            if !self.wait_for_retry(&poller)? {
                 let message = format!(
                     "no node of `{group}` has the role `{role}` after {timeout:?}; `roles.{role}` on `{name}`: {why}"
                 );
@@ -135,8 +137,8 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
         }
     }
 
-    /// Waits for the next try; false if there is no time for one.
-    fn pause(&self, poller: &Poller) -> Result<bool, TrialError> {
+    /// Sleeps until the next attempt. Returns false if the timeout has expired or the trial is cancelled.
+    fn wait_for_retry(&self, poller: &Poller) -> Result<bool, TrialError> {
         if poller.is_expired() || self.client.trial.is_cancelled() {
             return Ok(false);
         }

@@ -1,4 +1,7 @@
 //! Runs a fault of the kind `step` on one node.
+//!
+//! A step is a one-way action, such as promoting a replica. Its optional proof is a probe that must fail before the
+//! action and succeed after it.
 
 use std::time::{Duration, Instant};
 
@@ -29,26 +32,35 @@ impl BoundStep {
         cx: &dyn Context,
     ) -> Result<&'static str, String> {
         let is_cancelled = || cx.is_cancelled();
-        let run = |action: &Action, is_repeated: bool| -> Result<(), Failure> {
-            let until = Instant::now() + self.timeout;
+        let run_once = |action: &Action| -> Result<(), Failure> {
+            action.judge(&action.call(nodes, node, self.timeout, &is_cancelled)?)
+        };
+        let run_until_success = |action: &Action| -> Result<(), Failure> {
+            let deadline = Instant::now() + self.timeout;
             loop {
-                let reply = action.call(nodes, node, self.timeout, &is_cancelled);
-                let result = reply.and_then(|reply| action.judge(&reply));
-                let next = Instant::now() + POLL_INTERVAL;
-                if result.is_ok() || !is_repeated || next >= until || !sleep_until(next, &is_cancelled) {
+                let result = run_once(action);
+                let next_attempt = Instant::now() + POLL_INTERVAL;
+                if result.is_ok() || next_attempt >= deadline || !sleep_until(next_attempt, &is_cancelled) {
                     return result;
                 }
             }
         };
-        if self.proof.as_ref().is_some_and(|proof| run(proof, false).is_ok()) {
+
+        if self.proof.as_ref().is_some_and(|proof| run_once(proof).is_ok()) {
             return Err("`proof` holds before anything was done, so it proves nothing".to_owned());
         }
-        run(&self.action, self.action.spec.wait)
-            .map_err(|why| format!("`do` failed: {}", String::from(why)))?;
+
+        let result = if self.action.spec.wait {
+            run_until_success(&self.action)
+        } else {
+            run_once(&self.action)
+        };
+        result.map_err(|why| format!("`do` failed: {}", String::from(why)))?;
+
         let Some(proof) = &self.proof else {
             return Ok("`do` succeeded; there is no `proof` of its effect");
         };
-        run(proof, true).map_err(|why| {
+        run_until_success(proof).map_err(|why| {
             format!(
                 "`proof` did not hold within {:?}: {}",
                 self.timeout,

@@ -58,19 +58,21 @@ impl FaultFamily for Command {
         let mut by_node = fault.for_each_node(&keys, diagnostics, |table, _, diagnostics| {
             read(table, diagnostics)
         })?;
+        // The first node's commands become the default, and `by_node` keeps only the commands that differ from them.
         let first = by_node
             .values()
             .next()
             .cloned()
             .or_else(|| read(fault, diagnostics))?;
         by_node.retain(|_, commands| *commands != first);
-        let names_its_node = !by_node.is_empty()
+        // `{{ port }}` and `{{ folder }}` have the same text for every node here, but stand for different values.
+        let depends_on_node = !by_node.is_empty()
             || first
                 .begin
                 .iter()
                 .flat_map(Template::names)
                 .any(|name| matches!(name, Name::Port(None) | Name::Folder));
-        if fault.candidates().len() > 1 && !names_its_node {
+        if fault.candidates().len() > 1 && !depends_on_node {
             fault
                 .invalid("do", "F0210", "the commands are the same whichever node is chosen", diagnostics)
                 .label("it would not hit its victim")
@@ -101,7 +103,7 @@ impl FaultAction for Command {
     fn commands(&self) -> Vec<&[Template]> {
         let variants = self.0.by_node.values().chain([&self.0]);
         variants
-            .flat_map(|one| [&one.begin, &one.undo, &one.proof])
+            .flat_map(|commands| [&commands.begin, &commands.undo, &commands.proof])
             .map(Vec::as_slice)
             .collect()
     }

@@ -1,4 +1,4 @@
-//! Disk faults.
+//! Parses the disk faults: `disk-full`, `disk-slow`, `disk-fail` and `power-loss`.
 
 mod error;
 mod power;
@@ -80,39 +80,7 @@ impl FaultFamily for Disk {
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let keys = Keys::read(fault, diagnostics)?;
-        if fault.kind != SLOW {
-            fault.refuse_for_kind(&["delay"], diagnostics);
-        } else if !fault.has("delay") {
-            fault.lacks(
-                "nothing is slow here",
-                "add how much longer each sync takes: `delay = \"50ms\"`",
-                diagnostics,
-            );
-        }
-        if fault.kind != POWER_LOSS {
-            fault.refuse_for_kind(&["cache"], diagnostics);
-            fault.refuse_for_kind(&power::KEYS, diagnostics);
-        } else if fault.service.is_some() {
-            fault.refuse(
-                &["cache"],
-                "the disk of a program keeps everything that was synced: remove it",
-                diagnostics,
-            );
-        }
-        if fault.kind != FULL {
-            fault.refuse_for_kind(&["short"], diagnostics);
-        } else if keys.on != Some(Call::Write) {
-            fault.refuse(
-                &["short"],
-                "only a write can be short: set `on = \"write\"`",
-                diagnostics,
-            );
-        }
-        if fault.kind == SLOW {
-            fault.refuse_for_kind(&trigger::KEYS, diagnostics);
-        } else {
-            trigger::check(fault, keys.file.as_deref(), keys.during, diagnostics);
-        }
+        check_keys_fit_kind(&keys, fault, diagnostics);
 
         let disk = match fault.kind {
             FULL | FAIL if keys.on.is_some() => DiskFault::Calls(error::read(&keys, fault, diagnostics)?),
@@ -128,6 +96,43 @@ impl FaultFamily for Disk {
         };
         trigger::require_disk(fault, "kind", diagnostics);
         Some(Self(disk))
+    }
+}
+
+/// Reports keys that this kind of disk fault needs and lacks, or has and cannot use.
+fn check_keys_fit_kind(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
+    if fault.kind != SLOW {
+        fault.refuse_for_kind(&["delay"], diagnostics);
+    } else if !fault.has("delay") {
+        fault.lacks(
+            "nothing is slow here",
+            "add how much longer each sync takes: `delay = \"50ms\"`",
+            diagnostics,
+        );
+    }
+    if fault.kind != POWER_LOSS {
+        fault.refuse_for_kind(&["cache"], diagnostics);
+        fault.refuse_for_kind(&power::KEYS, diagnostics);
+    } else if fault.service.is_some() {
+        fault.refuse(
+            &["cache"],
+            "the disk of a program keeps everything that was synced: remove it",
+            diagnostics,
+        );
+    }
+    if fault.kind != FULL {
+        fault.refuse_for_kind(&["short"], diagnostics);
+    } else if keys.on != Some(Call::Write) {
+        fault.refuse(
+            &["short"],
+            "only a write can be short: set `on = \"write\"`",
+            diagnostics,
+        );
+    }
+    if fault.kind == SLOW {
+        fault.refuse_for_kind(&trigger::KEYS, diagnostics);
+    } else {
+        trigger::check(fault, keys.file.as_deref(), keys.during, diagnostics);
     }
 }
 

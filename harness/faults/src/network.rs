@@ -1,4 +1,5 @@
-//! Network faults.
+//! Parses and describes the network faults. The victim is the node that a fault is aimed at, and a link is the traffic
+//! between two nodes, or between the load generator and a node.
 
 mod http;
 mod links;
@@ -154,32 +155,7 @@ impl FaultFamily for Network {
             _ => NetworkFailure::HalfOpen,
         };
 
-        if fault.kind != SLOW {
-            let mut foreign = SLOW_KEYS.to_vec();
-            foreign.retain(|key| fault.kind != HTTP || *key != "delay");
-            fault.refuse(
-                &foreign,
-                "it belongs to `kind = \"slow\"`: remove it",
-                diagnostics,
-            );
-        }
-        if fault.kind == HTTP {
-            fault.refuse_for_kind(&["topology", "sets"], diagnostics);
-        } else {
-            fault.refuse(
-                HTTP_KEYS,
-                "it belongs to `kind = \"http\"`: remove it",
-                diagnostics,
-            );
-        }
-        // Only `slow`, `blackhole` and a partition of a service's nodes have a direction.
-        if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
-            fault.refuse(
-                &["direction"],
-                "it belongs to `slow` and `blackhole`: remove it",
-                diagnostics,
-            );
-        }
+        refuse_keys_of_other_kinds(fault, diagnostics);
 
         let direction = match keys.direction {
             "upstream" => Direction::Upstream,
@@ -211,6 +187,35 @@ impl FaultFamily for Network {
             );
         }
         Some(Self(network))
+    }
+}
+
+fn refuse_keys_of_other_kinds(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
+    if fault.kind != SLOW {
+        let mut slow_only_keys = SLOW_KEYS.to_vec();
+        slow_only_keys.retain(|key| fault.kind != HTTP || *key != "delay");
+        fault.refuse(
+            &slow_only_keys,
+            "it belongs to `kind = \"slow\"`: remove it",
+            diagnostics,
+        );
+    }
+    if fault.kind == HTTP {
+        fault.refuse_for_kind(&["topology", "sets"], diagnostics);
+    } else {
+        fault.refuse(
+            HTTP_KEYS,
+            "it belongs to `kind = \"http\"`: remove it",
+            diagnostics,
+        );
+    }
+    // Only `slow`, `blackhole` and a partition of a service's nodes have a direction.
+    if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
+        fault.refuse(
+            &["direction"],
+            "it belongs to `slow` and `blackhole`: remove it",
+            diagnostics,
+        );
     }
 }
 
@@ -248,6 +253,32 @@ fn read_slowdown(
         duplicate: per_million(keys.duplicate),
         reorder: per_million(keys.reorder),
     })
+}
+
+/// A phrase for each filter that is set, such as `only with db-0 clients`.
+fn describe_links(links: &LinkFilter) -> Vec<String> {
+    let list = |names: &Vec<String>| {
+        let names = names.iter().map(|name| {
+            if name == LOAD {
+                tally_history::CLIENTS
+            } else {
+                name
+            }
+        });
+        names.collect::<Vec<_>>().join(" ")
+    };
+    let sets: Vec<String> = links.sets.iter().map(list).collect();
+    let filters = [
+        ("only with", list(&links.peers)),
+        ("only the ports", list(&links.ports)),
+        ("as the bridge of", list(&links.bridged)),
+        ("between", sets.join(" | ")),
+    ];
+    filters
+        .iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(label, names)| format!("{label} {names}"))
+        .collect()
 }
 
 impl FaultAction for Network {
@@ -310,31 +341,7 @@ impl FaultAction for Network {
         }
         parts.extend(self.0.from.as_ref().map(|from| format!("only from {from}")));
 
-        let links = &self.0.links;
-        let list = |names: &Vec<String>| {
-            let names = names.iter().map(|name| {
-                if name == LOAD {
-                    tally_history::CLIENTS
-                } else {
-                    name
-                }
-            });
-            names.collect::<Vec<_>>().join(" ")
-        };
-        let sets: Vec<String> = links.sets.iter().map(list).collect();
-        let filters = [
-            ("only with", list(&links.peers)),
-            ("only the ports", list(&links.ports)),
-            ("as the bridge of", list(&links.bridged)),
-            ("between", sets.join(" | ")),
-        ];
-        parts.extend(
-            filters
-                .iter()
-                .filter(|(_, names)| !names.is_empty())
-                .map(|(what, names)| format!("{what} {names}")),
-        );
-
+        parts.extend(describe_links(&self.0.links));
         parts.join(", ")
     }
 }

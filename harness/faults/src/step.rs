@@ -135,6 +135,7 @@ impl Fault for RunningStep<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let Injection { name, cx, .. } = self.injection;
+        // The occurrences of a repeated fault are named `NAME#N`, and all of them run the step of `NAME`.
         let name = name.split_once('#').map_or(name, |(name, _occurrence)| name);
         let steps = self
             .injection

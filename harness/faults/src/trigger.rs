@@ -1,4 +1,7 @@
 //! The keys that aim a fault at a disk call.
+//!
+//! For example, `on = "sync"`, `nth = 3` and `file = "wal/*.log"` trigger the fault at the third sync of such a file.
+//! `during` says when counting begins, and `within` how long to wait for the call.
 
 use tally_config::{Diagnostics, FaultTable, Service, choices, parse_duration};
 use tally_core::{Capability, DiskCall, Moment};
@@ -74,7 +77,8 @@ pub(crate) fn check(
     } else if !fault.has("on") {
         let help = "add the call at which it strikes, such as `on = \"write\"` or `on = \"sync\"`";
         fault.refuse(&["nth", "file", "within"], help, diagnostics);
-        // `during = "load"` alone keeps a hunt away from the other moments.
+        // `during = "load"` is valid without `on`: it limits a hunt (the search for a failing schedule of faults) to
+        // the load phase.
         if during != During::Load {
             fault.refuse(&["during"], help, diagnostics);
         }

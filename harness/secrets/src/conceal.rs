@@ -13,23 +13,23 @@ pub fn conceal_source(source: &str) -> String {
     let mut bytes = source.as_bytes().to_vec();
     // A string may hold a whole configuration file, with escaped line breaks.
     let unescaped = source.replace("\\n", " \n");
-    for (_, place) in [source, &unescaped]
+    for (_, range) in [source, &unescaped]
         .into_iter()
         .flat_map(|text| scan(text, is_credential))
     {
-        bytes[place].fill(b'*');
+        bytes[range].fill(b'*');
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// `message` without the passwords of URLs, and without the credentials of the `input` that it is about.
 pub fn conceal(message: &str, input: &str) -> String {
-    let in_urls = url_passwords(message).map(|place| &message[place]);
+    let in_urls = url_passwords(message).map(|range| &message[range]);
     let mut concealed = in_urls.fold(message.to_owned(), |text, password| {
         text.replace(&format!(":{password}@"), ":***@")
     });
-    for (_, place) in scan(input, is_credential) {
-        let value = after_scheme(&input[place.clone()]).unwrap_or(&input[place]);
+    for (_, range) in scan(input, is_credential) {
+        let value = after_scheme(&input[range.clone()]).unwrap_or(&input[range]);
         // A password such as `postgres` may also be the name of a program.
         if is_distinctive(value)
             && concealed.contains(value)
@@ -43,19 +43,19 @@ pub fn conceal(message: &str, input: &str) -> String {
 
 /// `text` with `***` for the value of each field that is named like a credential, however short it is.
 pub fn redact(text: &str) -> String {
-    let mut places: Vec<_> = scan(text, is_credential)
+    let mut ranges: Vec<_> = scan(text, is_credential)
         .into_iter()
-        .map(|(_, place)| place)
+        .map(|(_, range)| range)
         .collect();
-    places.sort_by_key(|place| place.start);
-    let (mut redacted, mut done) = (String::new(), 0);
-    for place in places {
-        if place.start >= done {
-            redacted.extend([&text[done..place.start], "***"]);
+    ranges.sort_by_key(|range| range.start);
+    let (mut redacted, mut copied_until) = (String::new(), 0);
+    for range in ranges {
+        if range.start >= copied_until {
+            redacted.extend([&text[copied_until..range.start], "***"]);
         }
-        done = done.max(place.end);
+        copied_until = copied_until.max(range.end);
     }
-    redacted + &text[done..]
+    redacted + &text[copied_until..]
 }
 
 #[cfg(test)]

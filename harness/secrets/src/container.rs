@@ -1,7 +1,8 @@
 //! Finds the secrets in the settings of containers.
 //!
-//! Their authors name variables and flags as they like, and servers print them when they fail. So the rule of experiments is
-//! reversed here: a value is a secret unless its name or its form shows that it is not.
+//! The authors of images name variables and flags as they like, and servers print them when they fail. So a value here
+//! counts as a secret unless its name or its form shows that it is an ordinary setting, such as `LOG_LEVEL=debug`. For
+//! a value written in an experiment file, the default is the opposite.
 
 use std::collections::BTreeSet;
 
@@ -27,8 +28,9 @@ const ARGUMENT: &str = "argument";
 pub struct ContainerSecrets {
     /// The values of variables and flags that are named like credentials.
     named: Vec<(String, String)>,
-    /// Those that were found within a text.
+    /// Credentials found within a longer text, such as the password of a URL.
     credentials: Vec<(String, String)>,
+    /// Values that are masked only because nothing shows that they are ordinary settings.
     doubtful: Vec<(String, String)>,
 }
 
@@ -119,6 +121,7 @@ impl ContainerSecrets {
             return self.named.push((name.to_owned(), value.to_owned()));
         }
         self.add_document(value);
+        // The value may be a URL with a credential in its query.
         for (field, content) in value
             .split(['?', '&'])
             .skip(1)
@@ -190,7 +193,8 @@ impl ContainerSecrets {
             // A server prints the password of a URL as it has decoded it.
             let decoded = percent_encoding::percent_decode_str(&written).decode_utf8_lossy();
             for value in [decoded.trim(), written.trim()] {
-                let is_maskable = is_distinctive(value) || index < named_count && is_short_password(value);
+                let has_credential_name = index < named_count;
+                let is_maskable = is_distinctive(value) || (has_credential_name && is_short_password(value));
                 if is_maskable && !public.contains(value) && seen.insert(value.to_owned()) {
                     secrets.push(Secret {
                         variable: variable_for(&name),
@@ -259,7 +263,7 @@ fn is_word(text: &str) -> bool {
     text.len() <= MAX_WORD_LENGTH && (is_lower_case || text.chars().all(char::is_uppercase))
 }
 
-/// `node` of `node12`.
+/// Strips a number of at most two digits from the end: `node12` becomes `node`.
 fn without_index(piece: &str) -> &str {
     let stem = piece.trim_end_matches(|c: char| c.is_ascii_digit());
     if piece.len() - stem.len() <= 2 {

@@ -1,4 +1,7 @@
 //! Finds the secrets of an experiment: the values of the variables that it names, and credentials that are written in it.
+//!
+//! A credential is called typed if the user wrote its value into the experiment, instead of referring to a variable
+//! with `{{ env.NAME }}`. Typed credentials are passed around as pairs of name and value.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,10 +26,10 @@ pub fn discover(
 ) -> Vec<Secret> {
     let mut texts = Vec::new();
     let mut typed = Vec::new();
-    walk(experiment, &mut texts, &mut typed);
+    collect_strings(experiment, &mut texts, &mut typed);
     typed.extend(Sources::of(experiment, &texts, &typed).literals);
-    let pairs = typed.clone();
-    typed.extend(texts.iter().flat_map(|text| fields(text)));
+    let whole_values = typed.clone();
+    typed.extend(texts.iter().flat_map(|text| credentials_in(text)));
     typed.retain(|(_, value)| !value.contains("{{") && !value.starts_with('$'));
 
     // A file of requests may have a token for each of them, and every secret costs time on every record.
@@ -35,29 +38,60 @@ pub fn discover(
         distinct.contains(value) || (distinct.len() < MAX_TYPED && distinct.insert(*value))
     });
 
-    let occurrences = |value: &str| {
-        texts
-            .iter()
-            .map(|text| text.matches(value).count())
-            .sum::<usize>()
-    };
+    let mut secrets = environment_secrets(&texts, environment);
+    for (name, written) in &typed {
+        let is_first_occurrence = distinct.remove(written);
+        if !is_first_occurrence {
+            continue;
+        }
+        let value = after_scheme(written)
+            .filter(|token| is_distinctive(token))
+            .unwrap_or(written);
 
+        // A password such as `postgres` may also be the name of a program.
+        let uses_as_credential = typed.iter().filter(|(_, other)| other == written).count();
+        let is_also_ordinary_word = is_word(value) && count_occurrences(&texts, value) > uses_as_credential;
+        if !is_distinctive(value) || is_also_ordinary_word {
+            continue;
+        }
+
+        // A credential within a longer text, such as a URL or a form, may be percent-encoded.
+        let decoded = if whole_values.contains(&(name, written)) {
+            value.to_owned()
+        } else {
+            percent_encoding::percent_decode_str(value)
+                .decode_utf8_lossy()
+                .into_owned()
+        };
+        secrets.extend(typed_secrets(name, value, decoded));
+    }
+
+    let is_path = |value: &str| value.starts_with('/') && Path::new(value).exists();
+    secrets.retain(|secret| !public.contains(&secret.value) && !is_path(&secret.value));
+    // A token may be found both by the name of its header and by its form.
+    let mut seen = BTreeSet::new();
+    secrets.retain(|secret| seen.insert(secret.value.clone()));
+    secrets
+}
+
+/// The values of the environment variables that `texts` refer to, except those whose masking would hide ordinary text.
+fn environment_secrets(texts: &[&str], environment: &dyn Fn(&str) -> Option<String>) -> Vec<Secret> {
     let mut secrets = Vec::new();
     for name in texts
         .iter()
-        .flat_map(|text| variables(text))
+        .flat_map(|text| environment_variables(text))
         .collect::<BTreeSet<_>>()
     {
         let Some(value) = environment(name) else { continue };
         let is_credential =
             is_credential(name) || ["KEY", "PASS", "LOGIN"].iter().any(|end| name.ends_with(end));
         // A setting that the file also spells out is stored with the file.
-        let is_spelled_out = occurrences(&value) > 0 && (!is_credential || is_word(&value));
+        let is_spelled_out = count_occurrences(texts, &value) > 0 && (!is_credential || is_word(&value));
         // Masking the password of `postgres://postgres:postgres@db` would also mask the name of the protocol.
         let has_common_password = value.contains("://")
-            && fields(&value)
+            && credentials_in(&value)
                 .into_iter()
-                .any(|(_, password)| is_word(password) && occurrences(password) > 0);
+                .any(|(_, password)| is_word(password) && count_occurrences(texts, password) > 0);
 
         if (is_distinctive(&value) || is_credential && value.len() >= 4)
             && !is_spelled_out
@@ -71,62 +105,36 @@ pub fn discover(
         }
     }
 
-    for (name, written) in &typed {
-        if !distinct.remove(written) {
-            continue;
-        }
-
-        let decoded = |value: &str| {
-            percent_encoding::percent_decode_str(value)
-                .decode_utf8_lossy()
-                .into_owned()
-        };
-        let is_header = pairs.contains(&(name, written));
-        let value = after_scheme(written)
-            .filter(|token| is_distinctive(token))
-            .unwrap_or(written);
-
-        // A password such as `postgres` may also be the name of a program.
-        let as_credential = typed.iter().filter(|(_, other)| other == written).count();
-        if is_distinctive(value) && !(is_word(value) && occurrences(value) > as_credential) {
-            let variable = variable_for(name);
-            let plain = if is_header {
-                value.to_owned()
-            } else {
-                decoded(value)
-            };
-            secrets.push(Secret {
-                variable: variable.clone(),
-                value: plain,
-                typed: true,
-            });
-
-            // If it is encoded in an unusual way, no form of the decoded value matches it.
-            if !forms(&secrets[secrets.len() - 1])
-                .iter()
-                .any(|(form, _)| form == value)
-            {
-                secrets.push(Secret {
-                    variable,
-                    value: value.to_owned(),
-                    typed: true,
-                });
-            }
-        }
-    }
-
-    let is_path = |value: &str| value.starts_with('/') && Path::new(value).exists();
-    secrets.retain(|secret| !public.contains(&secret.value) && !is_path(&secret.value));
-    // A token may be found both by the name of its header and by its form.
-    let mut seen = BTreeSet::new();
-    secrets.retain(|secret| seen.insert(secret.value.clone()));
     secrets
+}
+
+/// The secret for the `decoded` value of a typed credential. If it is `written` in an encoding that masking would not
+/// recognise, that text becomes a second secret.
+fn typed_secrets(name: &str, written: &str, decoded: String) -> Vec<Secret> {
+    let secret = Secret {
+        variable: variable_for(name),
+        value: decoded,
+        typed: true,
+    };
+    if forms(&secret).iter().any(|(form, _)| form == written) {
+        return vec![secret];
+    }
+    let as_written = Secret {
+        variable: secret.variable.clone(),
+        value: written.to_owned(),
+        typed: true,
+    };
+    vec![secret, as_written]
+}
+
+fn count_occurrences(texts: &[&str], value: &str) -> usize {
+    texts.iter().map(|text| text.matches(value).count()).sum()
 }
 
 /// The placeholders whose values end up in a credential of `part`, which is serialised like an experiment: `basic`, `row.pw`.
 pub fn credential_sources(part: &Value) -> BTreeSet<&str> {
     let (mut texts, mut typed) = (Vec::new(), Vec::new());
-    walk(part, &mut texts, &mut typed);
+    collect_strings(part, &mut texts, &mut typed);
     Sources::of(part, &texts, &typed).names
 }
 
@@ -148,6 +156,7 @@ fn is_credential(name: &str) -> bool {
     is_name(name) && is_credential_variable(name)
 }
 
+/// The variable that stands for a credential in the stored experiment: `x-api-key` becomes `TALLY_X_API_KEY`.
 pub(crate) fn variable_for(name: &str) -> String {
     let words = name
         .split(|c: char| !c.is_ascii_alphanumeric())
@@ -159,15 +168,15 @@ pub(crate) fn variable_for(name: &str) -> String {
 }
 
 /// Collects all strings, and the credentials among pairs of name and value: headers, the environment of programs,
-/// their flags, and the changes of arms.
-fn walk<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str, &'a str)>) {
+/// their flags, and the overrides of arms (the variants of a comparison).
+fn collect_strings<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str, &'a str)>) {
     match value {
         Value::String(text) => texts.push(text),
         Value::Array(items) => {
             if let [Value::String(name), Value::String(value)] = &items[..]
                 && is_credential(name)
             {
-                // A change of an arm is a dotted key and a TOML value.
+                // An override is a dotted key and a TOML value.
                 let name = name.rsplit('.').next().unwrap_or(name);
                 typed.push((name, value.trim_matches(['"', '\''])));
             }
@@ -177,7 +186,7 @@ fn walk<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str
                 }
             }
             for item in items {
-                walk(item, texts, typed);
+                collect_strings(item, texts, typed);
             }
         }
         Value::Object(fields) => {
@@ -185,7 +194,7 @@ fn walk<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str
             let part = value["name"].as_str().zip(value["value"].as_str());
             typed.extend(part.filter(|(name, _)| is_credential_field(name)));
             for field in fields.values() {
-                walk(field, texts, typed);
+                collect_strings(field, texts, typed);
             }
         }
         _ => {}
@@ -193,13 +202,13 @@ fn walk<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str
 }
 
 /// The credentials within a text, each with its name.
-fn fields(text: &str) -> impl Iterator<Item = (&str, &str)> {
+fn credentials_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let found = scan(text, is_credential_field).into_iter();
     found.map(|(name, place)| (name, &text[place]))
 }
 
 /// The names that follow `env.` in templates and checks.
-fn variables(text: &str) -> impl Iterator<Item = &str> {
+fn environment_variables(text: &str) -> impl Iterator<Item = &str> {
     let rests = text.split("env.").skip(1);
     rests
         .filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next())

@@ -29,22 +29,24 @@ const PERCENT_SETS: [&AsciiSet; 4] = [
         .remove(b')'),
 ];
 
-/// Each text to look for, with a placeholder of its own.
+/// Pairs of a text to look for and the placeholder that replaces it, such as `{{ env.TOKEN | part | base64 }}`. A label
+/// that is already taken gets a number, so that different texts stay different after masking.
 pub(crate) fn forms(secret: &Secret) -> Vec<(String, String)> {
     let mut forms: Vec<(String, String)> = Vec::new();
     let mut labels: Vec<String> = Vec::new();
     for (index, part) in parts(&secret.value).into_iter().enumerate() {
+        let is_whole_value = index == 0;
         for (encoding, text) in encodings(part) {
             if forms.iter().any(|(known, _)| *known == text) {
                 continue;
             }
-            let mut label = if index == 0 {
+            let mut label = if is_whole_value {
                 String::new()
             } else {
                 " | part".to_owned()
             };
             // The stored experiment must run again, and Tally applies these encodings itself.
-            let is_implied = secret.typed && index == 0 && matches!(encoding, "url" | "escaped");
+            let is_implied = secret.typed && is_whole_value && matches!(encoding, "url" | "escaped");
             if !encoding.is_empty() && !is_implied {
                 label.push_str(&format!(" | {encoding}"));
             }
@@ -101,17 +103,16 @@ pub(crate) fn is_word(value: &str) -> bool {
     value.len() <= 20 && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
 }
 
+/// `text` in every encoding, as pairs of the name of the encoding and the result. The first is `text` itself, with an
+/// empty name.
 pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     let mut all = vec![("", text.to_owned())];
     for set in PERCENT_SETS {
         let encoded = utf8_percent_encode(text, set).to_string();
-        all.extend(
-            [encoded.replace("%20", "+"), encoded]
-                .map(|form| ("url", form))
-                .into_iter()
-                .rev(),
-        );
+        let with_plus = encoded.replace("%20", "+");
+        all.extend([("url", encoded), ("url", with_plus)]);
     }
+
     let json = json_escaped(text);
     // PHP escapes slashes, Python all but ASCII, and Go the characters of HTML.
     let others = [
@@ -121,6 +122,7 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
         text.escape_debug().to_string(),
     ];
     all.extend(std::iter::once(json).chain(others).map(|form| ("escaped", form)));
+
     let xml = text
         .replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -128,6 +130,7 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     let quoted = xml.replace('"', "&quot;");
     let apostrophes = ["&apos;", "&#39;", "&#x27;"].map(|entity| quoted.replace('\'', entity));
     all.extend(std::iter::once(xml).chain(apostrophes).map(|form| ("xml", form)));
+
     let fragments = (0..3).map(|offset| base64_within(text, offset));
     let whole = [STANDARD.encode(text), STANDARD_NO_PAD.encode(text)];
     for form in whole.into_iter().chain(fragments) {
@@ -136,6 +139,7 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
             all.extend([("base64", form), ("base64", url_safe)]);
         }
     }
+
     all.push(("hex", hex::encode(text)));
     all
 }
@@ -164,6 +168,7 @@ fn unicode_escaped(text: &str, escapes: impl Fn(char) -> bool) -> String {
 /// authentication does.
 fn base64_within(text: &str, offset: usize) -> String {
     let encoded = STANDARD_NO_PAD.encode([&[0; 2][..offset], text.as_bytes()].concat());
-    let own = (offset * 8).div_ceil(6)..(offset + text.len()) * 8 / 6;
-    encoded.get(own).unwrap_or_default().to_owned()
+    // A byte has 8 bits and a base64 character 6. Characters that share bits with neighbouring bytes are left out.
+    let determined = (offset * 8).div_ceil(6)..(offset + text.len()) * 8 / 6;
+    encoded.get(determined).unwrap_or_default().to_owned()
 }

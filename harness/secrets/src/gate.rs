@@ -1,5 +1,6 @@
-//! The way out of the process for all that Tally stores or prints. `tests/repository/tidy/gate.rs` fails on a write that goes
-//! around it, and lists the exceptions.
+//! The functions through which Tally writes files and prints, which mask all registered secrets.
+//!
+//! `tests/repository/tidy/gate.rs` fails on a write that bypasses them, and lists the exceptions.
 
 use std::borrow::Cow;
 use std::io::{self, Write as _};

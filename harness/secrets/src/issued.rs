@@ -14,7 +14,7 @@ thread_local! {
 /// occur in unrelated text.
 pub fn with_issued<T>(mut values: Vec<String>, describe: impl FnOnce() -> T) -> T {
     values.retain(|value| value.len() >= MIN_PART);
-    // One may be a part of another.
+    // Longest first, because one value may contain another.
     values.sort_by_key(|value| std::cmp::Reverse(value.len()));
     let outer = ISSUED.replace(values);
     let described = describe();

@@ -1,4 +1,7 @@
 //! Replaces all forms of a set of secrets in one pass over text, JSON or a stream.
+//!
+//! A form is a secret, or a part of it, in some encoding. A secret that is a plain word, such as `postgres`, is masked
+//! only where it stands alone, and not where it may be a name that Tally itself wrote.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -85,6 +88,7 @@ impl Masker {
         }
     }
 
+    /// Masks the string values of serialised JSON, and leaves its keys and structure alone.
     pub(crate) fn json<'a>(&self, json: &'a [u8]) -> Cow<'a, [u8]> {
         if !self.json_finder.is_match(json) {
             return Cow::Borrowed(json);
@@ -99,22 +103,15 @@ impl Masker {
             } else if self.json_finder.is_match(quoted)
                 && let Ok(text) = serde_json::from_slice::<String>(quoted)
             {
-                // Tally reads its own names back (`steady`, `generator-late`), so only those of the service are masked.
-                let is_name = text
-                    .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || "-_:#".contains(c));
+                let is_array_item = !json[..string.start].trim_ascii_end().ends_with(b":");
                 // The arguments, variables and login of an experiment are items of arrays.
-                let is_item = !json[..string.start].trim_ascii_end().ends_with(b":");
-                let is_typed = is_item
-                    && self
-                        .secrets
-                        .iter()
-                        .any(|secret| secret.typed && secret.value == text);
-                let is_ours = is_name
-                    && !is_typed
-                    && !matches!(key, b"\"key\"" | b"\"value\"" | b"\"body\"" | b"\"response\"");
-                if let Cow::Owned(text) = self.text(&text, if is_ours { Words::Kept } else { Words::Masked })
-                {
+                let is_credential = is_array_item && self.is_typed_secret(&text);
+                let words = if !is_credential && may_be_tally_name(key, &text) {
+                    Words::Kept
+                } else {
+                    Words::Masked
+                };
+                if let Cow::Owned(text) = self.text(&text, words) {
                     masked.replace(string, serde_json::Value::from(text).to_string().as_bytes());
                 }
             }
@@ -122,23 +119,45 @@ impl Masker {
         masked.finish()
     }
 
-    /// Appends `chunk` to `held`, and takes from it, masked, all but an end that the next chunk may complete to a secret.
+    /// Whether `text` is a secret that the user wrote into the experiment or on the command line.
+    fn is_typed_secret(&self, text: &str) -> bool {
+        self.secrets
+            .iter()
+            .any(|secret| secret.typed && secret.value == text)
+    }
+
+    /// Appends `chunk` to `held`, and returns the masked bytes that can be written now. A tail that may be the
+    /// beginning of a secret stays in `held` until the next chunk.
     pub(crate) fn stream(&self, held: &mut Vec<u8>, chunk: &[u8]) -> Vec<u8> {
         held.extend_from_slice(chunk);
-        let open = self.patterns.iter().filter_map(|pattern| {
+        let partial_matches = self.patterns.iter().filter_map(|pattern| {
             let text = pattern.text.as_bytes();
             (held.len().saturating_sub(text.len() - 1)..held.len())
                 .find(|start| text.starts_with(&held[*start..]))
         });
-        let open = open.min().unwrap_or(held.len());
+        let tail_start = partial_matches.min().unwrap_or(held.len());
+        // The cut must not split a complete secret either.
         let spanning = self
             .finder
             .find_iter(held.as_slice())
-            .find(|found| found.range().contains(&open));
-        let rest = held.split_off(spanning.map_or(open, |found| found.start()));
+            .find(|found| found.range().contains(&tail_start));
+        let rest = held.split_off(spanning.map_or(tail_start, |found| found.start()));
         self.bytes(&std::mem::replace(held, rest), Words::Masked)
             .into_owned()
     }
+}
+
+/// Whether a JSON string may be one of Tally's own names, such as `steady` or `generator-late`. Tally reads those back, so they
+/// must stay even if a password is the same word. `quoted_key` is the last key before the string.
+fn may_be_tally_name(quoted_key: &[u8], text: &str) -> bool {
+    let is_service_data = matches!(
+        quoted_key,
+        b"\"key\"" | b"\"value\"" | b"\"body\"" | b"\"response\""
+    );
+    !is_service_data
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_:#".contains(c))
 }
 
 /// Whether no letter or digit touches `range`, other than that of an escape such as `%20` or `\n` before it.

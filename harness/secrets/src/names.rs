@@ -39,6 +39,7 @@ const CREDENTIAL_FIELDS: [&str; 17] = [
     "accesskey",
     "sessionid",
 ];
+/// Fragments that suggest a credential anywhere in a name. `licen` covers both spellings of licence.
 const CREDENTIAL_HINTS: [&str; 9] = [
     "key",
     "secret",

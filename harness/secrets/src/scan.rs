@@ -20,15 +20,15 @@ const FLAG_ENDINGS: [&str; 9] = [
     "-root-token",
 ];
 /// The most bytes of a URL that are searched for a password.
-const MAX_URL: usize = 2048;
+const MAX_URL_BYTES: usize = 2048;
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// The name and the place of each credential in `text`. `is_credential` says which names have one as their value.
 pub(crate) fn scan(text: &str, is_credential: fn(&str) -> bool) -> Vec<(&str, Range<usize>)> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    let mut found: Vec<_> = url_passwords(text).map(|place| ("password", place)).collect();
+    let mut found: Vec<_> = url_passwords(text).map(|range| ("password", range)).collect();
     for key in private_keys(text).filter(|key| is_literal(key)) {
-        let from = key.as_ptr().addr() - text.as_ptr().addr();
+        let from = offset_in(text, key);
         found.push(("private_key", from..from + key.len()));
     }
 
@@ -41,7 +41,7 @@ pub(crate) fn scan(text: &str, is_credential: fn(&str) -> bool) -> Vec<(&str, Ra
         if let Some(value) = value_of(before, name, &text[at..], is_credential)
             .or_else(|| value_in_file(before, name, &text[at..], is_credential))
         {
-            let from = value.as_ptr().addr() - text.as_ptr().addr();
+            let from = offset_in(text, value);
             at = from + value.len();
             if is_literal(value) {
                 found.push((name, from..at));
@@ -53,6 +53,11 @@ pub(crate) fn scan(text: &str, is_credential: fn(&str) -> bool) -> Vec<(&str, Ra
     found
 }
 
+/// Where `slice`, which must be borrowed from `text`, begins in it.
+fn offset_in(text: &str, slice: &str) -> usize {
+    slice.as_ptr().addr() - text.as_ptr().addr()
+}
+
 /// Whether `value` is more than a reference to a credential.
 fn is_literal(value: &str) -> bool {
     !value.is_empty() && !value.contains("{{") && !value.starts_with('$')
@@ -62,7 +67,7 @@ fn is_literal(value: &str) -> bool {
 pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
     text.match_indices("://").filter_map(|(start, _)| {
         let from = start + 3;
-        let url = &text[from..text.floor_char_boundary(from + MAX_URL)];
+        let url = &text[from..text.floor_char_boundary(from + MAX_URL_BYTES)];
         let url = url
             .split(|c: char| c.is_whitespace() || "\"`".contains(c))
             .next()?;
@@ -71,10 +76,10 @@ pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
         let is_port = rest
             .trim_start_matches(|c: char| c.is_ascii_digit())
             .starts_with(['/', '?']);
-        let host = rest.find('@')?;
-        let end = rest[host..]
+        let first_at_sign = rest.find('@')?;
+        let end = rest[first_at_sign..]
             .find(['/', '?', ','])
-            .map_or(rest.len(), |length| host + length);
+            .map_or(rest.len(), |length| first_at_sign + length);
         let password = &rest[..rest[..end].rfind('@')?];
         let from = from + user.len() + 1;
         (!user.contains(['/', '?', '[']) && !is_port && is_literal(password))
@@ -91,57 +96,72 @@ pub(crate) fn is_credential_flag(name: &str) -> bool {
     flag != name && is_known && !flag.starts_with("no-")
 }
 
-/// The value that `rest` gives to `name`, if that is the name of a credential.
+/// The credential that follows `name`, as in `password=x`, `"token": "x"` or `--password x`. `before` and `rest` are
+/// the text on either side of the name.
 fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str) -> bool) -> Option<&'a str> {
-    let closed = rest.trim_start_matches(['"', '\'', '\\', ']']);
-    let spaced = closed.trim_start_matches([' ', '\t']);
-    let is_quoted = closed.len() < rest.len();
+    let after_name = rest.trim_start_matches(['"', '\'', '\\', ']']);
+    let after_blanks = after_name.trim_start_matches([' ', '\t']);
+    let is_name_quoted = after_name.len() < rest.len();
 
-    if let Some(after) = spaced.strip_prefix(['=', ':']) {
+    if let Some(after) = after_blanks.strip_prefix(['=', ':']) {
+        // `==` is a comparison, not an assignment.
         if after.starts_with('=') || !(is_credential(name) || is_credential_flag(name)) {
             return None;
         }
         let value = after.trim_start_matches([' ', '\t']);
-        if value.len() == after.len() && closed.starts_with('=') {
-            return Some(quoted(value).unwrap_or_else(|| word(value)));
+        // `NAME=VALUE` without spaces, as in a query or an environment.
+        if value.len() == after.len() && after_name.starts_with('=') {
+            return Some(quoted_text(value).unwrap_or_else(|| first_word(value)));
         }
 
-        // Elsewhere than in a line of its own, a bare word is rather a part of a sentence, an expression or a key.
+        // An unquoted value counts only on a line of its own. Elsewhere it is more likely part of a sentence, an
+        // expression or a key.
         let starts_line = before
             .trim_end_matches([' ', '\t'])
             .chars()
             .next_back()
             .is_none_or(|c| "\n\"'".contains(c));
-        let is_setting = starts_line && !is_quoted && value.len() < after.len();
-        return quoted(value).or_else(|| {
-            let line = is_setting
-                .then(|| value.split(['\n', '"', '\'']).next())??
-                .trim_end();
-            (!line.contains(['(', '[', '{']) && !line.contains(name)).then_some(line)
-        });
+        let is_setting = starts_line && !is_name_quoted && value.len() < after.len();
+        return match quoted_text(value) {
+            None if is_setting => unquoted_setting(name, value),
+            quoted => quoted,
+        };
     }
 
     if matches!(name, "-u" | "--user") {
         // As for curl: `USER:PASSWORD`.
-        let value = closed.trim_start_matches([' ', '\t', ',', '\n']);
-        let (_, password) = quoted(value).unwrap_or_else(|| word(value)).split_once(':')?;
+        let value = after_name.trim_start_matches([' ', '\t', ',', '\n']);
+        let (_, password) = quoted_text(value)
+            .unwrap_or_else(|| first_word(value))
+            .split_once(':')?;
         return (!password.starts_with("//")).then_some(password);
     }
 
     if REDIS_PASSWORD_DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
-        let value = closed.trim_start_matches([' ', '\t', ',', '\n']);
-        let is_next = value.len() < closed.len() && !value.starts_with(['-', '{']);
-        return is_next.then(|| quoted(value).unwrap_or_else(|| word(value)));
+        let value = after_name.trim_start_matches([' ', '\t', ',', '\n']);
+        let has_value = value.len() < after_name.len() && !value.starts_with(['-', '{']);
+        return has_value.then(|| quoted_text(value).unwrap_or_else(|| first_word(value)));
     }
 
     if name == "Bearer" {
         // Without a digit, it is rather a sentence: "Bearer authentication".
-        let token = word(rest.strip_prefix(' ')?);
+        let token = first_word(rest.strip_prefix(' ')?);
         return token.contains(|c: char| c.is_ascii_digit()).then_some(token);
     }
 
     // SQL: `PASSWORD 'x'`.
-    (name.eq_ignore_ascii_case("password") && rest.starts_with(" '")).then(|| quoted(spaced))?
+    if name.eq_ignore_ascii_case("password") && rest.starts_with(" '") {
+        return quoted_text(after_blanks);
+    }
+    None
+}
+
+/// The value of a line such as `password: hunter2`, from `text` after the separator. Brackets, or the name repeated as in
+/// `password = self.password`, suggest code instead of a literal.
+fn unquoted_setting<'a>(name: &str, text: &'a str) -> Option<&'a str> {
+    let value = text.split(['\n', '"', '\'']).next()?.trim_end();
+    let is_code = value.contains(['(', '[', '{']) || value.contains(name);
+    if is_code { None } else { Some(value) }
 }
 
 /// Like [`value_of`], for the configuration files that have no `=` or `:` before a value.
@@ -159,7 +179,7 @@ fn value_in_file<'a>(
 
     // PHP: `define('DB_PASSWORD', 'x')`.
     if before.trim_end_matches(['"', '\'', ' ']).ends_with("define(") && is_credential(name) {
-        return quoted(rest.strip_prefix(QUOTES)?.trim_start_matches([' ', ',']));
+        return quoted_text(rest.strip_prefix(QUOTES)?.trim_start_matches([' ', ',']));
     }
 
     // Redis: `sentinel auth-pass MASTER x` and `user NAME on >x`.
@@ -173,11 +193,11 @@ fn value_in_file<'a>(
     }
     arguments
         .next()
-        .map(|value| quoted(value).unwrap_or_else(|| word(value)))
+        .map(|value| quoted_text(value).unwrap_or_else(|| first_word(value)))
 }
 
 /// What is between the quotes at the start of `text`, which may themselves be escaped. A missing quote is at the end of the line.
-fn quoted(text: &str) -> Option<&str> {
+fn quoted_text(text: &str) -> Option<&str> {
     let quote = ["\\\"", "\"", "'"]
         .into_iter()
         .find(|quote| text.starts_with(quote))?;
@@ -191,7 +211,7 @@ fn quoted(text: &str) -> Option<&str> {
     Some(&inside[..end.map_or(inside.len(), |(index, _)| index)])
 }
 
-fn word(text: &str) -> &str {
+fn first_word(text: &str) -> &str {
     let end = text.find(|c: char| c.is_whitespace() || c == '&' || QUOTES.contains(&c));
     text[..end.unwrap_or(text.len())].trim_end_matches([';', ',', '\\'])
 }

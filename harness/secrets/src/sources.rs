@@ -1,4 +1,7 @@
 //! Follows the placeholders within credentials back to the variables and columns that fill them, whatever those are called.
+//!
+//! For example, with the header `Authorization: Basic {{ basic | base64 }}` and the variable `basic = "ann:{{ word
+//! }}"`, both `basic` and `word` are sources, and the literal value of `word` is a secret.
 
 use std::collections::BTreeSet;
 
@@ -10,16 +13,19 @@ use crate::scan::scan;
 /// The names whose values end up in a credential, and the text that the experiment gives them.
 #[derive(Debug, Default)]
 pub(crate) struct Sources<'a> {
-    /// As placeholders have them: `basic`, `account.pw`, `row.pw`.
+    /// The names as they are written in placeholders: `basic`, `account.pw`, `row.pw`.
     pub(crate) names: BTreeSet<&'a str>,
-    /// Each with the name of its variable or header.
+    /// Pairs of the name of a variable or header, and its literal value.
     pub(crate) literals: Vec<(&'a str, &'a str)>,
 }
 
 impl<'a> Sources<'a> {
     /// `texts` are all strings of `experiment`, and `named` the values that have the name of a credential.
     pub(crate) fn of(experiment: &'a Value, texts: &[&'a str], named: &[(&'a str, &'a str)]) -> Self {
-        let (mut found, mut assigned, mut open) = (Self::default(), Vec::new(), named.to_vec());
+        let mut found = Self::default();
+        // Pairs of name and text that are part of a credential, and whose placeholders have not been followed yet.
+        let mut pending = named.to_vec();
+        let mut assigned = Vec::new();
         collect_assignments(experiment, false, &mut assigned);
         for text in texts.iter().filter(|text| text.contains("{{")) {
             let filled = with_placeholders_filled(text);
@@ -27,19 +33,19 @@ impl<'a> Sources<'a> {
             let values = places
                 .map(|(_, place)| &text[place])
                 .filter(|value| value.contains("{{"));
-            open.extend(values.map(|value| ("password", value)));
+            pending.extend(values.map(|value| ("password", value)));
 
             for name in signing_keys(text).filter(|name| found.names.insert(*name)) {
-                open.extend(values_of(name, &assigned));
+                pending.extend(values_of(name, &assigned));
             }
         }
-        while let Some((owner, text)) = open.pop() {
+        while let Some((owner, text)) = pending.pop() {
             for part in secret_parts(text) {
                 if !part.contains("{{") && !named.contains(&(owner, part)) {
                     found.literals.push((owner, part));
                 }
                 for name in placeholders(part).filter(|name| found.names.insert(*name)) {
-                    open.extend(values_of(name, &assigned));
+                    pending.extend(values_of(name, &assigned));
                 }
             }
         }
@@ -80,32 +86,34 @@ fn signing_keys(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A literal as a whole. Of a template, the password of `USER:PASSWORD`, or the value of each cookie.
+/// The secret parts of a credential. A literal is secret as a whole. In a template, they are the password of
+/// `USER:PASSWORD`, or the value of each cookie.
 fn secret_parts(text: &str) -> Vec<&str> {
     if !text.contains("{{") {
         return vec![text];
     }
-    let mut end = 0;
-    let part = |part: &str| {
-        let start = end
-            + part
-                .trim_end_matches(['=', ':'])
-                .find(['=', ':'])
-                .map_or(0, |at| at + 1);
-        end += part.len() + 1;
-        text[start..end - 1].trim()
-    };
-    with_placeholders_filled(text).split(';').map(part).collect()
+    // Separators are searched in a copy of the same length without placeholders, because those may contain `=`, `:` or `;`.
+    let mut parts = Vec::new();
+    let mut item_start = 0;
+    for item in with_placeholders_filled(text).split(';') {
+        // A trailing `=` or `:`, such as the padding of base64, separates nothing.
+        let separator = item.trim_end_matches(['=', ':']).find(['=', ':']);
+        let value_start = item_start + separator.map_or(0, |at| at + 1);
+        let item_end = item_start + item.len();
+        parts.push(text[value_start..item_end].trim());
+        item_start = item_end + 1;
+    }
+    parts
 }
 
 /// Collects the pairs of variable and value under `set` and `each`.
-fn collect_assignments<'a>(value: &'a Value, assigns: bool, all: &mut Vec<(&'a str, &'a Value)>) {
+fn collect_assignments<'a>(value: &'a Value, is_in_assignments: bool, all: &mut Vec<(&'a str, &'a Value)>) {
     match value {
         Value::Array(items) => match &items[..] {
-            [Value::String(name), value] if assigns => all.push((name, value)),
+            [Value::String(name), value] if is_in_assignments => all.push((name, value)),
             _ => items
                 .iter()
-                .for_each(|item| collect_assignments(item, assigns, all)),
+                .for_each(|item| collect_assignments(item, is_in_assignments, all)),
         },
         Value::Object(fields) => {
             for (key, field) in fields {
@@ -118,6 +126,7 @@ fn collect_assignments<'a>(value: &'a Value, assigns: bool, all: &mut Vec<(&'a s
 
 /// The templates that `name` may stand for. A field such as `account.pw` may have been picked from any list.
 fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str, &'a str)> {
+    // These values come from outside the experiment.
     if ["env.", "row.", "cookie."]
         .iter()
         .any(|start| name.starts_with(start))
@@ -125,6 +134,7 @@ fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str,
         return Vec::new();
     }
 
+    // The last segment that is not an index: `pw` in `account.pw.0`.
     let key = name
         .rsplit('.')
         .find(|key| key.parse::<usize>().is_err())
@@ -137,20 +147,25 @@ fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str,
             values.push((key, text));
         }
 
+        // A structured value is stored as JSON text. Search it for the strings under `key`.
         let Some(json) = value["json"].as_str() else {
             continue;
         };
-        let mut open = vec![(
+        let mut pending = vec![(
             *variable == key,
             serde_json::from_str(json).unwrap_or(Value::Null),
         )];
-        while let Some((is_meant, value)) = open.pop() {
+        while let Some((is_under_key, value)) = pending.pop() {
             match value {
-                Value::Array(items) => open.extend(items.into_iter().map(|item| (is_meant, item))),
+                Value::Array(items) => pending.extend(items.into_iter().map(|item| (is_under_key, item))),
                 Value::Object(fields) => {
-                    open.extend(fields.into_iter().map(|(own, field)| (own == key, field)));
+                    pending.extend(
+                        fields
+                            .into_iter()
+                            .map(|(field_name, field)| (field_name == key, field)),
+                    );
                 }
-                Value::String(text) if is_meant => {
+                Value::String(text) if is_under_key => {
                     let escaped = crate::forms::json_escaped(&text);
                     if let Some(written) = json.matches(&escaped).next() {
                         values.push((key, written));

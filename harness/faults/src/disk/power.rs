@@ -1,4 +1,8 @@
-//! The crash state and the trigger of a `power-loss`.
+//! Parses what a `power-loss` leaves on the disk (its crash state), and the disk call at which it happens (its
+//! trigger).
+//!
+//! `state` says what survives of unsynced file contents. `names` says the same of unsynced creations, renames and
+//! removals.
 
 use tally_config::{Diagnostics, FaultTable, choices};
 use tally_core::{CrashState, DataState, NameState, PowerLoss, Trigger};

@@ -1,4 +1,7 @@
 //! The keys that choose the links of a network fault on a service: `from`, `ports`, `sets` and `topology`.
+//!
+//! A link is the traffic from a node, or from the load generator (`clients`), to a port of a node. The candidates of a
+//! fault are the nodes among which its victim is chosen.
 
 use serde_json::json;
 use tally_config::{
@@ -74,8 +77,8 @@ pub(super) fn read(
 
     network.links.outgoing = is_cluster && network.failure != NetworkFailure::Refuse;
     match &nodes_named(&keys.from, "from", service, fault, diagnostics)[..] {
-        [one] if one != LOAD && !is_cluster => network.from = Some(one.clone()),
-        several => network.links.peers = several.to_vec(),
+        [peer] if peer != LOAD && !is_cluster => network.from = Some(peer.clone()),
+        peers => network.links.peers = peers.to_vec(),
     }
 
     let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
@@ -97,6 +100,7 @@ pub(super) fn read(
             "a bridge is one node between two halves: remove it",
             diagnostics,
         );
+        // If the fault names a single node, that node bridges all nodes of its program.
         network.links.bridged = match &service.nodes_of(first)[..] {
             [node] if candidates.len() == 1 => service
                 .nodes_of(node.group())
@@ -194,8 +198,12 @@ pub(super) fn check_links(
     fault: &FaultTable<'_>,
     diagnostics: &mut Diagnostics,
 ) {
-    let among = fault.candidates();
-    if !service.links().iter().any(|link| link.may_be_hit(network, among)) {
+    let candidates = fault.candidates();
+    if !service
+        .links()
+        .iter()
+        .any(|link| link.may_be_hit(network, candidates))
+    {
         let (key, message, help) = if fault.has("sets") {
             (
                 "sets",
@@ -217,7 +225,7 @@ pub(super) fn check_links(
             .label("it would have no effect")
             .help(help);
     } else if service.topology.links == Some(LinkMode::Proxy)
-        && let Some(link) = service.link_beyond_proxy(network, among)
+        && let Some(link) = service.link_beyond_proxy(network, candidates)
     {
         fault
             .invalid(

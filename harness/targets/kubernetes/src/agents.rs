@@ -1,6 +1,8 @@
-//! Starts node agents and load agents. An agent exits when its input ends, so the cluster removes it even if Tally is killed.
+//! Starts Tally's helper processes in the cluster. A load agent sends load from inside it. A node agent relays
+//! connections to pods and, if it is privileged, injects process and network faults on its machine.
 //!
-//! Each has a Job of its own, because a Job that loses a pod either ends its other pods or starts a new one.
+//! An agent exits when its input ends, so the cluster removes it even if Tally is killed. Each has a Job of its own,
+//! because a Job that loses a pod either ends its other pods or starts a new one.
 
 mod job;
 pub(crate) mod pod;
@@ -40,25 +42,30 @@ pub(crate) enum NodeAgents {
 
 impl NodeAgents {
     pub(crate) fn of(server: &Server, service: &Service, faults: &[Primitive], in_cluster: bool) -> Self {
-        let has_nodes = service.has_containers();
-        let entering: Vec<_> = faults
+        let addresses_each_pod = service.has_containers();
+        let privileged_faults: Vec<_> = faults
             .iter()
             .filter(|fault| match fault {
                 Primitive::Process(_) => true,
                 // A single relay might be on the machine that is killed.
-                Primitive::Pod(PodFault::NodeKill) => has_nodes,
+                Primitive::Pod(PodFault::NodeKill) => addresses_each_pod,
                 _ => enters_containers(fault, in_cluster),
             })
             .collect();
-        let only_partitions = entering
+        let only_partitions = privileged_faults
             .iter()
             .all(|fault| **fault == Primitive::Network(NetworkFault::PARTITION));
 
-        match (entering.is_empty(), has_nodes) {
-            (true, true) => Self::Relay,
-            (true, false) => Self::Unneeded,
-            (false, false) if only_partitions && nodes::are_in_local_docker(server) => Self::InDocker,
-            (false, _) => Self::Privileged,
+        if privileged_faults.is_empty() {
+            if addresses_each_pod {
+                Self::Relay
+            } else {
+                Self::Unneeded
+            }
+        } else if !addresses_each_pod && only_partitions && nodes::are_in_local_docker(server) {
+            Self::InDocker
+        } else {
+            Self::Privileged
         }
     }
 
@@ -72,7 +79,7 @@ pub(crate) struct Agents {
     pub(crate) on_nodes: NodeAgents,
     namespace: String,
     image: Option<String>,
-    /// `agent_pod`.
+    /// The user's changes to the pod template, from the key `agent_pod`.
     patch: Value,
     /// How long a node agent may run.
     limit: Duration,
@@ -123,13 +130,14 @@ impl Agents {
             && let Some(cluster) = server.context.strip_prefix("kind-")
         {
             let image = build_image().map_err(TrialError::Environment)?;
-            load(&image, cluster, trial).map_err(TrialError::Environment)?;
+            load_into_kind(&image, cluster, trial).map_err(TrialError::Environment)?;
             self.image = Some(image);
         }
         Ok(())
     }
 
-    /// Returns the name and the addresses of each of `count` such pods, once all run.
+    /// Starts `count` Jobs from the template `pod`. Returns the name and the addresses of each pod once all are
+    /// running.
     fn start(
         &self,
         server: &Server,
@@ -144,6 +152,7 @@ impl Agents {
             .try_for_each(|_| Job::create(server, &self.namespace, &pod, limit).map(|job| jobs.push(job)));
         let running: Result<_, _> =
             created.and_then(|()| jobs.iter().map(|job| job.until_running(is_cancelled)).collect());
+        // The Jobs are kept even after a failure, so that `remove` deletes them.
         self.jobs
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -239,6 +248,7 @@ pub fn start_agents(
     match agents.load_agents(&server, None, count, limit, cx) {
         Ok((hosts, _)) => Ok(AgentHosts {
             remove: Box::new(move || {
+                // The Jobs are deleted on the server's runtime, which must live until then.
                 let _connected = server;
                 agents.remove()
             }),
@@ -252,9 +262,9 @@ pub fn start_agents(
 }
 
 /// Loads an image into a kind cluster, unless all its machines have it.
-fn load(image: &str, cluster: &str, cx: &dyn Context) -> Result<(), String> {
+fn load_into_kind(image: &str, cluster: &str, cx: &dyn Context) -> Result<(), String> {
     let kind = |arguments: &[&str]| output(Command::new("kind").args(arguments).args(["--name", cluster]));
-    let has_it = |machine: &str| {
+    let has_image = |machine: &str| {
         let list = [
             "exec",
             machine,
@@ -266,7 +276,7 @@ fn load(image: &str, cluster: &str, cx: &dyn Context) -> Result<(), String> {
         ];
         output(&mut docker(&list)).is_ok_and(|images| images.contains(image))
     };
-    if !kind(&["get", "nodes"])?.lines().all(has_it) {
+    if !kind(&["get", "nodes"])?.lines().all(has_image) {
         cx.status("loading the image of the node agent into kind");
         kind(&["load", "docker-image", image])?;
     }

@@ -14,7 +14,7 @@ use crate::server::Server;
 
 /// The field manager name, for `managedFields`.
 const MANAGER: &str = "tally";
-/// How long finalizers and the garbage collector may take to remove one.
+/// How long finalizers and the garbage collector may take to remove an autoscaler.
 const DELETION_TIMEOUT: Duration = Duration::from_mins(1);
 /// How often a write is tried that loses a race with the controller, which writes the status at any moment.
 const WRITE_ATTEMPTS: u32 = 8;
@@ -38,7 +38,7 @@ impl Kind {
 }
 
 /// The fewest pods that an autoscaler keeps while there is load.
-pub(crate) fn least(object: &DynamicObject) -> u64 {
+pub(crate) fn min_replicas(object: &DynamicObject) -> u64 {
     let spec = &object.data["spec"];
     spec["minReplicas"]
         .as_u64()
@@ -48,43 +48,51 @@ pub(crate) fn least(object: &DynamicObject) -> u64 {
 }
 
 /// The most pods that an autoscaler allows. Only a ScaledObject may leave that out; KEDA's default is 100.
-pub(crate) fn most(object: &DynamicObject) -> u64 {
+pub(crate) fn max_replicas(object: &DynamicObject) -> u64 {
     let spec = &object.data["spec"];
-    let most = spec["maxReplicas"].as_u64();
-    most.or(spec["maxReplicaCount"].as_u64()).unwrap_or(100)
+    let max_replicas = spec["maxReplicas"].as_u64();
+    max_replicas.or(spec["maxReplicaCount"].as_u64()).unwrap_or(100)
 }
 
 /// A copy of an object that can be applied again: without status, uid, version and timestamp.
-pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
-    let mut bare = object.clone();
-    bare.metadata.resource_version = None;
-    bare.metadata.uid = None;
-    bare.metadata.creation_timestamp = None;
-    bare.metadata.self_link = None;
-    bare.data = json!({ "spec": object.data["spec"] });
-    bare
+pub(crate) fn without_server_fields(object: &DynamicObject) -> DynamicObject {
+    let mut copy = object.clone();
+    copy.metadata.resource_version = None;
+    copy.metadata.uid = None;
+    copy.metadata.creation_timestamp = None;
+    copy.metadata.self_link = None;
+    copy.data = json!({ "spec": object.data["spec"] });
+    copy
 }
 
 /// Gives `live` the spec of `to`. Labels and annotations change only where `from` and `to` differ, because someone else may
 /// have set others since.
-pub(crate) fn carry(live: &mut DynamicObject, from: &ObjectMeta, to: &DynamicObject) {
-    let (labels, annotations) = (
-        from.labels.clone().unwrap_or_default(),
-        from.annotations.clone().unwrap_or_default(),
+pub(crate) fn apply_changes(live: &mut DynamicObject, from: &ObjectMeta, to: &DynamicObject) {
+    apply_map_changes(
+        live.labels_mut(),
+        &from.labels.clone().unwrap_or_default(),
+        to.labels(),
     );
-    let carry = |live: &mut BTreeMap<String, String>,
-                 from: BTreeMap<String, String>,
-                 to: &BTreeMap<String, String>| {
-        live.retain(|key, _| to.contains_key(key) || !from.contains_key(key));
-        live.extend(
-            to.clone()
-                .into_iter()
-                .filter(|(key, value)| from.get(key) != Some(value)),
-        );
-    };
-    carry(live.labels_mut(), labels, to.labels());
-    carry(live.annotations_mut(), annotations, to.annotations());
+    apply_map_changes(
+        live.annotations_mut(),
+        &from.annotations.clone().unwrap_or_default(),
+        to.annotations(),
+    );
     live.data = json!({ "spec": to.data["spec"] });
+}
+
+/// Makes the removals, additions and changes in `live` that lead from `from` to `to`.
+fn apply_map_changes(
+    live: &mut BTreeMap<String, String>,
+    from: &BTreeMap<String, String>,
+    to: &BTreeMap<String, String>,
+) {
+    live.retain(|key, _| to.contains_key(key) || !from.contains_key(key));
+    for (key, value) in to {
+        if from.get(key) != Some(value) {
+            live.insert(key.clone(), value.clone());
+        }
+    }
 }
 
 /// The autoscalers of one kind in a namespace.
@@ -139,13 +147,13 @@ impl<'a> Autoscalers<'a> {
     }
 
     pub(crate) fn create(&self, object: &DynamicObject) -> Result<DynamicObject, Error> {
-        let mut object = self.with_api_version(bare(object));
+        let mut object = self.with_api_version(without_server_fields(object));
         object.metadata.managed_fields = None;
         let call = format!("create autoscaler {}", object.name_any());
         self.server.call(call, self.api.create(&self.parameters, &object))
     }
 
-    /// Reads one, changes it and writes it.
+    /// Reads an autoscaler, changes it and writes it back. A write conflict is retried.
     pub(crate) fn update(
         &self,
         name: &str,
@@ -166,7 +174,7 @@ impl<'a> Autoscalers<'a> {
         }
     }
 
-    /// Deletes one, and waits until it is gone with all that it made: two autoscalers would work against each other.
+    /// Deletes an autoscaler, and waits until it is gone with all that it made: two autoscalers would work against each other.
     pub(crate) fn delete(&self, object: &DynamicObject) -> Result<(), Error> {
         let (name, uid) = (object.name_any(), object.uid());
         let call = format!("delete autoscaler {name}");
@@ -181,7 +189,8 @@ impl<'a> Autoscalers<'a> {
         if parameters.dry_run {
             return Ok(());
         }
-        let gone = watch_named(self.api.clone(), &name).until(|left| left.iter().all(|one| one.uid() != uid));
+        let gone = watch_named(self.api.clone(), &name)
+            .until(|remaining| remaining.iter().all(|autoscaler| autoscaler.uid() != uid));
         let waited = async { tokio::time::timeout(DELETION_TIMEOUT, gone).await };
         let waited = self.server.runtime.block_on(waited);
         waited.map_err(|_| Error::Late {
@@ -203,12 +212,12 @@ mod tests {
         let found = with(json!({ "removed": "1", "same": "1" }));
         let wanted = with(json!({ "added": "1", "same": "1" }));
         let mut live = with(json!({ "removed": "1", "same": "2", "theirs": "1" }));
-        carry(&mut live, &found.metadata, &wanted);
+        apply_changes(&mut live, &found.metadata, &wanted);
         assert_eq!(
             json!(live.labels()),
             json!({ "added": "1", "same": "2", "theirs": "1" })
         );
-        carry(&mut live, &wanted.metadata, &found);
+        apply_changes(&mut live, &wanted.metadata, &found);
         assert_eq!(
             json!(live.labels()),
             json!({ "removed": "1", "same": "2", "theirs": "1" })

@@ -10,7 +10,7 @@ use tally_config::{Service, Workload};
 use tally_kubernetes::Error;
 use tally_trial::TrialError;
 
-use crate::autoscaler::{Autoscalers, Kind, bare, carry};
+use crate::autoscaler::{Autoscalers, Kind, apply_changes, without_server_fields};
 use crate::restore::RestoreRecord;
 use crate::server::Server;
 use crate::{manifest, scaler};
@@ -28,7 +28,7 @@ pub(crate) struct Change {
 /// `found` with the spec of a manifest, and its labels and annotations beside the others.
 fn merged(found: &DynamicObject, manifest: &DynamicObject) -> DynamicObject {
     let mut merged = found.clone();
-    carry(&mut merged, &ObjectMeta::default(), manifest);
+    apply_changes(&mut merged, &ObjectMeta::default(), manifest);
     merged
 }
 
@@ -86,7 +86,7 @@ impl Change {
                 ),
             }
         })?;
-        if let Some(field) = dropped("spec", &wanted.data["spec"], &note.ours) {
+        if let Some(field) = first_dropped_field("spec", &wanted.data["spec"], &note.ours) {
             return Err(TrialError::input(
                 format!("{} ignores the field `{field}` of the autoscaler", server.context),
                 "check its spelling, and whether this version has it: kubectl explain",
@@ -122,9 +122,9 @@ impl Change {
         }
         let api = Autoscalers::new(server, &self.namespace, self.note.kind);
         match (&self.note.found, api.get(&self.note.name)?) {
-            (Some(found), Some(_)) => {
-                api.update(&self.note.name, |live| carry(live, &found.metadata, &self.wanted))
-            }
+            (Some(found), Some(_)) => api.update(&self.note.name, |live| {
+                apply_changes(live, &found.metadata, &self.wanted);
+            }),
             _ => api.create(&self.wanted),
         }
         .map(drop)
@@ -132,19 +132,21 @@ impl Change {
 }
 
 /// The first field of `written` that the server left out of `stored`, as it does with unknown ones. It also leaves out empty values.
-fn dropped(path: &str, written: &Value, stored: &Value) -> Option<String> {
+fn first_dropped_field(path: &str, written: &Value, stored: &Value) -> Option<String> {
     match written {
         Value::Object(fields) => fields
             .iter()
-            .find_map(|(key, value)| dropped(&format!("{path}.{key}"), value, &stored[key])),
-        Value::Array(items) => (0..items.len())
-            .find_map(|index| dropped(&format!("{path}[{index}]"), &items[index], &stored[index])),
+            .find_map(|(key, value)| first_dropped_field(&format!("{path}.{key}"), value, &stored[key])),
+        Value::Array(items) => (0..items.len()).find_map(|index| {
+            first_dropped_field(&format!("{path}[{index}]"), &items[index], &stored[index])
+        }),
         Value::Null => None,
         _ => (stored.is_null() && written != "").then(|| path.to_owned()),
     }
 }
 
-/// Tries on the server, without changing anything, that `wanted` can take the place of `found`, and the other way round.
+/// Checks by server-side dry runs that `wanted` can replace `found`, and that `found` can be put back. Returns the
+/// record from which the change can be undone.
 fn dry_run(
     server: &Server,
     workload: &Workload,
@@ -152,11 +154,11 @@ fn dry_run(
     wanted: &DynamicObject,
 ) -> Result<RestoreRecord, Error> {
     let api = |object| Autoscalers::new(server, &workload.object.namespace, Kind::of(object)).dry_run();
-    let note = |object: &DynamicObject, found: Option<&DynamicObject>, ours| RestoreRecord {
+    let restore_record = |object: &DynamicObject, found: Option<&DynamicObject>, trial_spec| RestoreRecord {
         name: object.name_any(),
         kind: Kind::of(object),
-        found: found.map(bare),
-        ours,
+        found: found.map(without_server_fields),
+        ours: trial_spec,
         metadata: Some(ObjectMeta {
             labels: object.metadata.labels.clone(),
             annotations: object.metadata.annotations.clone(),
@@ -166,13 +168,14 @@ fn dry_run(
     };
 
     let Some(found) = found else {
-        return Ok(note(
+        return Ok(restore_record(
             wanted,
             None,
             api(wanted).create(wanted)?.data["spec"].take(),
         ));
     };
 
+    // An empty update shows that the original can be written back.
     api(found).update(&found.name_any(), |_| ())?;
     if workload.recreate_autoscaler || Kind::of(found) != Kind::of(wanted) {
         api(found).delete(found)?;
@@ -184,18 +187,19 @@ fn dry_run(
     }
 
     if Kind::of(found) == Kind::of(wanted) {
-        let mut tried =
-            api(wanted).update(&wanted.name_any(), |live| carry(live, &found.metadata, wanted))?;
-        return Ok(note(wanted, Some(found), tried.data["spec"].take()));
+        let mut tried = api(wanted).update(&wanted.name_any(), |live| {
+            apply_changes(live, &found.metadata, wanted);
+        })?;
+        return Ok(restore_record(wanted, Some(found), tried.data["spec"].take()));
     }
 
     // KEDA's webhook refuses a workload that still has an autoscaler, also in a dry run, but does not look for the workload then
     // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
-    let mut ours = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
-    ours["scaleTargetRef"]["name"] = wanted.data["spec"]["scaleTargetRef"]["name"].clone();
+    let mut trial_spec = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
+    trial_spec["scaleTargetRef"]["name"] = wanted.data["spec"]["scaleTargetRef"]["name"].clone();
     Ok(RestoreRecord {
-        displaced: Some(Box::new(note(found, Some(found), Value::Null))),
-        ..note(wanted, None, ours)
+        displaced: Some(Box::new(restore_record(found, Some(found), Value::Null))),
+        ..restore_record(wanted, None, trial_spec)
     })
 }
 
@@ -219,18 +223,20 @@ fn patched(
     let tried = tried.map_err(|error| {
         // The server quotes the whole object, which may hold passwords, before it names the field.
         let text = error.to_string();
-        wrong(format!(
+        patch_error(format!(
             "is refused: {}",
             text.rsplit("}\": ").next().unwrap_or_default()
         ))
     })?;
     if tried.data["spec"]["scaleTargetRef"] != found.data["spec"]["scaleTargetRef"] {
-        return Err(wrong("makes the autoscaler scale another object".to_owned()));
+        return Err(patch_error(
+            "makes the autoscaler scale another object".to_owned(),
+        ));
     }
     Ok(tried)
 }
 
-fn wrong(why: String) -> TrialError {
+fn patch_error(why: String) -> TrialError {
     TrialError::input(
         format!("`patch` {why}"),
         "write what differs: `spec: {maxReplicas: 9}`",
@@ -239,10 +245,11 @@ fn wrong(why: String) -> TrialError {
 
 fn read_patch(text: &str) -> Result<Patch<Value>, TrialError> {
     let patch = match serde_saphyr::from_str(text)
-        .map_err(|error| wrong(format!("is neither YAML nor JSON: {error}")))?
+        .map_err(|error| patch_error(format!("is neither YAML nor JSON: {error}")))?
     {
         steps @ Value::Array(_) => Patch::Json(
-            serde_json::from_value(steps).map_err(|error| wrong(format!("is not a JSON patch: {error}")))?,
+            serde_json::from_value(steps)
+                .map_err(|error| patch_error(format!("is not a JSON patch: {error}")))?,
         ),
         fields => Patch::Merge(fields),
     };
@@ -274,7 +281,7 @@ mod tests {
     #[test]
     fn a_field_that_the_server_drops_is_named() {
         let stored = json!({ "maxReplicas": 5, "minReplicas": 1, "metrics": [{ "type": "Resource" }] });
-        let lost = |written| dropped("spec", &written, &stored);
+        let lost = |written| first_dropped_field("spec", &written, &stored);
         assert_eq!(
             lost(json!({ "maxReplicas": 5, "behavior": {}, "a": null, "b": "" })),
             None

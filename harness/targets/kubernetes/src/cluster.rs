@@ -40,10 +40,12 @@ pub(crate) struct Cluster {
     /// The kinds of the experiment's faults.
     pub(crate) faults: Vec<Primitive>,
     pub(crate) permissions: Vec<Permission>,
+    /// The latest state that the watches have reported.
     pub(crate) view: Arc<View>,
     pub(crate) agents: Agents,
     /// The nodes that a fault may kill.
     pub(crate) nodes: Vec<String>,
+    /// Which pod currently stands for each named node of the experiment.
     lanes: Arc<Mutex<Lanes>>,
     held: Mutex<Held>,
     pub(crate) server: Server,
@@ -91,7 +93,7 @@ impl Cluster {
         })
     }
 
-    /// Locks the workload against other runs. That undoes what a killed run has left, so it must be read afterwards.
+    /// Locks the workload against other runs. That undoes what a killed run has left, so read the workload only afterwards.
     pub(crate) fn lock(&self, trial: &Trial<'_>) -> Result<(), TrialError> {
         check_credentials(
             *self.server.client.valid_until(),
@@ -111,7 +113,7 @@ impl Cluster {
     }
 
     /// Watches the pods of `object`, or else those with the workload's labels, and returns when they and the size are known.
-    /// They take the nodes `names`, if any, and serve on `port`.
+    /// `names` are the experiment's nodes, if it has any, to which the pods are assigned. `port` receives the load.
     pub(crate) fn watch_pods(
         &self,
         object: Option<DynamicObject>,
@@ -233,22 +235,24 @@ impl Cluster {
     /// # Errors
     /// What could not be restored or written.
     pub(crate) fn finish(&self) -> Result<(), String> {
-        let written = self.view.close().map_err(|error| error.to_string());
-        let written = self.agents.remove().and(written);
+        let closed = self.view.close().map_err(|error| error.to_string());
+        let closed = self.agents.remove().and(closed);
+
         let held = std::mem::take(&mut *self.held());
         if let Some(scaler) = held.scaler {
             scaler.abort();
         }
-        let Some(lock) = held.lock else { return written };
+        let Some(lock) = held.lock else { return closed };
+
         let retry_hint = "`tally down EXPERIMENT` tries again";
-        let undone = (held.undo.iter()).map(|undo| undo.run());
-        let undone: Result<Vec<String>, String> = undone.collect();
+        let faults_ended = (held.undo.iter()).map(|undo| undo.run());
+        let faults_ended: Result<Vec<String>, String> = faults_ended.collect();
         let restored = held
             .note
             .map(|note| restore::restore(&self.server, &self.workload.object, &note));
         let not_restored = match restored.transpose() {
             Ok(restored) => restored
-                .filter(|restored| restored.is_left)
+                .filter(|restored| restored.is_still_changed)
                 .map(|restored| restored.text),
             Err(error) => {
                 // The restore note stays for the next run.
@@ -256,12 +260,13 @@ impl Cluster {
                 return Err(format!("{error}; {retry_hint}"));
             }
         };
-        if let Err(error) = undone {
+        if let Err(error) = faults_ended {
             lock.leave();
             return Err(format!("{error}; {retry_hint}"));
         }
+
         lock.release(&self.server)?;
-        not_restored.map_or(written, Err)
+        not_restored.map_or(closed, Err)
     }
 }
 

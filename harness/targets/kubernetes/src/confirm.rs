@@ -1,4 +1,7 @@
 //! Keeps asking the API server whether the addresses that get load are still those of the workload.
+//!
+//! Kubernetes reuses the addresses of deleted pods and Services, so load sent to a stale address could reach an
+//! unrelated application.
 
 use std::time::Duration;
 
@@ -14,7 +17,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A watch of pods that is renewed again and again, because a broken one looks like one without news.
+/// A watch of pods that is reopened periodically, because a broken watch cannot be told from one that has no changes to
+/// report.
 pub(crate) struct ConfirmedWatch<F> {
     open: F,
     /// Whether the watch is reopened periodically. Each renewal lists all pods, which is worthwhile only if Tally dials them.
@@ -78,15 +82,15 @@ impl Entry {
         labels.join(",")
     }
 
-    /// Returns why its address can no longer be trusted.
+    /// Polls until the Service's address has changed or cannot be confirmed, and returns the reason.
     pub(crate) async fn until_lost(self, client: Client) -> String {
         let name = self.service.name_any();
         loop {
             sleep(INTERVAL).await;
             let answer = async {
                 loop {
-                    match self.holds(&client).await {
-                        Some(holds) => return holds,
+                    match self.has_same_addresses(&client).await {
+                        Some(has_same_addresses) => return has_same_addresses,
                         None => sleep(RETRY_INTERVAL).await,
                     }
                 }
@@ -105,7 +109,7 @@ impl Entry {
     }
 
     /// Whether the Service and the node still have the addresses that were found; none if the API server does not answer.
-    async fn holds(&self, client: &Client) -> Option<bool> {
+    async fn has_same_addresses(&self, client: &Client) -> Option<bool> {
         if self.node.is_some() {
             let nodes = tally_kubernetes::nodes(client).await.ok()?;
             if nodes.iter().all(|node| node.address != self.node) {
@@ -115,18 +119,18 @@ impl Entry {
 
         let name = self.service.name_any();
         let api: Api<Service> = Api::namespaced(client.clone(), &self.service.namespace()?);
-        let now = if self.is_listed {
+        let current = if self.is_listed {
             let named = ListParams::default().fields(&format!("metadata.name={name}"));
             api.list(&named).await.ok()?.items.pop()
         } else {
             api.get_opt(&name).await.ok()?
         };
 
-        let now = addresses(&now.unwrap_or_default());
+        let current_addresses = addresses(&current.unwrap_or_default());
         Some(
             addresses(&self.service)
                 .iter()
-                .all(|address| now.contains(address)),
+                .all(|address| current_addresses.contains(address)),
         )
     }
 }

@@ -7,24 +7,29 @@ use tally_config::WorkloadName;
 
 use crate::server::Server;
 
-const VERTICAL: [&str; 4] = [
+const VERTICAL_AUTOSCALER: [&str; 4] = [
     "autoscaling.k8s.io",
     "v1",
     "VerticalPodAutoscaler",
     "verticalpodautoscalers",
 ];
 
-/// A warning for each; `object` is the workload.
+/// A warning for each such controller; `object` is the workload.
 pub(crate) fn warnings(server: &Server, name: &WorkloadName, object: &DynamicObject) -> Vec<String> {
-    let (api, all) = (server.objects(&name.namespace, VERTICAL), ListParams::default());
+    let (api, all) = (
+        server.objects(&name.namespace, VERTICAL_AUTOSCALER),
+        ListParams::default(),
+    );
     // Most clusters do not know this kind, and the permission to list it is not required.
     let listed = server.call("list vertical autoscalers", api.list(&all));
     let listed = listed.map(|list| list.items).unwrap_or_default();
-    let vertical = listed.iter().filter_map(|one| resizes(one, name));
-    owner(object).into_iter().chain(vertical).collect()
+    let vertical = listed
+        .iter()
+        .filter_map(|autoscaler| vertical_autoscaler_warning(autoscaler, name));
+    owner_warning(object).into_iter().chain(vertical).collect()
 }
 
-fn owner(object: &DynamicObject) -> Option<String> {
+fn owner_warning(object: &DynamicObject) -> Option<String> {
     let mut owners = object.owner_references().iter();
     let owner = owners.find(|owner| owner.controller == Some(true))?;
     Some(format!(
@@ -34,10 +39,11 @@ fn owner(object: &DynamicObject) -> Option<String> {
 }
 
 /// Only in the mode `Off` does a VerticalPodAutoscaler leave pods alone.
-fn resizes(vertical: &DynamicObject, name: &WorkloadName) -> Option<String> {
+fn vertical_autoscaler_warning(vertical: &DynamicObject, name: &WorkloadName) -> Option<String> {
     let spec = &vertical.data["spec"];
-    let is_its = spec["targetRef"]["kind"] == name.kind.name() && spec["targetRef"]["name"] == *name.name;
-    (is_its && spec["updatePolicy"]["updateMode"] != "Off").then(|| {
+    let targets_workload =
+        spec["targetRef"]["kind"] == name.kind.name() && spec["targetRef"]["name"] == *name.name;
+    (targets_workload && spec["updatePolicy"]["updateMode"] != "Off").then(|| {
         format!(
             "VerticalPodAutoscaler `{}` may evict pods and change the requests that a target in percent refers to: set its `updateMode` to Off meanwhile",
             vertical.name_any()
@@ -58,7 +64,7 @@ mod tests {
             let spec =
                 json!({ "targetRef": { "kind": "Deployment", "name": target }, "updatePolicy": policy });
             let object = json!({ "metadata": { "name": "v" }, "spec": spec });
-            resizes(&serde_json::from_value(object).unwrap(), &name).is_some()
+            vertical_autoscaler_warning(&serde_json::from_value(object).unwrap(), &name).is_some()
         };
         assert!(warns("checkout", json!(null)));
         assert!(warns("checkout", json!({ "updateMode": "Initial" })));
@@ -69,8 +75,10 @@ mod tests {
     #[test]
     fn the_controller_of_a_workload_is_named() {
         let of = |controller: bool| {
-            let one = json!({ "apiVersion": "v1", "kind": "Revision", "name": "r", "uid": "u", "controller": controller });
-            owner(&serde_json::from_value(json!({ "metadata": { "ownerReferences": [one] } })).unwrap())
+            let owner = json!({ "apiVersion": "v1", "kind": "Revision", "name": "r", "uid": "u", "controller": controller });
+            owner_warning(
+                &serde_json::from_value(json!({ "metadata": { "ownerReferences": [owner] } })).unwrap(),
+            )
         };
         assert!(of(true).is_some_and(|text| text.starts_with("Revision `r` owns")));
         assert_eq!(of(false), None);

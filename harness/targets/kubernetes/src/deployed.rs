@@ -13,7 +13,7 @@ use tally_history::WorkloadFact;
 use tally_supervisor::Script;
 use tally_trial::{Trial, TrialError};
 
-use crate::autoscaler::{Kind, least};
+use crate::autoscaler::{Kind, min_replicas};
 use crate::change::Change;
 use crate::cluster::Cluster;
 use crate::discovery::Discovered;
@@ -154,16 +154,20 @@ impl Deployed {
             self.cluster.view.with(|now| now.since = Some(Instant::now()));
         }
 
+        self.wait_until_stable(cx)
+    }
+
+    fn wait_until_stable(&self, cx: &dyn Context) -> Result<(), TrialError> {
         let began = Instant::now();
-        let mut shown = String::new();
-        let mut next_check = KEDA_INTERVAL;
+        let mut last_reason = String::new();
+        let mut next_keda_check = KEDA_INTERVAL;
         loop {
             // Right after the change, KEDA's conditions may still have been those of the old ScaledObject.
             if let Some(change) = &self.change
-                && began.elapsed() > next_check
+                && began.elapsed() > next_keda_check
             {
                 self.await_keda(change, cx)?;
-                next_check = began.elapsed() + KEDA_INTERVAL;
+                next_keda_check = began.elapsed() + KEDA_INTERVAL;
             }
 
             // No event marks the passing of time, so the condition is also polled once a second.
@@ -176,7 +180,7 @@ impl Deployed {
                 return Ok(());
             }
             if is_stable.is_some() {
-                return self.must_be_in_place(cx);
+                return self.check_change_in_place(cx);
             }
 
             let why = self.cluster.view.with(|now| instability(now)).unwrap_or_default();
@@ -193,18 +197,19 @@ impl Deployed {
                 )));
             }
 
-            if why != shown {
+            if why != last_reason {
                 cx.step(&format!(
                     "waiting until {} is stable: {why}",
                     self.cluster.workload.object
                 ));
-                shown = why;
+                last_reason = why;
             }
         }
     }
 
-    /// The record of a trial shows only changes after its start, so an autoscaler that was put back before would be measured unnoticed.
-    fn must_be_in_place(&self, cx: &dyn Context) -> Result<(), TrialError> {
+    /// Fails if someone has reverted the trial's autoscaler. The record shows only changes after the start of the
+    /// trial, so it would not reveal that.
+    fn check_change_in_place(&self, cx: &dyn Context) -> Result<(), TrialError> {
         let Some(change) = &self.change else { return Ok(()) };
         match change.is_in_place(&self.cluster.server) {
             Ok(true) => self.await_keda(change, cx),
@@ -231,11 +236,11 @@ impl Deployed {
 
     fn apply(&self, change: &Change, cx: &dyn Context) -> Result<(), tally_kubernetes::Error> {
         let (server, workload) = (&self.cluster.server, &self.cluster.workload);
-        let min_replicas = least(&change.wanted);
-        let shrink = || server.scale(&workload.object, min_replicas);
+        let min_replicas = min_replicas(&change.wanted);
+        let scale_to_minimum = || server.scale(&workload.object, min_replicas);
         if workload.recreate_autoscaler {
             change.remove_found(server)?;
-            shrink()?;
+            scale_to_minimum()?;
             cx.step(&format!(
                 "the autoscaler is deleted for {STALE_METRICS_WAIT:?}, so that its controller forgets it"
             ));
@@ -244,7 +249,7 @@ impl Deployed {
         change.apply(server)?;
         if workload.scaler.is_some() {
             // Starts from the minimum, as an idle autoscaler would.
-            shrink()?;
+            scale_to_minimum()?;
             self.cluster.view.with(|now| now.expect_size(min_replicas as u32));
         }
         let is_new = workload.recreate_autoscaler || change.note.found.is_none();
@@ -290,8 +295,13 @@ impl Deployed {
             server.confirm(entry.until_lost(server.client.clone()));
         }
         runtime.spawn(watch::sizes(server.workloads(name), name.name.clone(), view()));
-        let mut permissions = self.cluster.permissions.iter();
-        if permissions.all(|permission| permission.allowed || permission.resource != "events") {
+        let may_watch_events = self
+            .cluster
+            .permissions
+            .iter()
+            .filter(|permission| permission.resource == "events")
+            .all(|permission| permission.allowed);
+        if may_watch_events {
             runtime.spawn(watch::images(
                 server.objects(&name.namespace, ["", "v1", "Event", "events"]),
                 view(),

@@ -1,4 +1,5 @@
-//! What belongs to a workload, and whether it can be tested.
+//! Finds a workload (a Deployment or StatefulSet), its Service, its autoscaler and its nodes. Refuses an experiment
+//! that cannot run on them, before anything is changed.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
@@ -9,7 +10,7 @@ use tally_config::{Fault, Service, Workload};
 use tally_core::{NetworkFailure, PodFault, Primitive};
 use tally_trial::TrialError;
 
-use crate::autoscaler::{Autoscalers, Kind, most};
+use crate::autoscaler::{Autoscalers, Kind, max_replicas};
 use crate::change::Change;
 use crate::keda::OriginalHpa;
 use crate::route::Route;
@@ -40,7 +41,7 @@ impl Discovered {
         let object = &object(server, workload)?;
         let autoscaler = autoscaler(server, workload)?;
         for fault in faults {
-            selects_pods(server, workload, object, fault)?;
+            check_fault_selector(server, workload, object, fault)?;
         }
 
         let faults = kinds(faults);
@@ -67,38 +68,10 @@ impl Discovered {
             }
         }
 
-        let owning_scaled_object = match &autoscaler {
-            // A scaling program cannot replace KEDA; that case is rejected like any other owner.
-            Some(current_hpa) if workload.changes_autoscaler() && workload.scaler.is_none() => {
-                scaled_object(server, workload, current_hpa)?
-            }
-            _ => None,
-        };
-        let mut change = Change::plan(
-            server,
-            service,
-            workload,
-            owning_scaled_object.as_ref().or(autoscaler.as_ref()),
-        )?;
-
-        // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
-        if let Some(change) = &mut change
-            && (autoscaler.is_none() || change.note.displaced.is_some())
-        {
-            change.note.replicas = object.data["spec"]["replicas"].as_u64();
-        }
-        if let (Some(change), Some(hpa), Some(_)) = (&mut change, &autoscaler, &owning_scaled_object)
-            && change.note.displaced.is_none()
-        {
-            change.note.hpa = Some(OriginalHpa {
-                name: hpa.name_any(),
-                spec: hpa.data["spec"].clone(),
-            });
-        }
-
+        let change = plan_autoscaler_change(server, service, workload, object, autoscaler.as_ref())?;
         if faults.iter().any(takes_pod_out) {
             let in_trial = change.as_ref().map(|change| &change.wanted);
-            has_pod_to_spare(workload, object, in_trial.or(autoscaler.as_ref()))?;
+            check_pod_to_spare(workload, object, in_trial.or(autoscaler.as_ref()))?;
         }
 
         Ok(Self {
@@ -111,7 +84,49 @@ impl Discovered {
     }
 }
 
-/// Whether `min_ready` limits a fault. A rollout keeps pods ready as the workload's own strategy says.
+/// Plans the trial's change to the autoscaler, if any, and adds to its restore record what else must be put back afterwards.
+fn plan_autoscaler_change(
+    server: &Server,
+    service: &Service,
+    workload: &Workload,
+    object: &DynamicObject,
+    autoscaler: Option<&DynamicObject>,
+) -> Result<Option<Change>, TrialError> {
+    let owning_scaled_object = match autoscaler {
+        // A scaling program cannot replace KEDA; that case is rejected like any other owner.
+        Some(current_hpa) if workload.changes_autoscaler() && workload.scaler.is_none() => {
+            scaled_object(server, workload, current_hpa)?
+        }
+        _ => None,
+    };
+    let mut change = Change::plan(
+        server,
+        service,
+        workload,
+        owning_scaled_object.as_ref().or(autoscaler),
+    )?;
+
+    // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
+    if let Some(change) = &mut change
+        && (autoscaler.is_none() || change.note.displaced.is_some())
+    {
+        change.note.replicas = object.data["spec"]["replicas"].as_u64();
+    }
+    // KEDA may not reset its HPA when the ScaledObject is restored, so the HPA is saved too.
+    if let (Some(change), Some(hpa), Some(_)) = (&mut change, autoscaler, &owning_scaled_object)
+        && change.note.displaced.is_none()
+    {
+        change.note.hpa = Some(OriginalHpa {
+            name: hpa.name_any(),
+            spec: hpa.data["spec"].clone(),
+        });
+    }
+
+    Ok(change)
+}
+
+/// Whether a fault takes a pod out of service, and so must leave `min_ready` other pods ready. A rollout does not
+/// count: it keeps pods ready as the strategy of the workload says.
 pub(crate) const fn takes_pod_out(fault: &Primitive) -> bool {
     match fault {
         Primitive::Network(network) => !matches!(network.failure, NetworkFailure::Slow { .. }),
@@ -200,7 +215,7 @@ fn check_endpoints(
 }
 
 /// Refuses a `selector` that the API server cannot read, or that matches none of the workload's pods.
-fn selects_pods(
+fn check_fault_selector(
     server: &Server,
     workload: &Workload,
     object: &DynamicObject,
@@ -264,19 +279,20 @@ pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workl
 }
 
 /// Refuses faults that would take the last pods that must stay.
-fn has_pod_to_spare(
+fn check_pod_to_spare(
     workload: &Workload,
     object: &DynamicObject,
     autoscaler: Option<&DynamicObject>,
 ) -> Result<(), TrialError> {
     let fixed = object.data["spec"]["replicas"].as_u64().unwrap_or(1);
-    let (most, least) = (autoscaler.map_or(fixed, most), u64::from(workload.min_ready));
-    if most > least {
+    let max_pods = autoscaler.map_or(fixed, max_replicas);
+    let min_ready = u64::from(workload.min_ready);
+    if max_pods > min_ready {
         return Ok(());
     }
     Err(TrialError::Input {
         what: format!(
-            "{} never has more than {most} pod(s), and `min_ready = {least}` must stay: no fault can remove one",
+            "{} never has more than {max_pods} pod(s), and `min_ready = {min_ready}` must stay: no fault can remove one",
             workload.object
         ),
         help: "give it more pods, or lower `min_ready` in [safety]".to_owned(),
@@ -394,8 +410,8 @@ mod tests {
             serde_json::from_value(object).unwrap()
         };
         let two = object("Deployment", json!({ "replicas": 2 }));
-        let with = |kind, spec| has_pod_to_spare(&workload, &two, Some(&object(kind, spec))).is_ok();
-        assert!(has_pod_to_spare(&workload, &two, None).is_err());
+        let with = |kind, spec| check_pod_to_spare(&workload, &two, Some(&object(kind, spec))).is_ok();
+        assert!(check_pod_to_spare(&workload, &two, None).is_err());
         assert!(with("HorizontalPodAutoscaler", json!({ "maxReplicas": 3 })));
         assert!(!with("HorizontalPodAutoscaler", json!({ "maxReplicas": 2 })));
         assert!(!with("ScaledObject", json!({ "maxReplicaCount": 2 })));

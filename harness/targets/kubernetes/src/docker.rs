@@ -1,4 +1,5 @@
-//! Nodes of a kind cluster are containers of Docker: kills one, and has it started again whatever becomes of this process.
+//! Kills a node of a kind cluster, which is a Docker container. A separate shell script does so, and restarts the node
+//! even if Tally itself is killed.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -9,7 +10,7 @@ use tally_core::FaultError;
 
 /// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
 /// Tally is killed, or after `$2` seconds at the latest. SIGPIPE is ignored, so that a closed output cannot end the script.
-const OUTAGE: &str = r#"
+const OUTAGE_SCRIPT: &str = r#"
 trap '' PIPE
 timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null && echo gone && timeout "$2" cat >/dev/null
 tries=0
@@ -34,7 +35,7 @@ fn script(node: &str, length: Duration) -> Command {
     let max_seconds = (length + DOWNTIME_MARGIN).as_secs().to_string();
     let mut script = Command::new("setsid");
     script
-        .args(["sh", "-c", OUTAGE, "sh", node, &max_seconds])
+        .args(["sh", "-c", OUTAGE_SCRIPT, "sh", node, &max_seconds])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

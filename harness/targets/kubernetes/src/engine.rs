@@ -1,4 +1,6 @@
-//! Pods as `tally-container-target` sees them. It reaches them, and injects the faults that need a node agent.
+//! Implements the `Engine` of `tally-container-target` for pods. That crate connects to containers and injects process
+//! and network faults through a node agent, Tally's helper process on a machine. The `sandbox` of an `Instance` is its
+//! pod's uid.
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::{Command, Output};
@@ -110,6 +112,8 @@ impl Engine for Pods {
     }
 
     fn has_run(&self, output: &Output) -> bool {
+        // kubectl prints this when the command itself has failed. Codes from 126 on mean that it could not be started,
+        // or was killed.
         String::from_utf8_lossy(&output.stderr).contains("command terminated with exit code")
             && matches!(output.status.code(), Some(..126))
     }

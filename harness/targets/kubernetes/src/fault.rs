@@ -5,5 +5,5 @@ mod pod_loss;
 mod rollout;
 
 pub(crate) use node_kill::NodeKill;
-pub(crate) use pod_loss::{POD_READY_TIMEOUT, PodLoss, chosen, victim};
+pub(crate) use pod_loss::{POD_READY_TIMEOUT, PodLoss, choose_victim, selected_uids};
 pub(crate) use rollout::Rollout;

@@ -16,13 +16,13 @@ const MAX_CONNECTIONS: usize = 256;
 /// Delay after a failed accept, as when this process has too many open files.
 const ACCEPT_RETRY_DELAY: std::time::Duration = std::time::Duration::from_millis(100);
 
-/// Listens as long as the runtime lives; returns where.
+/// Starts forwarding to `port` of the pods, for as long as the runtime lives. Returns the local address.
 pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     tokio::spawn(async move {
-        let mut turn = 0;
+        let mut connection_count = 0;
         while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
             let client = match listener.accept().await {
                 Ok((client, _)) => client,
@@ -32,17 +32,17 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
                     continue;
                 }
             };
-            turn += 1;
+            connection_count += 1;
             let pod = view.with(|now| {
                 now.ready()
-                    .nth(turn % now.ready().count().max(1))
+                    .nth(connection_count % now.ready().count().max(1))
                     .map(|pod| pod.name.clone())
             });
             let (Some(pod), pods) = (pod, pods.clone()) else {
                 continue;
             };
             tokio::spawn(async move {
-                if let Err(error) = pass(&pods, &pod, port, client).await {
+                if let Err(error) = forward_connection(&pods, &pod, port, client).await {
                     tracing::warn!(pod, %error, "a port-forward failed");
                 }
                 drop(permit);
@@ -52,7 +52,7 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
     Ok(address)
 }
 
-async fn pass(
+async fn forward_connection(
     pods: &Api<Pod>,
     pod: &str,
     port: u16,

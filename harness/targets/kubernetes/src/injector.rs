@@ -1,4 +1,5 @@
-//! Builds the faults of a workload whose pods are no nodes. Each chooses its victim among the pods that are ready.
+//! Builds the faults of a workload whose pods are interchangeable replicas behind a Service. Each fault chooses its
+//! victim among the pods that are ready.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use tally_history::{Effect, PodState};
 use crate::cluster::Cluster;
 use crate::discovery::takes_pod_out;
 use crate::engine::Pods;
-use crate::fault::{NodeKill, POD_READY_TIMEOUT, PodLoss, Rollout, chosen, victim};
+use crate::fault::{NodeKill, POD_READY_TIMEOUT, PodLoss, Rollout, choose_victim, selected_uids};
 
 pub(crate) struct Faults<'a, 't> {
     pub(crate) cluster: &'a Arc<Cluster>,
@@ -71,7 +72,7 @@ impl<'a> InPod<'a, '_> {
 impl Fault for InPod<'_, '_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let cluster = self.faults.cluster;
-        let chosen = chosen(cluster, self.injection.selector)?;
+        let chosen = selected_uids(cluster, self.injection.selector)?;
         let min_ready = if takes_pod_out(&self.kind) {
             cluster.workload.min_ready
         } else {
@@ -79,17 +80,15 @@ impl Fault for InPod<'_, '_> {
         };
         self.victim = cluster
             .view
-            .with(|now| victim(now, chosen.as_ref(), min_ready, self.injection.seed))?;
+            .with(|now| choose_victim(now, chosen.as_ref(), min_ready, self.injection.seed))?;
 
         let engine = Box::new(Pods::only(cluster, &self.victim.uid));
         let port = cluster.lanes().port;
-        self.fault
-            .insert(
-                self.faults
-                    .replicas
-                    .fault(engine, port, &self.kind, self.injection)?,
-            )
-            .set_up()
+        let fault = self
+            .faults
+            .replicas
+            .fault(engine, port, &self.kind, self.injection)?;
+        self.fault.insert(fault).set_up()
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
@@ -107,7 +106,8 @@ impl Fault for InPod<'_, '_> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let ended = self.fault()?.confirm_recovery();
         let PodState { uid, name, .. } = &self.victim;
-        if self.faults.cluster.lanes().pod(uid).sandbox.is_empty() {
+        let is_pod_gone = self.faults.cluster.lanes().pod(uid).sandbox.is_empty();
+        if is_pod_gone {
             return Ok(self.injection.recovery(format!("pod {name} is gone")));
         }
         if matches!(self.kind, Primitive::Process(_)) {

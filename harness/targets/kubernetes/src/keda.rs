@@ -15,7 +15,7 @@ use tally_core::Context;
 use tally_kubernetes::Error;
 use tally_supervisor::Poller;
 
-use crate::autoscaler::{Autoscalers, Kind, least, most};
+use crate::autoscaler::{Autoscalers, Kind, max_replicas, min_replicas};
 use crate::server::Server;
 
 /// How long the operator may take to create or update an HPA.
@@ -60,11 +60,11 @@ pub(crate) fn await_hpa(
             return Ok(Some(format!("ScaledObject `{name}` was deleted")));
         };
         let listed = server.call("list autoscalers", hpas.api.list(&ListParams::default()))?;
-        let is_its = |hpa: &&DynamicObject| {
+        let is_owned_by_scaled_object = |hpa: &&DynamicObject| {
             let mut owners = hpa.owner_references().iter();
             owners.any(|owner| Some(&owner.uid) == scaled.metadata.uid.as_ref())
         };
-        let hpa = listed.items.iter().find(is_its);
+        let hpa = listed.items.iter().find(is_owned_by_scaled_object);
         let Some(mismatch) = mismatch(&scaled, hpa.map(|hpa| &hpa.data["spec"])) else {
             break;
         };
@@ -151,9 +151,9 @@ fn mismatch(scaled: &DynamicObject, hpa: Option<&Value>) -> Option<Mismatch> {
         return None;
     }
     let mut triggers = scaled.data["spec"]["triggers"].as_array().into_iter().flatten();
-    if hpa["minReplicas"].as_u64().unwrap_or(1) != least(scaled) {
+    if hpa["minReplicas"].as_u64().unwrap_or(1) != min_replicas(scaled) {
         Some(Mismatch::Field("minReplicas"))
-    } else if hpa["maxReplicas"] != most(scaled) {
+    } else if hpa["maxReplicas"] != max_replicas(scaled) {
         Some(Mismatch::Field("maxReplicas"))
     } else if !triggers.all(|trigger| has_target(hpa, trigger)) {
         Some(Mismatch::Field("metrics"))
@@ -165,7 +165,8 @@ fn mismatch(scaled: &DynamicObject, hpa: Option<&Value>) -> Option<Mismatch> {
 /// The reason of `Ready=False`, unless it is about reading a metric: the HPA reports that too, and the trial's report quotes it.
 fn rejection(scaled: &DynamicObject) -> Option<&str> {
     let mut conditions = scaled.data["status"]["conditions"].as_array()?.iter();
-    let ready = conditions.find(|one| one["type"] == "Ready" && one["status"] == "False")?;
+    let ready =
+        conditions.find(|condition| condition["type"] == "Ready" && condition["status"] == "False")?;
     let reason = ready["reason"].as_str().unwrap_or("no reason");
     let is_about_metrics =
         reason.starts_with("HPA") || reason.ends_with("TriggerError") || reason == "ScalingDegraded";

@@ -23,7 +23,7 @@ pub(crate) struct Lanes {
     names: Vec<String>,
     /// The port that receives the load; 0 if that is not known.
     pub(crate) port: u16,
-    /// The current or last pod of each node.
+    /// The current or last pod of each node. The `sandbox` of an instance is its pod's uid.
     instances: Vec<Instance>,
     /// All pods of the workload that have not ended, by uid.
     pods: BTreeMap<String, Pod>,
@@ -63,7 +63,8 @@ impl Lanes {
             .to_owned()
     }
 
-    fn stays(&self, uid: &str) -> bool {
+    /// Whether the pod exists and is not being deleted.
+    fn is_present(&self, uid: &str) -> bool {
         self.pods
             .get(uid)
             .is_some_and(|pod| pod.metadata.deletion_timestamp.is_none())
@@ -71,7 +72,7 @@ impl Lanes {
 
     /// How many pods there are, without those that are being deleted.
     pub(crate) fn count(&self) -> usize {
-        self.pods.keys().filter(|uid| self.stays(uid)).count()
+        self.pods.keys().filter(|uid| self.is_present(uid)).count()
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
@@ -127,8 +128,14 @@ impl Lanes {
                 }
             };
         }
+        self.assign_new_pods();
+        self.refresh_instances();
+    }
+
+    /// Assigns each pod that has no node to a node that has no pod, as long as there is one.
+    fn assign_new_pods(&mut self) {
         let is_new =
-            |uid: &str| self.stays(uid) && self.instances.iter().all(|instance| instance.sandbox != uid);
+            |uid: &str| self.is_present(uid) && self.instances.iter().all(|instance| instance.sandbox != uid);
         // New pods are sorted ready ones first: in a rollout, the ready one is the replacement of the pod that has left.
         let new: BTreeMap<(bool, String), String> = self
             .pods
@@ -138,13 +145,16 @@ impl Lanes {
             .collect();
         for ((_, name), uid) in new {
             // A pod prefers the free node that has its name, or whose last pod had it, as in a StatefulSet.
-            let free = (0..self.names.len()).filter(|node| !self.stays(&self.instances[*node].sandbox));
+            let free = (0..self.names.len()).filter(|node| !self.is_present(&self.instances[*node].sandbox));
             if let Some(node) =
                 free.min_by_key(|node| self.names[*node] != name && self.instances[*node].name != name)
             {
                 self.instances[node].sandbox = uid;
             }
         }
+    }
+
+    fn refresh_instances(&mut self) {
         for known in &mut self.instances {
             *known = match self.pods.get(&known.sandbox) {
                 Some(pod) => instance(pod, self.port),
@@ -186,17 +196,19 @@ fn main_container(pod: &Pod, port: u16) -> Option<&str> {
 
 /// The container that declares `port`, or else the pod's default or only one.
 fn server_container(pod: &Pod, port: u16) -> Option<&Container> {
-    let all = &pod.spec.as_ref()?.containers;
-    let declares = all.iter().find(|one| {
-        one.ports
+    let containers = &pod.spec.as_ref()?.containers;
+    let with_port = containers.iter().find(|container| {
+        container
+            .ports
             .iter()
             .flatten()
             .any(|declared| declared.container_port == i32::from(port))
     });
     let default = pod.annotations().get(DEFAULT_CONTAINER);
-    declares.or_else(|| {
-        all.iter()
-            .find(|one| all.len() == 1 || default == Some(&one.name))
+    with_port.or_else(|| {
+        containers
+            .iter()
+            .find(|container| containers.len() == 1 || default == Some(&container.name))
     })
 }
 
@@ -207,7 +219,7 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         .container_statuses
         .into_iter()
         .flatten()
-        .find(|one| Some(one.name.as_str()) == main_container(pod, port))
+        .find(|container| Some(container.name.as_str()) == main_container(pod, port))
         .unwrap_or_default();
     let id = main
         .container_id
@@ -215,8 +227,8 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         .and_then(|id| id.rsplit('/').next())
         .unwrap_or_default();
 
-    let now = main.state.unwrap_or_default();
-    let (state, words) = match (now.running.is_some(), summary.ready) {
+    let container_state = main.state.unwrap_or_default();
+    let (state, words) = match (container_state.running.is_some(), summary.ready) {
         _ if summary.leaving => (State::Waiting, "being deleted"),
         (true, true) => (State::Healthy, "ready"),
         (true, false) => (State::Running, "not ready"),
@@ -226,7 +238,8 @@ fn instance(pod: &Pod, port: u16) -> Instance {
     let exit = if summary.leaving {
         None
     } else {
-        now.terminated
+        container_state
+            .terminated
             .or(main.last_state.and_then(|last| last.terminated))
     };
 

@@ -1,6 +1,7 @@
-//! A Lease for each workload that is tested. It is a lock against other runs, and stores what has to be restored.
+//! Locks a workload against other runs of Tally with a Kubernetes Lease.
 //!
-//! That is stored before anything is changed, so that the next run can undo the changes of one that was killed.
+//! Annotations of the Lease, called notes here, say how to restore the workload. They are written before anything is
+//! changed, so that the next run can undo the changes of a run that was killed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -47,7 +48,7 @@ fn api(server: &Server, namespace: &str) -> Api<Lease> {
     Api::namespaced(server.client.clone(), namespace)
 }
 
-fn name_of(workload: &WorkloadName) -> String {
+fn lease_name(workload: &WorkloadName) -> String {
     if workload.kind == tally_config::WorkloadKind::Pods {
         let words = workload
             .name
@@ -96,7 +97,7 @@ impl LeaseLock {
         server: &Server,
         workload: &WorkloadName,
     ) -> Result<(Self, Option<String>), TrialError> {
-        let (name, namespace) = (name_of(workload), workload.namespace.clone());
+        let (name, namespace) = (lease_name(workload), workload.namespace.clone());
         let api = api(server, &namespace);
         let failed = |error: tally_kubernetes::Error| {
             TrialError::Setup(format!("{workload} cannot be locked: {error}"))
@@ -195,7 +196,7 @@ fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> 
 /// # Errors
 /// If the run is not gone, or something cannot be restored.
 pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<String>, TrialError> {
-    let (name, namespace) = (name_of(workload), &workload.namespace);
+    let (name, namespace) = (lease_name(workload), &workload.namespace);
     let api = api(server, namespace);
     let read = || {
         let lease = server.call(format!("get lease {name}"), api.get_opt(&name));
@@ -208,12 +209,12 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .as_ref()
         .and_then(|spec| spec.holder_identity.clone())
         .unwrap_or_default();
-    let lives = match is_local_holder_alive(&holder, &host(), is_running) {
-        Some(lives) => lives,
+    let is_holder_alive = match is_local_holder_alive(&holder, &host(), is_running) {
+        Some(is_holder_alive) => is_holder_alive,
         // Clocks of two hosts differ, so what counts is whether the Lease is renewed while we watch.
-        None => server.runtime.block_on(renewed(&api, &name, &lease)),
+        None => server.runtime.block_on(is_renewed_in_time(&api, &name, &lease)),
     };
-    if lives {
+    if is_holder_alive {
         return Err(TrialError::Setup(format!(
             "{workload} is locked by another run ({holder}): wait until it has ended"
         )));
@@ -258,7 +259,7 @@ fn read_note<T: DeserializeOwned>(lease: &Lease, key: &str) -> Result<Option<T>,
 }
 
 /// Whether someone renews a lease within its length.
-async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
+async fn is_renewed_in_time(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
     let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
     let next =
         watch_named(api.clone(), name).until(|leases| leases.iter().any(|lease| time(lease) != time(seen)));

@@ -83,7 +83,7 @@ fn document(text: &str) -> Result<Value, (String, String)> {
     Ok(document)
 }
 
-/// Reads the autoscaler that a file describes; `found` is the one that there is.
+/// Reads the autoscaler that a file describes; `found` is the workload's current autoscaler.
 ///
 /// # Errors
 /// If the file is not about the workload's autoscaler, with what to write.
@@ -92,7 +92,7 @@ pub(crate) fn read(
     workload: &Workload,
     found: Option<&DynamicObject>,
 ) -> Result<DynamicObject, TrialError> {
-    let wrong = |what: String, help: String| {
+    let invalid = |what: String, help: String| {
         let file = workload
             .manifest
             .as_deref()
@@ -105,10 +105,10 @@ pub(crate) fn read(
 
     let document = match document(text) {
         Ok(document) => document,
-        Err((what, help)) => return wrong(what, help),
+        Err((what, help)) => return invalid(what, help),
     };
     let Ok(mut wanted) = serde_json::from_value::<DynamicObject>(document) else {
-        return wrong(
+        return invalid(
             "its `metadata` cannot be read".to_owned(),
             MANIFEST_HELP.to_owned(),
         );
@@ -116,7 +116,7 @@ pub(crate) fn read(
 
     let object = &workload.object;
     if !scales(&wanted, object.kind.name(), &object.name) {
-        return wrong(
+        return invalid(
             format!("it scales another object than {object}"),
             format!(
                 "write `scaleTargetRef: {{apiVersion: apps/v1, kind: {}, name: {}}}`",
@@ -130,7 +130,7 @@ pub(crate) fn read(
         .namespace()
         .filter(|namespace| *namespace != object.namespace);
     if let Some(elsewhere) = elsewhere {
-        return wrong(
+        return invalid(
             format!("it is for namespace `{}`", elsewhere.escape_debug()),
             format!("write `namespace: {}`, or leave it out", object.namespace),
         );
@@ -140,7 +140,7 @@ pub(crate) fn read(
         .filter(|found| Kind::of(found) == Kind::of(&wanted))
         .map(ResourceExt::name_any);
     if let Some(existing_name) = existing_name.filter(|existing_name| *existing_name != wanted.name_any()) {
-        return wrong(
+        return invalid(
             format!(
                 "it is called `{}`, and two autoscalers would conflict",
                 wanted.name_any()
@@ -162,15 +162,15 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     };
     let annotation_or_label = |key: &str| found.annotations().get(key).or_else(|| found.labels().get(key));
 
-    let maker = found
+    let controller = found
         .owner_references()
         .iter()
-        .find(|one| one.controller == Some(true));
-    if let Some(maker) = maker {
+        .find(|reference| reference.controller == Some(true));
+    if let Some(controller) = controller {
         return Some((
             format!(
                 "{} `{}` owns it and reverts changes at once",
-                maker.kind, maker.name
+                controller.kind, controller.name
             ),
             "test it unchanged, or test a copy of the workload that has an autoscaler of its own".to_owned(),
         ));
@@ -189,9 +189,9 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
 
     let is_paused =
         annotation_or_label("kustomize.toolkit.fluxcd.io/reconcile").is_some_and(|value| value == "disabled");
-    let is_of_flux = annotation_or_label("kustomize.toolkit.fluxcd.io/name")
+    let flux_name = annotation_or_label("kustomize.toolkit.fluxcd.io/name")
         .or_else(|| annotation_or_label("helm.toolkit.fluxcd.io/name"));
-    (is_of_flux.is_some() && !is_paused).then(|| {
+    (flux_name.is_some() && !is_paused).then(|| {
         (
             "Flux reverts it at its next reconciliation".to_owned(),
             format!(

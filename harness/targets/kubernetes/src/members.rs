@@ -1,4 +1,5 @@
-//! `pods`: each pod of a workload is a node, which `tally-container-target` loads and observes.
+//! Starts a trial whose `[target]` has the key `pods`. Each pod is then a named member of a cluster, such as a replica
+//! of a database, which `tally-container-target` loads and observes individually.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -44,7 +45,7 @@ pub(crate) fn start<'a>(
 pub(crate) fn find(
     cluster: &mut Cluster,
     service: &Service,
-    tell: &dyn Fn(&str),
+    notify: &dyn Fn(&str),
 ) -> Result<Option<SocketAddr>, TrialError> {
     let server = &cluster.server;
     let workload = &cluster.workload;
@@ -75,6 +76,7 @@ pub(crate) fn find(
         .nodes()
         .find_map(|node| node.ports.first()?.fixed)
         .unwrap_or_default();
+    // Nothing watches the size here, so the desired, existing and ready counts are all set to the declared number.
     cluster.view.with(|now| now.size = Some([wanted as u32; 3]));
     cluster.watch_pods(
         object,
@@ -106,7 +108,7 @@ pub(crate) fn find(
     };
     let (address, entry) = route::to_pod_port(server, &name.namespace, balancer, port, &pods)?;
     if let Some(other) = foreign_pod(cluster, &entry.labels(), &pods)? {
-        tell(&format!(
+        notify(&format!(
             "Service `{balancer}` also selects pods outside {name}, such as {other}, and their responses count"
         ));
     }
@@ -115,7 +117,11 @@ pub(crate) fn find(
 }
 
 /// The name of a running pod with `labels` that is none of `own`.
-fn foreign_pod(cluster: &Cluster, labels: &str, own: &[Value]) -> Result<Option<String>, TrialError> {
+fn foreign_pod(
+    cluster: &Cluster,
+    labels: &str,
+    workload_pods: &[Value],
+) -> Result<Option<String>, TrialError> {
     if labels.is_empty() {
         return Ok(None);
     }
@@ -134,7 +140,7 @@ fn foreign_pod(cluster: &Cluster, labels: &str, own: &[Value]) -> Result<Option<
         .filter(|pod| pod.metadata.deletion_timestamp.is_none());
     Ok(staying
         .filter_map(|pod| pod.metadata.name)
-        .find(|name| own.iter().all(|pod| pod["metadata"]["name"] != *name)))
+        .find(|name| workload_pods.iter().all(|pod| pod["metadata"]["name"] != *name)))
 }
 
 /// The endpoints of the Service `kubernetes`; empty without the permission, which is optional.

@@ -64,8 +64,8 @@ impl ClusterNode {
 
 /// Whether pods with this `spec` may be scheduled despite a taint (Kubernetes, "Taints and Tolerations").
 fn tolerates(pod: &Value, taint: &Taint) -> bool {
-    let matches = |one: &Value| {
-        let text = |key: &str| one[key].as_str().unwrap_or_default();
+    let matches = |toleration: &Value| {
+        let text = |key: &str| toleration[key].as_str().unwrap_or_default();
         let is_any = text("operator") == "Exists";
         (text("effect").is_empty() || text("effect") == taint.effect)
             && (text("key") == taint.key || (text("key").is_empty() && is_any))
@@ -83,17 +83,17 @@ fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
 }
 
 /// Why a node has to stay; none if it can be spared.
-fn needed_for(node: &ClusterNode, all: &[ClusterNode], route: &str) -> Option<&'static str> {
+fn reason_to_keep(node: &ClusterNode, all: &[ClusterNode], load_host: &str) -> Option<&'static str> {
     let with_api = all.iter().filter(|one| one.has_api).count();
     // etcd works as long as more than half of its members do.
     if node.has_api && with_api < 3 {
         return Some("the API server needs it");
     }
-    let is_entry = node.addresses.iter().any(|address| address == route);
+    let is_entry = node.addresses.iter().any(|address| address == load_host);
     is_entry.then_some("it receives the load")
 }
 
-fn must_be_of_kind(all: &[ClusterNode]) -> Result<(), TrialError> {
+fn require_kind_cluster(all: &[ClusterNode]) -> Result<(), TrialError> {
     match all
         .iter()
         .find(|node| !node.provider.starts_with(KIND_PROVIDER_PREFIX))
@@ -106,23 +106,23 @@ fn must_be_of_kind(all: &[ClusterNode]) -> Result<(), TrialError> {
     }
 }
 
-/// The nodes that may be killed, among `all` of the cluster; the load goes to the host `route`.
-fn spare<'a>(
+/// The nodes that may be killed, among `all` of the cluster; the load goes to `load_host`.
+fn killable_nodes<'a>(
     all: &'a [ClusterNode],
     workload: &Workload,
-    route: &str,
+    load_host: &str,
 ) -> Result<Vec<&'a ClusterNode>, TrialError> {
-    must_be_of_kind(all)?;
+    require_kind_cluster(all)?;
     let add_worker_help =
         "add a worker to the cluster: a line `- role: worker` in `nodes` of kind's configuration";
     let eligible: Vec<&ClusterNode> = all.iter().filter(|node| node.takes_pods).collect();
     let (kept, spare): (Vec<&ClusterNode>, Vec<&ClusterNode>) = eligible
         .iter()
-        .partition(|node| needed_for(node, all, route).is_some());
+        .partition(|node| reason_to_keep(node, all, load_host).is_some());
     let object = &workload.object;
     if spare.is_empty() {
         let why = |node: &&ClusterNode| {
-            let why = needed_for(node, all, route).unwrap_or_default();
+            let why = reason_to_keep(node, all, load_host).unwrap_or_default();
             format!("`{}` must stay, because {why}", node.name)
         };
         let mut why: Vec<String> = kept.iter().map(why).collect();
@@ -135,7 +135,9 @@ fn spare<'a>(
         });
     }
     let min_ready = workload.min_ready;
-    if let ([only], 1..) = (&eligible[..], min_ready) {
+    if min_ready > 0
+        && let [only] = &eligible[..]
+    {
         return Err(TrialError::Input {
             what: format!(
                 "all pods of {object} are on the node `{}`, and `min_ready = {min_ready}` must stay when it is killed",
@@ -147,7 +149,7 @@ fn spare<'a>(
     Ok(spare)
 }
 
-/// The names of the nodes that `node-kill` may kill. `pod` is the `spec` of the pods, and the load goes to the host `route`.
+/// The names of the nodes that `node-kill` may kill. `pod` is the `spec` of the pods, and the load goes to `load_host`.
 ///
 /// # Errors
 /// If there is none, with the remedy.
@@ -155,19 +157,20 @@ pub(crate) fn find(
     server: &Server,
     workload: &Workload,
     pod: &Value,
-    route: &str,
+    load_host: &str,
 ) -> Result<Vec<String>, TrialError> {
     let all = list(server, pod)?;
-    let spare = spare(&all, workload, route)?.into_iter();
+    let spare = killable_nodes(&all, workload, load_host)?.into_iter();
     spare
         .map(|node| must_be_local(node).map(|()| node.name.clone()))
         .collect()
 }
 
-/// Whether the cluster is one of kind on this host, as far as the user may know.
+/// Whether this is a kind cluster on this host. False if the user may not list nodes.
 pub(crate) fn are_in_local_docker(server: &Server) -> bool {
-    list(server, &Value::Null)
-        .is_ok_and(|all| must_be_of_kind(&all).is_ok() && all.iter().all(|node| must_be_local(node).is_ok()))
+    list(server, &Value::Null).is_ok_and(|all| {
+        require_kind_cluster(&all).is_ok() && all.iter().all(|node| must_be_local(node).is_ok())
+    })
 }
 
 /// The names of the nodes on which pods of the workload `object` can be scheduled, going by taints and `nodeSelector`.
@@ -190,7 +193,8 @@ fn list(server: &Server, pod: &Value) -> Result<Vec<ClusterNode>, TrialError> {
         .collect())
 }
 
-/// Kind clusters on two hosts can have the same names.
+/// Fails unless the node is a Docker container on this host. It compares machine ids, because kind clusters on two
+/// hosts can have the same names.
 fn must_be_local(node: &ClusterNode) -> Result<(), TrialError> {
     let why = match docker::machine_id(&node.name) {
         Ok(id) if id == node.id => return Ok(()),
@@ -236,7 +240,7 @@ mod tests {
             min_ready: least,
             ..Workload::new(WorkloadName::parse("shop/deployment/a").unwrap())
         };
-        match spare(all, &workload, "ip-of-control") {
+        match killable_nodes(all, &workload, "ip-of-control") {
             Ok(spare) => Ok(spare
                 .iter()
                 .map(|one| one.name.as_str())

@@ -56,8 +56,11 @@ const NODE_AGENT: [Need; 3] = [
 /// What a trial uses beside the keys of its workload.
 #[derive(Clone, Copy, Debug, Default)]
 struct Uses {
+    /// The experiment names a URL, so no Service has to be found.
     url: bool,
+    /// The load is sent by agents inside the cluster.
     in_cluster: bool,
+    /// The trial changes an autoscaler, and KEDA is involved.
     keda: bool,
     /// The workload gets a first autoscaler or one of the other kind, so its size has to be restored.
     restores_size: bool,
@@ -84,8 +87,8 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
     if !uses.url {
         needed.push((&["list"], "", "services", "to find its Service"));
     }
-    needed.extend(of_faults(faults, kind));
-    needed.extend(of_options(workload, uses));
+    needed.extend(needs_of_faults(faults, kind));
+    needed.extend(needs_of_options(workload, uses));
     if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
         needed.push((&["patch"], "apps", scale_of(kind), "to scale it"));
     }
@@ -97,8 +100,8 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
     ));
     needed.push((&["list", "watch"], "", "events", "to time image pulls"));
 
-    let mut permissions = unchecked(needed, Some(&workload.object.namespace));
-    permissions.extend(nodes(
+    let mut permissions = unchecked_permissions(needed, Some(&workload.object.namespace));
+    permissions.extend(node_permissions(
         !uses.url && !uses.in_cluster && !workload.port_forward,
         faults,
     ));
@@ -106,7 +109,7 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
 }
 
 /// The permissions for `needs` in a namespace, or in the whole cluster.
-fn unchecked(needs: impl IntoIterator<Item = Need>, namespace: Option<&str>) -> Vec<Permission> {
+fn unchecked_permissions(needs: impl IntoIterator<Item = Need>, namespace: Option<&str>) -> Vec<Permission> {
     let mut permissions = Vec::new();
     for (verbs, group, resource, reason) in needs {
         let is_extra =
@@ -139,7 +142,7 @@ pub(crate) fn scale_of(resource: &str) -> &'static str {
 pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
 
 /// The permissions needed to change the autoscaler and for other routes of the load.
-fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
+fn needs_of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
     const HPA: &str = "horizontalpodautoscalers";
     const WRITE: &[&str] = &["get", "create", "update", "delete"];
     // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
@@ -169,7 +172,7 @@ fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
 }
 
 /// The permissions needed on nodes, with reasons: to read a node's address, and to kill one.
-fn nodes(needs_node_address: bool, faults: &[Primitive]) -> Vec<Permission> {
+fn node_permissions(needs_node_address: bool, faults: &[Primitive]) -> Vec<Permission> {
     let mut needs: Vec<Need> = Vec::new();
     if needs_node_address {
         needs.push((&["list"], "", "nodes", "to find an address of the cluster"));
@@ -182,7 +185,7 @@ fn nodes(needs_node_address: bool, faults: &[Primitive]) -> Vec<Permission> {
         };
         needs.push((verbs, "", "nodes", "for the fault node-kill"));
     }
-    unchecked(needs, None)
+    unchecked_permissions(needs, None)
 }
 
 /// What a trial of `service` does on the cluster, and whether it is allowed to.
@@ -217,7 +220,7 @@ pub(crate) fn query(
     in_cluster: bool,
 ) -> Result<Vec<Permission>, TrialError> {
     let mut all = if service.has_containers() {
-        of_pods(workload, faults, in_cluster)
+        needed_for_individual_pods(workload, faults, in_cluster)
     } else {
         needed(workload, faults, uses(server, service, workload, in_cluster))
     };
@@ -225,7 +228,10 @@ pub(crate) fn query(
         return review(server, all);
     }
 
-    all.extend(unchecked(NODE_AGENT, Some(&workload.object.namespace)));
+    all.extend(unchecked_permissions(
+        NODE_AGENT,
+        Some(&workload.object.namespace),
+    ));
     let mut reviewed = review(server, all)?;
     if let Some(create) = reviewed.last_mut().filter(|create| create.allowed) {
         create.refusal = agents.refusal(server);
@@ -246,8 +252,12 @@ fn uses(server: &Server, service: &Service, workload: &Workload, in_cluster: boo
     }
 }
 
-/// The permissions for pods that are nodes.
-fn of_pods(workload: &Workload, faults: &[Primitive], in_cluster: bool) -> Vec<Permission> {
+/// The permissions of a trial that addresses each pod individually, with `pods` in `[target]`.
+fn needed_for_individual_pods(
+    workload: &Workload,
+    faults: &[Primitive],
+    in_cluster: bool,
+) -> Vec<Permission> {
     let kind = workload.object.kind;
     let mut needs: Vec<Need> = vec![
         (&["list", "watch"], "", "pods", "to watch its pods"),
@@ -263,14 +273,14 @@ fn of_pods(workload: &Workload, faults: &[Primitive], in_cluster: bool) -> Vec<P
     if workload.service.is_some() {
         needs.push((&["get"], "", "services", "to find its Service"));
     }
-    needs.extend(of_faults(faults, kind.plural()));
+    needs.extend(needs_of_faults(faults, kind.plural()));
 
-    let mut permissions = unchecked(needs, Some(&workload.object.namespace));
-    permissions.extend(nodes(false, faults));
+    let mut permissions = unchecked_permissions(needs, Some(&workload.object.namespace));
+    permissions.extend(node_permissions(false, faults));
     if faults.iter().any(|fault| matches!(fault, Primitive::Network(_))) {
         let reason = "to recognise `api-server` where sockets are balanced, as by Cilium";
         let need: Need = (&["get"], "discovery.k8s.io", "endpointslices", reason);
-        permissions.extend(unchecked([need], Some("default")));
+        permissions.extend(unchecked_permissions([need], Some("default")));
     }
     permissions
 }
@@ -324,30 +334,36 @@ pub fn permissions_in_namespace(
         },
     );
 
-    workload.patch = Some(String::new());
-    let faults = fault_kinds();
-    let with = |keda| Uses {
-        keda,
-        restores_size: true,
-        ..Uses::default()
-    };
-    for more in [false, true]
-        .into_iter()
-        .flat_map(|keda| needed(&workload, &faults, with(keda)))
-    {
-        let optional = Permission {
-            optional: true,
-            ..more.clone()
-        };
-        if !permissions.contains(&more) && !permissions.contains(&optional) {
-            permissions.push(optional);
-        }
-    }
+    add_optional_permissions(&mut permissions, &mut workload);
 
     Ok((
         context.name.clone(),
         review(&Server::connect(&workload)?, permissions)?,
     ))
+}
+
+/// Adds, as optional, what an experiment would need that injects every fault and patches an autoscaler of either kind.
+/// `workload` gets an empty patch for that purpose.
+fn add_optional_permissions(permissions: &mut Vec<Permission>, workload: &mut Workload) {
+    workload.patch = Some(String::new());
+    let faults = fault_kinds();
+    let uses_with = |keda| Uses {
+        keda,
+        restores_size: true,
+        ..Uses::default()
+    };
+    for permission in [false, true]
+        .into_iter()
+        .flat_map(|keda| needed(workload, &faults, uses_with(keda)))
+    {
+        let optional = Permission {
+            optional: true,
+            ..permission.clone()
+        };
+        if !permissions.contains(&permission) && !permissions.contains(&optional) {
+            permissions.push(optional);
+        }
+    }
 }
 
 /// Asks which of the permissions are granted.
@@ -434,7 +450,7 @@ impl std::fmt::Display for Permission {
 }
 
 /// What `faults` do in the namespace of a workload of this `resource`, such as `deployments`.
-fn of_faults(faults: &[Primitive], resource: &'static str) -> impl Iterator<Item = Need> {
+fn needs_of_faults(faults: &[Primitive], resource: &'static str) -> impl Iterator<Item = Need> {
     fault_needs(resource)
         .into_iter()
         .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))

@@ -35,7 +35,7 @@ pub(crate) fn may_lack_sandbox(pod: &Pod) -> bool {
         let conditions = pod.status.as_ref()?.conditions.as_ref()?;
         let found = conditions
             .iter()
-            .find(|one| one.type_ == kind && one.status == status)?;
+            .find(|condition| condition.type_ == kind && condition.status == status)?;
         Some(found.reason.as_deref().unwrap_or_default())
     };
 
@@ -48,39 +48,45 @@ pub(crate) fn may_lack_sandbox(pod: &Pod) -> bool {
         || reason_of("DisruptionTarget", "True") == Some("TerminationByKubelet")
 }
 
-/// A pod as the record has it.
+/// Summarises a pod for the trial's record. `stuck` is `REASON: MESSAGE` if it has failed, cannot be scheduled or
+/// cannot start.
 pub(crate) fn state(pod: &Pod) -> PodState {
     let meta = &pod.metadata;
     let status = pod.status.as_ref();
     let containers: &[ContainerStatus] = status
         .and_then(|status| status.container_statuses.as_deref())
         .unwrap_or_default();
-    let runs = |one: &ContainerStatus| one.state.as_ref().is_some_and(|state| state.running.is_some());
+    let is_running = |container: &ContainerStatus| {
+        container
+            .state
+            .as_ref()
+            .is_some_and(|state| state.running.is_some())
+    };
     let conditions = || {
         status
             .and_then(|status| status.conditions.as_ref())
             .into_iter()
             .flatten()
     };
-    let is_ready = conditions().any(|one| one.type_ == "Ready" && one.status == "True");
+    let is_ready = conditions().any(|condition| condition.type_ == "Ready" && condition.status == "True");
 
-    let waits = containers.iter().find_map(|one| {
-        let waiting = one.state.as_ref()?.waiting.as_ref()?;
+    let waiting_problem = containers.iter().find_map(|container| {
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
         let reason = waiting
             .reason
             .clone()
             .filter(|reason| !NORMAL_WAITING_REASONS.contains(&reason.as_str()))?;
         Some((reason, waiting.message.clone().unwrap_or_default()))
     });
-    let unplaced = conditions()
-        .find(|one| one.type_ == "PodScheduled" && one.status == "False")
-        .map(|one| {
+    let scheduling_problem = conditions()
+        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")
+        .map(|condition| {
             (
-                one.reason.clone().unwrap_or_default(),
-                one.message.clone().unwrap_or_default(),
+                condition.reason.clone().unwrap_or_default(),
+                condition.message.clone().unwrap_or_default(),
             )
         });
-    let failed = status
+    let failure = status
         .filter(|status| status.phase.as_deref() == Some("Failed"))
         .and_then(|status| Some((status.reason.clone()?, status.message.clone().unwrap_or_default())));
 
@@ -89,16 +95,16 @@ pub(crate) fn state(pod: &Pod) -> PodState {
         name: meta.name.clone().unwrap_or_default(),
         uid: meta.uid.clone().unwrap_or_default(),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        started: !containers.is_empty() && containers.iter().all(runs),
+        started: !containers.is_empty() && containers.iter().all(is_running),
         ready: is_ready && !leaving,
         leaving,
         restarts: containers
             .iter()
-            .map(|one| one.restart_count.unsigned_abs())
+            .map(|container| container.restart_count.unsigned_abs())
             .sum(),
-        stuck: failed
-            .or(unplaced)
-            .or(waits)
+        stuck: failure
+            .or(scheduling_problem)
+            .or(waiting_problem)
             .map(|(reason, message)| format!("{reason}: {message}"))
             .unwrap_or_default(),
     }
@@ -110,16 +116,16 @@ pub(crate) fn selector(selector: &Value) -> String {
     for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
         parts.push(format!("{key}={}", value.as_str().unwrap_or_default()));
     }
-    for one in selector["matchExpressions"].as_array().into_iter().flatten() {
-        let key = one["key"].as_str().unwrap_or_default();
-        let values = one["values"]
+    for expression in selector["matchExpressions"].as_array().into_iter().flatten() {
+        let key = expression["key"].as_str().unwrap_or_default();
+        let values = expression["values"]
             .as_array()
             .into_iter()
             .flatten()
             .filter_map(Value::as_str);
         let values: Vec<&str> = values.collect();
         let values = values.join(",");
-        parts.push(match one["operator"].as_str() {
+        parts.push(match expression["operator"].as_str() {
             Some("In") => format!("{key} in ({values})"),
             Some("NotIn") => format!("{key} notin ({values})"),
             Some("DoesNotExist") => format!("!{key}"),

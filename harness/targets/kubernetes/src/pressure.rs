@@ -3,24 +3,32 @@
 use serde_json::Value;
 
 /// Kinds of metrics, as the keys of a spec name them.
-const KINDS: [&str; 5] = ["resource", "containerResource", "pods", "object", "external"];
+const METRIC_KINDS: [&str; 5] = ["resource", "containerResource", "pods", "object", "external"];
 /// The keys under which a metric's current and target values can stand.
-const VALUES: [&str; 3] = ["averageUtilization", "averageValue", "value"];
+const VALUE_KEYS: [&str; 3] = ["averageUtilization", "averageValue", "value"];
 
 /// The largest current value over its target; none before the first is read. `spec` and `status` are those of the object.
 pub(crate) fn pressure(spec: &Value, status: &Value) -> Option<f64> {
-    let wanted = spec["metrics"].as_array()?;
-    let current = status["currentMetrics"].as_array()?;
-    let ratio = |wanted: &Value| {
-        let kind = KINDS.into_iter().find(|kind| wanted[*kind].is_object())?;
-        let target = &wanted[kind]["target"];
-        let name = VALUES.into_iter().find(|name| !target[*name].is_null())?;
-        let is_it = |seen: &&Value| identity(&seen[kind]) == identity(&wanted[kind]);
-        let seen = current.iter().find(is_it)?;
-        let (seen, target) = (quantity(&seen[kind]["current"][name])?, quantity(&target[name])?);
-        (target > 0.0).then(|| seen / target)
-    };
-    wanted.iter().filter_map(ratio).reduce(f64::max)
+    let metrics = spec["metrics"].as_array()?;
+    let readings = status["currentMetrics"].as_array()?;
+    metrics
+        .iter()
+        .filter_map(|metric| ratio_to_target(metric, readings))
+        .reduce(f64::max)
+}
+
+/// The current value of one metric of the spec, divided by its target: 1.5 for 90 % of CPU with a target of 60 %.
+fn ratio_to_target(metric: &Value, readings: &[Value]) -> Option<f64> {
+    let kind = METRIC_KINDS.into_iter().find(|kind| metric[*kind].is_object())?;
+    let target = &metric[kind]["target"];
+    let value_key = VALUE_KEYS.into_iter().find(|key| !target[*key].is_null())?;
+    let reading = readings
+        .iter()
+        .find(|reading| identity(&reading[kind]) == identity(&metric[kind]))?;
+
+    let current = quantity(&reading[kind]["current"][value_key])?;
+    let target = quantity(&target[value_key])?;
+    (target > 0.0).then(|| current / target)
 }
 
 /// What tells metrics of one kind apart.

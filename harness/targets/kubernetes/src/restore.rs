@@ -1,11 +1,14 @@
 //! Restores a workload after a trial: its autoscaler, and nodes that a fault has stopped.
+//!
+//! The `RestoreRecord`, or note, is saved in the workload's Lease before a change. Restoring compares three versions of
+//! the autoscaler: `found` before the trial, `ours` as the trial set it, and `live` as it is now.
 
 use kube::core::{DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tally_config::WorkloadName;
 
-use crate::autoscaler::{Autoscalers, Kind, carry};
+use crate::autoscaler::{Autoscalers, Kind, apply_changes};
 use crate::docker;
 use crate::keda::{self, OriginalHpa};
 use crate::server::Server;
@@ -38,22 +41,21 @@ pub(crate) struct RestoreRecord {
 /// What is to be done to restore an autoscaler.
 #[derive(Debug, PartialEq)]
 enum RestoreAction {
-    /// It is as it was.
-    Nothing,
+    AlreadyRestored,
     Create,
     Delete,
     Replace,
     /// Somebody else changed it meanwhile.
-    Leave,
+    KeepForeignChange,
 }
 
 fn action(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
     let found = note.found.as_ref().map(|found| &found.data["spec"]);
     match (found, live) {
-        (None, None) => RestoreAction::Nothing,
+        (None, None) => RestoreAction::AlreadyRestored,
         (Some(_), None) => RestoreAction::Create,
-        (found, live) if found == live => RestoreAction::Nothing,
-        (_, Some(live)) if *live != note.ours => RestoreAction::Leave,
+        (found, live) if found == live => RestoreAction::AlreadyRestored,
+        (_, Some(live)) if *live != note.ours => RestoreAction::KeepForeignChange,
         (None, Some(_)) => RestoreAction::Delete,
         (Some(_), Some(_)) => RestoreAction::Replace,
     }
@@ -65,12 +67,15 @@ pub(crate) struct Restored {
     /// The message for the user.
     pub(crate) text: String,
     /// Whether it is not as it was found: someone else changed it meanwhile, or KEDA does not follow.
-    pub(crate) is_left: bool,
+    pub(crate) is_still_changed: bool,
 }
 
 impl Restored {
-    const fn back(text: String) -> Self {
-        Self { text, is_left: false }
+    const fn complete(text: String) -> Self {
+        Self {
+            text,
+            is_still_changed: false,
+        }
     }
 }
 
@@ -86,22 +91,27 @@ pub(crate) fn restore(
     let restored = restore_autoscaler(server, workload, note)
         .map_err(|error| format!("autoscaler `{}` was not restored: {error}", note.name))?;
     match &note.displaced {
-        // The note is the only copy of the displaced one, so it has to stay.
-        Some(displaced) if restored.is_left => Err(format!(
+        // An error keeps the Lease, whose note is the only copy of the displaced autoscaler.
+        Some(displaced) if restored.is_still_changed => Err(format!(
             "{}; delete it to make room for `{}`",
             restored.text, displaced.name
         )),
         Some(displaced) => restore(server, workload, displaced),
-        None if restored.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
-            "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
-            restored.text, workload.namespace
-        )),
+        None if restored.is_still_changed && note.kind == Kind::ScaledObject && note.found.is_some() => {
+            Err(format!(
+                "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
+                restored.text, workload.namespace
+            ))
+        }
         None => match note
             .hpa
             .as_ref()
             .map(|hpa| keda::restore_hpa(server, &workload.namespace, hpa))
         {
-            Some(Ok(Some(text))) => Ok(Restored { text, is_left: true }),
+            Some(Ok(Some(text))) => Ok(Restored {
+                text,
+                is_still_changed: true,
+            }),
             Some(Err(error)) => Err(format!("the HPA of `{}` may not be restored: {error}", note.name)),
             Some(Ok(None)) | None => Ok(restored),
         },
@@ -126,7 +136,7 @@ fn restore_autoscaler(
         &note.found,
         &live,
     ) {
-        (RestoreAction::Leave, found, _) => {
+        (RestoreAction::KeepForeignChange, found, _) => {
             let mut text = format!(
                 "autoscaler `{name}` was changed by someone else during the trial, so it was not restored"
             );
@@ -134,13 +144,16 @@ fn restore_autoscaler(
             if let (Some(found), Kind::HorizontalPodAutoscaler) = (found, note.kind) {
                 text.push_str(&format!("; its original spec was {}", found.data["spec"]));
             }
-            return Ok(Restored { text, is_left: true });
+            return Ok(Restored {
+                text,
+                is_still_changed: true,
+            });
         }
         (RestoreAction::Create, Some(found), _) => drop(api.create(found)?),
         (RestoreAction::Delete, _, Some(live)) => api.delete(live)?,
         (_, Some(found), Some(live)) => {
             let ours = note.metadata.as_ref().unwrap_or(&live.metadata);
-            api.update(name, |live| carry(live, ours, found))?;
+            api.update(name, |live| apply_changes(live, ours, found))?;
         }
         _ => {}
     }
@@ -154,7 +167,7 @@ fn restore_autoscaler(
             live.metadata.managed_fields = found.metadata.managed_fields.clone();
         })?;
     }
-    Ok(Restored::back(format!("autoscaler `{name}` was restored")))
+    Ok(Restored::complete(format!("autoscaler `{name}` was restored")))
 }
 
 /// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
@@ -186,7 +199,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::autoscaler::bare;
+    use crate::autoscaler::without_server_fields;
 
     fn object(max: u32) -> DynamicObject {
         let object = json!({
@@ -202,14 +215,14 @@ mod tests {
         let spec = |max: u32| json!({ "maxReplicas": max });
         let had = RestoreRecord {
             name: "h".into(),
-            found: Some(bare(&object(4))),
+            found: Some(without_server_fields(&object(4))),
             ours: spec(9),
             ..RestoreRecord::default()
         };
         for (live, wanted) in [
             (Some(9), RestoreAction::Replace),
-            (Some(4), RestoreAction::Nothing),
-            (Some(5), RestoreAction::Leave),
+            (Some(4), RestoreAction::AlreadyRestored),
+            (Some(5), RestoreAction::KeepForeignChange),
             (None, RestoreAction::Create),
         ] {
             assert_eq!(action(&had, live.map(spec).as_ref()), wanted, "{live:?}");
@@ -217,8 +230,8 @@ mod tests {
         let had_none = RestoreRecord { found: None, ..had };
         for (live, wanted) in [
             (Some(9), RestoreAction::Delete),
-            (Some(5), RestoreAction::Leave),
-            (None, RestoreAction::Nothing),
+            (Some(5), RestoreAction::KeepForeignChange),
+            (None, RestoreAction::AlreadyRestored),
         ] {
             assert_eq!(action(&had_none, live.map(spec).as_ref()), wanted, "{live:?}");
         }
@@ -229,7 +242,7 @@ mod tests {
     fn a_note_has_no_volatile_fields() {
         let note = RestoreRecord {
             name: "h".into(),
-            found: Some(bare(&object(4))),
+            found: Some(without_server_fields(&object(4))),
             ours: json!({}),
             ..RestoreRecord::default()
         };

@@ -1,4 +1,7 @@
 //! Finds the address at which this host reaches a workload, through its Service.
+//!
+//! In order of preference, that is the experiment's own `url`, the cluster IP or a port-forward if the user asks for
+//! either, the Service's load balancer, or its node port.
 
 mod node_port;
 
@@ -78,19 +81,21 @@ pub(crate) fn find(
     if let Some(url) = &tested.url {
         return Ok(url.clone().into());
     }
+
     let template = &object.data["spec"]["template"];
     let labels = &template["metadata"]["labels"];
     let namespace = &workload.object.namespace;
     let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
     let listed = server.call("list services", api.list(&ListParams::default()));
-    let listed = listed.map_err(|error| refused(&error.to_string()))?;
+    let listed = listed.map_err(|error| address_not_found(&error.to_string()))?;
     let selecting = listed
         .items
         .iter()
         .filter(|service| selects(service, labels))
         .collect();
-    let service = choose(selecting, workload)?;
+    let service = choose_service(selecting, workload)?;
     let port = port(service, workload)?;
+
     let secure = port.port == 443 || port.name.as_deref() == Some("https");
     let name = service.name_any();
     let served = pod_port(port, template);
@@ -102,7 +107,8 @@ pub(crate) fn find(
 
     if in_cluster || workload.port_forward {
         let address = in_cluster.then(|| cluster_ip(service)).transpose()?;
-        let forwarded = served.ok_or_else(|| refused("no container has the port that the Service names"))?;
+        let forwarded =
+            served.ok_or_else(|| address_not_found("no container has the port that the Service names"))?;
         return Ok(Route {
             url: url(secure, format!("{name}.{namespace}.svc"), port.port),
             forwarded: Some(forwarded),
@@ -121,7 +127,7 @@ pub(crate) fn find(
             ..url(secure, host, port.port).into()
         });
     }
-    let Some(open) = port.node_port else {
+    let Some(exposed_port) = port.node_port else {
         let patch = r#"{"spec":{"type":"NodePort"}}"#;
         return Err(TrialError::Input {
             what: format!(
@@ -143,7 +149,7 @@ pub(crate) fn find(
             node: Some(host.clone()),
             ..entry
         }),
-        ..url(secure, host, open).into()
+        ..url(secure, host, exposed_port).into()
     })
 }
 
@@ -221,7 +227,7 @@ fn pod_port(port: &ServicePort, template: &Value) -> Option<u16> {
     u16::try_from(number).ok()
 }
 
-fn refused(why: &str) -> TrialError {
+fn address_not_found(why: &str) -> TrialError {
     TrialError::Input {
         what: format!("the address of the workload was not found: {why}"),
         help: "give its address: `url = \"http://...\"` in [target]".to_owned(),
@@ -249,18 +255,19 @@ fn selects(service: &Service, labels: &Value) -> bool {
     })
 }
 
-fn is_open(service: &&Service) -> bool {
+fn is_exposed(service: &&Service) -> bool {
     let kind = service.spec.as_ref().and_then(|spec| spec.type_.as_deref());
     matches!(kind, Some("NodePort" | "LoadBalancer"))
 }
 
-/// The one that the file names, or the only one, or the only one that is open to the outside.
-fn choose<'a>(selecting: Vec<&'a Service>, workload: &Workload) -> Result<&'a Service, TrialError> {
+/// Chooses among the Services that select the pods: the one that the experiment names, else the only one, else the only one
+/// that is exposed outside the cluster.
+fn choose_service<'a>(selecting: Vec<&'a Service>, workload: &Workload) -> Result<&'a Service, TrialError> {
     let object = &workload.object;
     let names = |services: &[&Service]| {
         services
             .iter()
-            .map(|one| one.name_any())
+            .map(|service| service.name_any())
             .collect::<Vec<_>>()
             .join(", ")
     };
@@ -274,8 +281,8 @@ fn choose<'a>(selecting: Vec<&'a Service>, workload: &Workload) -> Result<&'a Se
             },
         });
     }
-    let open: Vec<&Service> = selecting.iter().copied().filter(is_open).collect();
-    match (&selecting[..], &open[..]) {
+    let exposed: Vec<&Service> = selecting.iter().copied().filter(is_exposed).collect();
+    match (&selecting[..], &exposed[..]) {
         ([only], _) | (_, [only]) => Ok(only),
         ([], _) => Err(TrialError::Input {
             what: format!("no Service selects the pods of {object}"),
@@ -298,8 +305,8 @@ fn port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort
         .as_ref()
         .and_then(|spec| spec.ports.as_deref())
         .unwrap_or_default();
-    let called = |port: &ServicePort| port.name.clone().unwrap_or_else(|| port.port.to_string());
-    let names: Vec<String> = ports.iter().map(called).collect();
+    let name_or_number = |port: &ServicePort| port.name.clone().unwrap_or_else(|| port.port.to_string());
+    let names: Vec<String> = ports.iter().map(name_or_number).collect();
     let found = match &workload.port {
         Some(wanted) => ports
             .iter()
@@ -346,8 +353,9 @@ mod tests {
             service("outer", "NodePort", "a"),
             service("more", "NodePort", "a"),
         );
-        let chosen =
-            |all: &[&Service], named| choose(all.to_vec(), &workload(named, None)).map(|one| one.name_any());
+        let chosen = |all: &[&Service], named| {
+            choose_service(all.to_vec(), &workload(named, None)).map(|one| one.name_any())
+        };
         assert!(matches!(chosen(&[&inner], None), Ok(name) if name == "inner"));
         assert!(matches!(chosen(&[&inner, &outer], None), Ok(name) if name == "outer"));
         assert!(matches!(chosen(&[&inner, &outer], Some("inner")), Ok(name) if name == "inner"));

@@ -1,4 +1,7 @@
 //! A program of the user's own in the place of the workload's autoscaler.
+//!
+//! Tally periodically writes a `Query` to the program as a line of JSON. The program answers with a number of pods,
+//! which Tally applies within the bounds of the original autoscaler.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -126,12 +129,18 @@ impl Scaler {
             };
             program = returned_program;
 
-            let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
+            let decision = match answer {
+                // The program has not answered yet.
                 Ok(None) => continue,
-                Ok(Some(Ok(pods))) => pods.clamp(min, max),
-                Ok(Some(Err(error))) | Err(error) => {
+                Ok(Some(line)) => number(&line),
+                Err(error) => Err(error),
+            };
+            let pods = match decision {
+                Ok(pods) => pods.clamp(min, max),
+                Err(error) => {
                     if last_error != error {
-                        self.view.update(Instant::now(), [undecided(wanted, &error)]);
+                        self.view
+                            .update(Instant::now(), [no_decision_status(wanted, &error)]);
                         last_error = error;
                     }
                     continue;
@@ -142,7 +151,7 @@ impl Scaler {
                 && let Err(error) = self.set(pods).await
             {
                 self.view
-                    .update(Instant::now(), [undecided(wanted, &error.to_string())]);
+                    .update(Instant::now(), [no_decision_status(wanted, &error.to_string())]);
             }
         }
     }
@@ -173,7 +182,7 @@ fn number(answer: &str) -> Result<u32, String> {
 }
 
 /// What the record says when the program did not decide.
-fn undecided(wanted: u32, error: &str) -> WorkloadFact {
+fn no_decision_status(wanted: u32, error: &str) -> WorkloadFact {
     WorkloadFact::Status {
         desired: wanted,
         pressure: None,

@@ -83,7 +83,8 @@ impl Server {
         })
     }
 
-    /// Runs a task that confirms addresses, and returns why it no longer can.
+    /// Spawns a task that keeps checking that the addresses under load still belong to the workload. The task ends with
+    /// the reason why they may not, which is stored in `lost`.
     pub(crate) fn confirm(&self, task: impl Future<Output = String> + Send + 'static) {
         let lost = Arc::clone(&self.lost);
         self.runtime.spawn(async move { lost.set(task.await) });
@@ -157,7 +158,8 @@ impl Server {
     }
 }
 
-/// The context that is used: the one that the file allows, or of several that which is current.
+/// The kubeconfig context to use. If the experiment allows several, the current context must be among them, and is
+/// chosen.
 fn context(allowed: &[String]) -> Result<String, TrialError> {
     if let [only] = allowed {
         return Ok(only.clone());

@@ -13,7 +13,7 @@ use tally_load::ServiceClient;
 use tally_trial::{Deployment, Load, Target, Trial, TrialError};
 
 use crate::agents::NodeAgents;
-use crate::autoscaler::least;
+use crate::autoscaler::min_replicas;
 use crate::cluster::Cluster;
 use crate::deployed::Deployed;
 use crate::discovery::Discovered;
@@ -53,7 +53,8 @@ impl Target for KubernetesTarget<'_> {
     }
 }
 
-/// It has no recovery check: the faults of a workload judge its pods themselves.
+/// A workload behind its Service during a trial. It needs no recovery check, because each fault confirms that its pods
+/// have recovered.
 struct Running<'a> {
     replicas: Replicas<'a>,
     commands: Arc<OwnCommands>,
@@ -162,7 +163,7 @@ pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Ch
     let fixed = found.object.data["spec"]["replicas"].as_u64();
     Ok(Checked {
         restored,
-        fewest_pods: autoscaler.as_ref().map(least).or(fixed),
+        fewest_pods: autoscaler.as_ref().map(min_replicas).or(fixed),
     })
 }
 

@@ -1,4 +1,7 @@
 //! The present state of the workload, and the record of its changes.
+//!
+//! Watches of the API server report each change as a `WorkloadFact`. The `View` applies it to the state, appends it to
+//! the trial's record, and wakes the threads that wait for a condition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -52,6 +55,7 @@ struct Record {
 
 impl Record {
     fn line(&mut self, received: Instant, fact: WorkloadFact) {
+        // The time is negative for a fact that was received before the start of the trial.
         let after = received.saturating_duration_since(self.start).as_nanos() as i64;
         let before = self.start.saturating_duration_since(received).as_nanos() as i64;
         let line = WorkloadLine {
@@ -125,7 +129,7 @@ impl WorkloadState {
         (waited < settle_time).then(|| "its autoscaler has not synced twice yet".to_owned())
     }
 
-    fn take(&mut self, received: Instant, fact: &WorkloadFact) {
+    fn apply(&mut self, received: Instant, fact: &WorkloadFact) {
         match fact {
             WorkloadFact::Size { wanted, there, ready } => {
                 if self.size.is_none_or(|[before, ..]| before != *wanted) {
@@ -186,7 +190,7 @@ impl View {
                 if !state.is_new(&fact) {
                     continue;
                 }
-                state.take(received, &fact);
+                state.apply(received, &fact);
                 if let Some(record) = &mut state.record {
                     record.line(received, fact);
                 }

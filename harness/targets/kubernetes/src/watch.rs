@@ -55,7 +55,7 @@ pub(crate) async fn autoscalers(
     view: Arc<View>,
 ) {
     let was_high = AtomicBool::new(false);
-    let is_its = |object: &DynamicObject| scales(object, workload.kind.name(), &workload.name);
+    let scales_workload = |object: &DynamicObject| scales(object, workload.kind.name(), &workload.name);
     let rule = |object: &DynamicObject, spec| WorkloadFact::Rule {
         name: object.metadata.name.clone().unwrap_or_default(),
         spec,
@@ -66,7 +66,7 @@ pub(crate) async fn autoscalers(
         let received = Instant::now();
         for change in changes {
             match change {
-                Change::Applied(object) if is_its(&object) => {
+                Change::Applied(object) if scales_workload(&object) => {
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
                     // Fetched once per rise: these are the samples that the autoscaler has just read.
@@ -85,7 +85,7 @@ pub(crate) async fn autoscalers(
                     };
                     view.update(received, [rule(&object, spec.clone()), synced]);
                 }
-                Change::Deleted(object) if is_its(&object) => {
+                Change::Deleted(object) if scales_workload(&object) => {
                     view.update(received, [rule(&object, Value::Null)]);
                 }
                 Change::Applied(_) | Change::Deleted(_) => {}
@@ -123,14 +123,14 @@ fn has_risen(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
 
 fn conditions(status: &Value) -> Vec<HpaCondition> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let each = status["conditions"].as_array().into_iter().flatten();
-    let read = each.map(|one| HpaCondition {
-        kind: text(&one["type"]),
-        status: text(&one["status"]),
-        reason: text(&one["reason"]),
-        message: text(&one["message"]),
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    let parsed = conditions.map(|condition| HpaCondition {
+        kind: text(&condition["type"]),
+        status: text(&condition["status"]),
+        reason: text(&condition["reason"]),
+        message: text(&condition["message"]),
     });
-    read.collect()
+    parsed.collect()
 }
 
 /// The age of the oldest of the pods' latest samples, in nanoseconds; none without permission or data.
@@ -172,7 +172,8 @@ impl PodOwners {
             return *known;
         }
         let Ok(set) = self.sets.get(&owner.name).await else {
-            // `pods` needs no permission to read ReplicaSets. A Deployment names them after itself.
+            // A trial with `pods` in [target] may lack the permission to read ReplicaSets. Fall back on the name, which
+            // a Deployment derives from its own.
             let hash = pod.labels().get("pod-template-hash");
             return hash.is_some_and(|hash| owner.name == format!("{}-{hash}", workload.name_any()));
         };
@@ -198,7 +199,7 @@ pub(crate) async fn pods(
 
         let received = Instant::now();
         let mut facts = Vec::new();
-        let mut own = Vec::new();
+        let mut workload_changes = Vec::new();
         for change in changes {
             let (Change::Applied(pod) | Change::Deleted(pod)) = &change;
             let uid = pod.uid().unwrap_or_default();
@@ -216,10 +217,13 @@ pub(crate) async fn pods(
                 }
                 Change::Applied(_) => continue,
             }
-            own.push(change);
+            workload_changes.push(change);
         }
 
-        lanes.lock().unwrap_or_else(PoisonError::into_inner).apply(own);
+        lanes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .apply(workload_changes);
         view.update(received, facts);
         view.list();
     }

@@ -13,7 +13,7 @@ use crate::server::Server;
 pub(super) const USER: u32 = 65_532;
 
 /// What all agents have in common. It meets the Pod Security Standard `restricted`.
-fn common(role: &str, image: &str) -> Value {
+fn base_pod(role: &str, image: &str) -> Value {
     // An image is most likely built where Tally runs.
     let architecture = if cfg!(target_arch = "aarch64") {
         "arm64"
@@ -46,9 +46,10 @@ fn common(role: &str, image: &str) -> Value {
     })
 }
 
-/// Without privileges it only relays connections.
+/// The pod template of a node agent, which injects faults on its machine. Without privileges it only relays
+/// connections.
 pub(super) fn node_agent(image: &str, is_privileged: bool) -> Value {
-    let mut pod = common("node-agent", image);
+    let mut pod = base_pod("node-agent", image);
     let container = &mut pod["spec"]["containers"][0];
     container["env"] =
         json!([{ "name": POD_VARIABLE, "valueFrom": { "fieldRef": { "fieldPath": "metadata.uid" } } }]);
@@ -66,9 +67,10 @@ pub(super) fn node_agent(image: &str, is_privileged: bool) -> Value {
     )
 }
 
-/// It runs as `user`, or as that of the image. It avoids the machines of the pods that `apart_from` selects, or of other agents.
+/// The pod template of an agent that sends load, as `user` or else as the image's user. It avoids the machines of the
+/// pods that `apart_from` selects, or else those of other load agents.
 pub(super) fn load_agent(image: &str, user: Option<u32>, apart_from: Option<&Value>) -> Value {
-    let pod = common("agent", image);
+    let pod = base_pod("agent", image);
     let others = json!({ "matchLabels": pod["metadata"]["labels"] });
     let apart =
         json!({ "topologyKey": "kubernetes.io/hostname", "labelSelector": apart_from.unwrap_or(&others) });
@@ -131,7 +133,7 @@ pub(crate) fn patch_of(service: &Service) -> Result<Value, TrialError> {
 
 fn read_patch(text: &str) -> Result<Value, String> {
     let patch: Value = serde_saphyr::from_str(text).map_err(|error| format!("it is not YAML: {error}"))?;
-    let pod = merged(common("agent", "tally"), &patch);
+    let pod = merged(base_pod("agent", "tally"), &patch);
     let known: PodTemplateSpec = serde_json::from_value(pod.clone()).map_err(|error| error.to_string())?;
 
     // The API server would drop a misspelt field in silence.

@@ -1,4 +1,7 @@
 //! `node-kill`: the node of a pod is gone for a while, and everything on it.
+//!
+//! Before the kill, a note of the outage is saved in the cluster, so that a later run can restart the node if this run
+//! dies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +12,7 @@ use tally_core::{Fault, FaultError, Injection};
 use tally_history::{Effect, PodState};
 use tally_kubernetes::watch_named;
 
-use super::pod_loss::{among, chosen};
+use super::pod_loss::{candidate_pods, selected_uids};
 use crate::cluster::Cluster;
 use crate::docker::Outage;
 use crate::restore::Undo;
@@ -85,12 +88,12 @@ impl<'a> NodeKill<'a> {
 fn is_ready(node: &Node) -> bool {
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Picks a random pod and its node, one of `nodes`, if enough pods are ready on other nodes. The node's pods count as
 /// lost from then on.
-fn take(
+fn choose_node(
     state: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     nodes: &[String],
@@ -99,12 +102,14 @@ fn take(
 ) -> Result<Loss, FaultError> {
     let node_of = |pod: &PodState| pod.node.clone().unwrap_or_default();
     let ready_elsewhere = |node: &str| state.ready().filter(|pod| node_of(pod) != node).count();
-    let hosts: Vec<String> = among(state, chosen)?.into_iter().map(node_of).collect();
+    let hosts: Vec<String> = candidate_pods(state, chosen)?.into_iter().map(node_of).collect();
     let killable: Vec<&String> = hosts.iter().filter(|host| nodes.contains(host)).collect();
-    let spare = killable
+    let spare: Vec<&String> = killable
         .iter()
-        .filter(|host| ready_elsewhere(host) >= min_ready as usize);
-    let spare: Vec<&&String> = spare.collect();
+        .copied()
+        .filter(|host| ready_elsewhere(host) >= min_ready as usize)
+        .collect();
+
     let Some(last) = killable.last() else {
         let kept = hosts.into_iter().collect::<BTreeSet<_>>();
         let kept = kept.into_iter().collect::<Vec<_>>().join(", ");
@@ -118,6 +123,7 @@ fn take(
             ready_elsewhere(last)
         )));
     }
+
     let node = String::clone(spare[(seed % spare.len() as u64) as usize]);
     let ready_on_node = state.ready().filter(|pod| node_of(pod) == node);
     let loss = Loss {
@@ -131,7 +137,7 @@ fn take(
 
 /// Evidence of recovery: each lost pod was restarted or is gone, and as many are ready as before, or as are desired. Readiness
 /// alone is not enough: until the kubelet is back, the API reports dead pods as ready.
-fn replaced(state: &WorkloadState, loss: &Loss) -> Option<String> {
+fn recovery_evidence(state: &WorkloadState, loss: &Loss) -> Option<String> {
     let is_back = |(uid, restarts): (&String, &u32)| {
         let pod = state.pods.get(uid);
         pod.is_none_or(|pod| pod.ready && pod.restarts > *restarts)
@@ -145,7 +151,7 @@ fn replaced(state: &WorkloadState, loss: &Loss) -> Option<String> {
 impl Fault for NodeKill<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let chosen = match self.candidates.take() {
-            None => chosen(self.cluster, self.injection.selector)?,
+            None => selected_uids(self.cluster, self.injection.selector)?,
             given => given,
         };
         let min_ready = self.cluster.workload.min_ready;
@@ -153,7 +159,7 @@ impl Fault for NodeKill<'_> {
         self.loss = self
             .cluster
             .view
-            .with(|now| take(now, chosen.as_ref(), nodes, min_ready, seed))?;
+            .with(|now| choose_node(now, chosen.as_ref(), nodes, min_ready, seed))?;
         Ok(self.loss.node.clone())
     }
 
@@ -191,7 +197,7 @@ impl Fault for NodeKill<'_> {
         let seen = self
             .cluster
             .view
-            .wait(RECOVERY_TIMEOUT, |now| replaced(now, &self.loss));
+            .wait(RECOVERY_TIMEOUT, |now| recovery_evidence(now, &self.loss));
         let evidence =
             seen.ok_or_else(|| FaultError(format!("its pods were not ready within {RECOVERY_TIMEOUT:?}")))?;
         let runtime = &self.cluster.server.runtime;
@@ -241,7 +247,7 @@ mod tests {
     fn a_node_is_killed_only_if_enough_pods_stay() {
         let node = |nodes: &[&str], min_ready, seed| {
             let nodes: Vec<String> = nodes.iter().map(|name| (*name).to_owned()).collect();
-            take(&mut now(THREE), None, &nodes, min_ready, seed).map(|loss| loss.node)
+            choose_node(&mut now(THREE), None, &nodes, min_ready, seed).map(|loss| loss.node)
         };
         assert_eq!(node(&["one", "two"], 1, 0), Ok("one".to_owned()));
         assert_eq!(node(&["one", "two"], 1, 2), Ok("two".to_owned()));
@@ -258,14 +264,14 @@ mod tests {
     fn two_faults_do_not_count_the_same_pods() {
         let nodes = ["one".to_owned(), "two".to_owned()];
         let mut now = now(THREE);
-        assert!(take(&mut now, None, &nodes, 1, 0).is_ok());
-        assert!(take(&mut now, None, &nodes, 1, 0).is_err());
+        assert!(choose_node(&mut now, None, &nodes, 1, 0).is_ok());
+        assert!(choose_node(&mut now, None, &nodes, 1, 0).is_err());
     }
 
     /// Stale readiness from a dead node is no recovery; restarted pods are, on that node or another.
     #[test]
     fn a_node_is_back_with_its_pods() {
-        let loss = take(&mut now(THREE), None, &["two".to_owned()], 1, 0).unwrap();
+        let loss = choose_node(&mut now(THREE), None, &["two".to_owned()], 1, 0).unwrap();
         assert_eq!(
             loss.pods,
             BTreeMap::from([("b".to_owned(), 0), ("c".to_owned(), 3)])
@@ -276,11 +282,18 @@ mod tests {
             (&[("a", "one", 0), ("b", "two", 1), ("c", "two", 4)], true),
             (&[("a", "one", 0), ("d", "one", 0), ("e", "two", 0)], true),
         ] {
-            assert_eq!(replaced(&now(pods), &loss).is_some(), is_back, "{pods:?}");
+            assert_eq!(
+                recovery_evidence(&now(pods), &loss).is_some(),
+                is_back,
+                "{pods:?}"
+            );
         }
         let mut fewer = now(&[("a", "one", 0)]);
-        assert!(replaced(&fewer, &loss).is_some(), "no more are asked for");
+        assert!(
+            recovery_evidence(&fewer, &loss).is_some(),
+            "no more are asked for"
+        );
         fewer.size = Some([3, 0, 0]);
-        assert_eq!(replaced(&fewer, &loss), None);
+        assert_eq!(recovery_evidence(&fewer, &loss), None);
     }
 }

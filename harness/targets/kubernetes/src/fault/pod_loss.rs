@@ -39,7 +39,10 @@ impl<'a> PodLoss<'a> {
 }
 
 /// Uids of the pods that a selector matches; none if it stands for any pod of the workload.
-pub(crate) fn chosen(cluster: &Cluster, selector: &Selector) -> Result<Option<BTreeSet<String>>, FaultError> {
+pub(crate) fn selected_uids(
+    cluster: &Cluster,
+    selector: &Selector,
+) -> Result<Option<BTreeSet<String>>, FaultError> {
     let labels = selector.name();
     if labels == cluster.workload.object.to_string() {
         return Ok(None);
@@ -53,44 +56,44 @@ pub(crate) fn chosen(cluster: &Cluster, selector: &Selector) -> Result<Option<BT
     Ok(Some(uids.collect()))
 }
 
-/// The ready pods that can be hit, by name.
-pub(crate) fn among<'a>(
+/// The ready pods that can be hit, sorted by name.
+pub(crate) fn candidate_pods<'a>(
     state: &'a WorkloadState,
     chosen: Option<&BTreeSet<String>>,
 ) -> Result<Vec<&'a PodState>, FaultError> {
     let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
-    let mut among: Vec<&PodState> = state.ready().filter(is_chosen).collect();
-    among.sort_by(|one, other| one.name.cmp(&other.name));
-    if among.is_empty() {
+    let mut candidates: Vec<&PodState> = state.ready().filter(is_chosen).collect();
+    candidates.sort_by(|one, other| one.name.cmp(&other.name));
+    if candidates.is_empty() {
         return Err(FaultError(format!(
             "none of the {} ready pods of the workload has those labels",
             state.ready().count()
         )));
     }
-    Ok(among)
+    Ok(candidates)
 }
 
 /// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
-pub(crate) fn victim(
+pub(crate) fn choose_victim(
     state: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     min_ready: u32,
     seed: u64,
 ) -> Result<PodState, FaultError> {
-    let among = among(state, chosen)?;
+    let candidates = candidate_pods(state, chosen)?;
     let ready = state.ready().count();
     if ready <= min_ready as usize {
         return Err(FaultError(format!(
             "{ready} pods are ready, and `min_ready = {min_ready}` of them must stay"
         )));
     }
-    let victim = among[(seed % among.len() as u64) as usize].clone();
+    let victim = candidates[(seed % candidates.len() as u64) as usize].clone();
     state.hit.insert(victim.uid.clone());
     Ok(victim)
 }
 
 /// Evidence that a pod is lost; none while it is unchanged.
-fn lost(state: &WorkloadState, victim: &PodState) -> Option<String> {
+fn loss_evidence(state: &WorkloadState, victim: &PodState) -> Option<String> {
     match state.pods.get(&victim.uid) {
         None => Some(format!("pod {} is gone", victim.name)),
         Some(pod) if pod.leaving => Some(format!("pod {} is being deleted", victim.name)),
@@ -99,7 +102,11 @@ fn lost(state: &WorkloadState, victim: &PodState) -> Option<String> {
 }
 
 /// Evidence of recovery: a new pod is ready, or the remaining ready pods already meet the desired count.
-fn replaced(state: &WorkloadState, victim: &PodState, old_uids: &BTreeSet<String>) -> Option<String> {
+fn recovery_evidence(
+    state: &WorkloadState,
+    victim: &PodState,
+    old_uids: &BTreeSet<String>,
+) -> Option<String> {
     if state.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
         return None;
     }
@@ -113,13 +120,13 @@ fn replaced(state: &WorkloadState, victim: &PodState, old_uids: &BTreeSet<String
 
 impl Fault for PodLoss<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = chosen(self.cluster, self.injection.selector)?;
+        let chosen = selected_uids(self.cluster, self.injection.selector)?;
         let min_ready = self.cluster.workload.min_ready;
         let seed = self.injection.seed;
         self.victim = self
             .cluster
             .view
-            .with(|now| victim(now, chosen.as_ref(), min_ready, seed))?;
+            .with(|now| choose_victim(now, chosen.as_ref(), min_ready, seed))?;
         Ok(self.victim.name.clone())
     }
 
@@ -135,7 +142,7 @@ impl Fault for PodLoss<'_> {
         let seen = self
             .cluster
             .view
-            .wait(EFFECT_TIMEOUT, |now| lost(now, &self.victim));
+            .wait(EFFECT_TIMEOUT, |now| loss_evidence(now, &self.victim));
         let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT_TIMEOUT:?}")))?;
         Ok(self.injection.effect(evidence))
     }
@@ -150,7 +157,7 @@ impl Fault for PodLoss<'_> {
         let seen = self
             .cluster
             .view
-            .wait(limit, |now| replaced(now, &self.victim, &self.old_uids));
+            .wait(limit, |now| recovery_evidence(now, &self.victim, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("no other pod was ready within {limit:?}")))?;
         Ok(self.injection.recovery(evidence))
     }
@@ -187,7 +194,7 @@ mod tests {
         let name = |chosen: Option<&[&str]>, min_ready, seed| {
             let chosen = chosen.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
             let mut two = now(&[("a", true), ("b", true), ("c", false)], 3);
-            victim(&mut two, chosen.as_ref(), min_ready, seed).map(|pod| pod.name)
+            choose_victim(&mut two, chosen.as_ref(), min_ready, seed).map(|pod| pod.name)
         };
         assert_eq!(name(None, 1, 0), Ok("a".to_owned()));
         assert_eq!(name(None, 1, 5), Ok("b".to_owned()));
@@ -201,10 +208,10 @@ mod tests {
     fn a_pod_that_is_about_to_go_is_not_counted() {
         let mut two = now(&[("a", true), ("b", true)], 2);
         assert_eq!(
-            victim(&mut two, None, 1, 0).map(|pod| pod.name),
+            choose_victim(&mut two, None, 1, 0).map(|pod| pod.name),
             Ok("a".to_owned())
         );
-        let second = victim(&mut two, None, 1, 0);
+        let second = choose_victim(&mut two, None, 1, 0);
         assert!(
             second.is_err_and(|FaultError(why)| why.starts_with("1 pods are ready")),
             "{two:?}"
@@ -218,18 +225,24 @@ mod tests {
         let hit = before.pods["a"].clone();
         let old_uids = before.pods.keys().cloned().collect();
         assert_eq!(
-            (lost(&before, &hit), replaced(&before, &hit, &old_uids)),
+            (
+                loss_evidence(&before, &hit),
+                recovery_evidence(&before, &hit, &old_uids)
+            ),
             (None, None)
         );
         let fewer = now(&[("b", true)], 2);
-        assert!(lost(&fewer, &hit).is_some());
-        assert_eq!(replaced(&fewer, &hit, &old_uids), None);
+        assert!(loss_evidence(&fewer, &hit).is_some());
+        assert_eq!(recovery_evidence(&fewer, &hit, &old_uids), None);
         assert_eq!(
-            replaced(&now(&[("b", true), ("c", false)], 2), &hit, &old_uids),
+            recovery_evidence(&now(&[("b", true), ("c", false)], 2), &hit, &old_uids),
             None
         );
         for healed in [now(&[("b", true), ("c", true)], 2), now(&[("b", true)], 1)] {
-            assert!(replaced(&healed, &hit, &old_uids).is_some(), "{healed:?}");
+            assert!(
+                recovery_evidence(&healed, &hit, &old_uids).is_some(),
+                "{healed:?}"
+            );
         }
     }
 }

@@ -35,13 +35,13 @@ impl<'a> Rollout<'a> {
 }
 
 /// Evidence that pods are being replaced.
-fn begun(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+fn start_evidence(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
     let next = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
     next.map(|pod| format!("pod {} is new", pod.name))
 }
 
 /// Evidence that the rollout is complete: no old pod is left, and the desired number is ready.
-fn done(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+fn completion_evidence(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
     let is_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
     (is_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
 }
@@ -74,7 +74,7 @@ impl Fault for Rollout<'_> {
         let seen = self
             .cluster
             .view
-            .wait(EFFECT_TIMEOUT, |state| begun(state, &self.old_uids));
+            .wait(EFFECT_TIMEOUT, |state| start_evidence(state, &self.old_uids));
         let evidence =
             seen.ok_or_else(|| FaultError(format!("no new pod was seen within {EFFECT_TIMEOUT:?}")))?;
         Ok(self.injection.effect(evidence))
@@ -87,7 +87,10 @@ impl Fault for Rollout<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let limit = self.injection.duration + ROLLOUT_TIMEOUT;
-        let seen = self.cluster.view.wait(limit, |state| done(state, &self.old_uids));
+        let seen = self
+            .cluster
+            .view
+            .wait(limit, |state| completion_evidence(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("old pods were left after {limit:?}")))?;
         Ok(self.injection.recovery(evidence))
     }
@@ -129,7 +132,10 @@ mod tests {
             (&[("c", true), ("d", true)], true, true),
         ] {
             let now = now(pods);
-            let seen = (begun(&now, &old_uids).is_some(), done(&now, &old_uids).is_some());
+            let seen = (
+                start_evidence(&now, &old_uids).is_some(),
+                completion_evidence(&now, &old_uids).is_some(),
+            );
             assert_eq!(seen, (has_begun, is_done), "{pods:?}");
         }
     }

@@ -8,7 +8,7 @@ use kube::core::DynamicObject;
 use kube::{Api, ResourceExt as _};
 use tally_trial::TrialError;
 
-use super::refused;
+use super::address_not_found;
 use crate::server::Server;
 use crate::{nodes, pods};
 
@@ -32,7 +32,7 @@ pub(crate) fn address(
     pods_change: bool,
 ) -> Result<(String, Option<String>), TrialError> {
     let nodes = server.runtime.block_on(tally_kubernetes::nodes(&server.client));
-    let nodes = nodes.map_err(|error| refused(&error.to_string()))?;
+    let nodes = nodes.map_err(|error| address_not_found(&error.to_string()))?;
     let mut ready =
         (nodes.into_iter().filter(|node| node.ready)).filter_map(|node| Some((node.name, node.address?)));
     let policy = service
@@ -42,7 +42,7 @@ pub(crate) fn address(
     if policy != Some("Local") {
         let (_, address) = ready
             .next()
-            .ok_or_else(|| refused("no node of the cluster is ready"))?;
+            .ok_or_else(|| address_not_found("no node of the cluster is ready"))?;
         return Ok((address, None));
     }
     let (pods, eligible) = (ready_pods(server, object)?, nodes::eligible(server, object)?);
@@ -52,7 +52,7 @@ pub(crate) fn address(
         name,
         address,
     };
-    local(
+    choose_for_local_policy(
         &service.name_any(),
         &ready.map(candidate).collect::<Vec<_>>(),
         pods_change,
@@ -64,7 +64,7 @@ fn ready_pods(server: &Server, object: &DynamicObject) -> Result<BTreeMap<String
     let api: Api<Pod> = Api::namespaced(server.client.clone(), &object.namespace().unwrap_or_default());
     let list = ListParams::default().labels(&pods::selector(&object.data["spec"]["selector"]));
     let listed = server.call("list pods", api.list(&list));
-    let listed = listed.map_err(|error| refused(&error.to_string()))?;
+    let listed = listed.map_err(|error| address_not_found(&error.to_string()))?;
     let mut counts = BTreeMap::new();
     for pod in listed.items.iter().map(pods::state).filter(|pod| pod.ready) {
         *counts.entry(pod.node.unwrap_or_default()).or_default() += 1;
@@ -74,7 +74,7 @@ fn ready_pods(server: &Server, object: &DynamicObject) -> Result<BTreeMap<String
 
 /// With `externalTrafficPolicy: Local` a node forwards only to its own pods, and drops the traffic if it has none. A new pod on
 /// another node would get no load, and the loss of the last one here would look like an outage of the service.
-fn local(
+fn choose_for_local_policy(
     service: &str,
     nodes: &[Candidate],
     pods_change: bool,
@@ -86,7 +86,9 @@ fn local(
     let policy = format!("Service `{service}` has `externalTrafficPolicy: Local`");
     let busiest = hosts.iter().max_by_key(|node| node.pods);
     let Some(node) = busiest.filter(|node| node.pods > 0 || hosts.len() == 1) else {
-        return Err(refused(&format!("{policy}, and no ready node has a ready pod")));
+        return Err(address_not_found(&format!(
+            "{policy}, and no ready node has a ready pod"
+        )));
     };
     if hosts.len() > 1 && pods_change {
         return Err(TrialError::input(
@@ -119,7 +121,7 @@ mod tests {
             takes_pods: index > 0,
         };
         let nodes: Vec<Candidate> = [0].iter().chain(workers).enumerate().map(node).collect();
-        local("checkout", &nodes, pods_change).map_err(|error| error.to_string())
+        choose_for_local_policy("checkout", &nodes, pods_change).map_err(|error| error.to_string())
     }
 
     #[test]
