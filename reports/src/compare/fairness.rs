@@ -144,8 +144,12 @@ fn differences(per_arm: &[Gathered]) -> Vec<Differing> {
             None => "none".to_owned(),
         };
         let values: Vec<String> = per_arm.iter().map(value).collect();
-        let differs = values.iter().any(|value| *value != values[0]) || values[0].contains(" / ");
-        differs.then(|| Differing {
+        let differs_between_arms = values.iter().any(|value| *value != values[0]);
+        let differs_within_an_arm = per_arm
+            .iter()
+            .filter_map(|arm| arm.get(name))
+            .any(|values| values.len() > 1);
+        (differs_between_arms || differs_within_an_arm).then(|| Differing {
             name: name.clone(),
             values,
         })
@@ -216,4 +220,21 @@ pub fn duration(value: &Value) -> Option<u64> {
     let secs = fields.get("secs")?.as_u64()?;
     let nanos = fields.get("nanos")?.as_u64()?;
     secs.checked_mul(1_000_000_000)?.checked_add(nanos)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_setting_differs_only_if_runs_have_different_values() {
+        let [division, sum] = ["a / b", "a + b"].map(|text| json!({ "faults": [{ "command": text }] }));
+        let equal = [("old", vec![&division]), ("new", vec![&division])];
+        assert_eq!(check_comparable(&equal, &[]), Ok(Vec::new()));
+
+        let mixed = [("old", vec![&division, &sum]), ("new", vec![&division, &sum])];
+        assert!(check_comparable(&mixed, &[]).is_err());
+    }
 }
