@@ -18,7 +18,7 @@ use crate::plugin::{Plugins, Sections, Subject};
 use crate::run_report::{Correctness, RunReport, TrialReport};
 use crate::service::{claimant, sections_of};
 pub use fairness::{NotComparable, check_comparable, duration};
-pub use sentence::{safety, title};
+pub use sentence::{safety, title, title_lists_labels};
 
 /// For each arm, the trials that are compared.
 type Matched<'a> = Vec<Vec<ComparedTrial<'a>>>;

@@ -17,10 +17,16 @@ pub fn title(first: &Arm, labels: &[impl AsRef<str>]) -> String {
     let what = if title.is_empty() { name } else { title };
     // A title may be a question.
     let stop = if what.ends_with('?') { "" } else { ":" };
-    match labels.len() {
-        0..=MAX_NAMED_ARMS => format!("{what}{stop} {}", list(labels)),
-        count => format!("{what}{stop} {count} arms"),
+    if title_lists_labels(labels.len()) {
+        format!("{what}{stop} {}", list(labels))
+    } else {
+        format!("{what}{stop} {} arms", labels.len())
     }
+}
+
+/// Whether the [`title`] of a comparison of this many arms lists their labels. Otherwise it only counts them.
+pub const fn title_lists_labels(arm_count: usize) -> bool {
+    arm_count <= MAX_NAMED_ARMS
 }
 
 /// What to know before trusting the numbers.

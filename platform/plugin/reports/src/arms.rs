@@ -17,23 +17,51 @@ pub fn scaler_name(value: &Value) -> String {
     }
 }
 
-/// The Kubernetes baseline that the label of an arm names, such as `hpa-queue`. The platform's own scaler is idle then, and its
-/// setting (`fixed-1`) says nothing about the arm.
-fn live_baseline(arm: &Arm) -> Option<&str> {
+/// A real Kubernetes controller that manages an arm's workers in place of the platform.
+#[derive(Clone, Copy, Debug)]
+enum LiveBaseline {
+    HpaOnCpu,
+    HpaOnQueueDepth,
+    /// A Deployment without an autoscaler.
+    Kubelet,
+}
+
+impl LiveBaseline {
+    const ALL: [Self; 3] = [Self::HpaOnCpu, Self::HpaOnQueueDepth, Self::Kubelet];
+
+    /// The word that selects this baseline in the label of an arm.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::HpaOnCpu => "hpa-cpu",
+            Self::HpaOnQueueDepth => "hpa-queue",
+            Self::Kubelet => "kubelet",
+        }
+    }
+
+    /// Parses the label of an arm, because the stored settings do not name the baseline.
+    fn from_label(label: &str) -> Option<Self> {
+        label
+            .split(['+', ' '])
+            .find_map(|word| Self::ALL.into_iter().find(|baseline| baseline.name() == word))
+    }
+}
+
+/// The Kubernetes baseline that `arm` ran, if any. The platform's own scaler is idle then, and its setting (`fixed-1`)
+/// says nothing about the arm.
+fn live_baseline(arm: &Arm) -> Option<LiveBaseline> {
     if arm.is_simulated() || arm.runs.iter().any(|run| !run.settings["service"].is_null()) {
         return None;
     }
-    let mut parts = arm.label.split(['+', ' ']);
-    parts.find(|part| matches!(*part, "hpa-cpu" | "hpa-queue" | "kubelet"))
+    LiveBaseline::from_label(&arm.label)
 }
 
 /// The value to show for `platform.scaler`.
 pub(crate) fn scaler_setting(scaler: &Value, arm: Option<&Arm>) -> String {
     match arm.and_then(live_baseline) {
         None => scaler_name(scaler),
-        Some("kubelet") => "none (a Deployment)".into(),
-        Some("hpa-cpu") => "live HPA (CPU)".into(),
-        Some(_) => "live HPA (queue depth)".into(),
+        Some(LiveBaseline::Kubelet) => "none (a Deployment)".into(),
+        Some(LiveBaseline::HpaOnCpu) => "live HPA (CPU)".into(),
+        Some(LiveBaseline::HpaOnQueueDepth) => "live HPA (queue depth)".into(),
     }
 }
 
@@ -66,7 +94,7 @@ pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
             .first()
             .map(|run| scaler_name(&run.settings["platform"]["scaler"]));
         let scaler = live_baseline(arm)
-            .map(str::to_owned)
+            .map(|baseline| baseline.name().to_owned())
             .or(configured)
             .unwrap_or_default();
         result.extra.set("scaler", &scaler);
@@ -88,8 +116,7 @@ pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
     if let Some(first) = arms.first() {
         comparison.title = tally_reports::title(first.arm, &labels);
     }
-    // With many arms, the title has no labels.
-    if has_models && !comparison.title.contains(" (a model)") {
+    if has_models && !tally_reports::title_lists_labels(labels.len()) {
         comparison.title.push_str(", those of Kubernetes as models");
     }
 }
