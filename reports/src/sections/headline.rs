@@ -52,16 +52,22 @@ fn verdict_reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
             unknown => format!("{failed} of {all} expectations failed, {unknown} could not be evaluated"),
         },
         _ => {
-            // Stored results have the cause only as text, in the first of their sentences.
-            let (cause, rest) = report.sentence.split_once(". ").unwrap_or((&report.sentence, ""));
-            // The first warning repeats a doubt in full, with its remedy.
-            let cause = cause
-                .strip_prefix(RunReport::CANNOT_TELL)
-                .map_or(cause, first_clause);
-            return (cause.trim_end_matches('.').to_owned(), rest);
+            let (cause, rest) = split_stored_sentence(&report.sentence);
+            return (cause.to_owned(), rest);
         }
     };
     (reason, &report.sentence)
+}
+
+/// Splits [`RunReport::sentence`] into the cause of the verdict and the remaining sentences. Stored results have the
+/// cause only as text, in the first sentence. The split affects the layout of the headline, never the verdict.
+fn split_stored_sentence(text: &str) -> (&str, &str) {
+    let (cause, rest) = text.split_once(". ").unwrap_or((text, ""));
+    // The first warning repeats a doubt in full, with its remedy, so one clause is enough here.
+    let cause = cause
+        .strip_prefix(RunReport::CANNOT_TELL)
+        .map_or(cause, first_clause);
+    (cause.trim_end_matches('.'), rest)
 }
 
 /// `text` up to its first colon outside a quoted name.

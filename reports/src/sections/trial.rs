@@ -7,7 +7,7 @@ use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
 use crate::plugin::{Sections, Slot, Subject};
-use crate::run_report::{AgentFacts, GeneratorFacts, TrialReport};
+use crate::run_report::{AgentFacts, GeneratorFacts, Memory, TrialReport};
 use crate::table::{Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
@@ -172,10 +172,15 @@ fn resources(doc: &mut Document, &Shown { trial, system, .. }: &Shown<'_>) {
         let rows = trial
             .memory
             .iter()
-            .filter(|memory| summary.programs.is_empty() || memory.label != "largest program")
+            .filter(|memory| summary.programs.is_empty() || !is_largest_program(memory))
             .map(|memory| row![&memory.label, unit::bytes(memory.bytes)]);
         doc.table(Table::new(["process", "peak RSS"], rows));
     });
+}
+
+/// Whether this is the entry that the table of programs makes redundant. Stored results identify it only by its label.
+fn is_largest_program(memory: &Memory) -> bool {
+    memory.label == "largest program"
 }
 
 /// One row per trial.
@@ -215,29 +220,75 @@ pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject
     }
 }
 
+/// Where a time window lies relative to a fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FaultPhase {
+    Before,
+    During,
+    After,
+}
+
+/// The part of a trial that a window of its summary covers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WindowKind {
+    /// The time in which no fault had an effect.
+    Steady,
+    AllFaults(FaultPhase),
+    OneFault(FaultPhase),
+    Other,
+}
+
+impl WindowKind {
+    /// Parses a name such as `during` or `during:crash`, because stored summaries identify a window only by its name.
+    fn from_name(name: &str) -> Self {
+        let prefix = name.split_once(':').map(|(prefix, _fault)| prefix);
+        let phase = match prefix.unwrap_or(name) {
+            "before" => FaultPhase::Before,
+            "during" => FaultPhase::During,
+            "after" => FaultPhase::After,
+            "steady" => return Self::Steady,
+            _ => return Self::Other,
+        };
+        if prefix.is_some() {
+            Self::OneFault(phase)
+        } else {
+            Self::AllFaults(phase)
+        }
+    }
+}
+
 /// One row per window that had requests and does not merely repeat another.
 fn windows(doc: &mut Document, trial: &TrialReport) {
-    let is_detail = |name: &str| name.starts_with("before:") || name.starts_with("after:");
     let has_faults = !trial.faults.is_empty() || !trial.summary.faults.is_empty();
-    let used: Vec<&WindowSummary> = (trial.summary.windows.iter())
-        .filter(|window| window.counts.offered > 0 && (doc.shows(Full) || !is_detail(&window.name)))
-        .filter(|window| has_faults || !matches!(window.name.as_str(), "steady" | "before"))
-        .collect();
+    let mut shown: Vec<(WindowKind, &WindowSummary)> = Vec::new();
+    for window in &trial.summary.windows {
+        let kind = WindowKind::from_name(&window.name);
+        let is_relevant = match kind {
+            WindowKind::OneFault(FaultPhase::Before | FaultPhase::After) => doc.shows(Full),
+            // Without faults, these equal the whole measurement.
+            WindowKind::Steady | WindowKind::AllFaults(FaultPhase::Before) => has_faults,
+            _ => true,
+        };
+        if is_relevant && window.counts.offered > 0 {
+            shown.push((kind, window));
+        }
+    }
+
     // With one fault, `during` repeats `during:NAME`, and so do `before` and `after`.
-    let is_single = used
+    let fault_count = shown
         .iter()
-        .filter(|window| window.name.starts_with("during:"))
-        .count()
-        == 1;
-    let repeats = |combined: &WindowSummary| {
-        let fault_prefix = format!("{}:", combined.name);
-        is_single
-            && used.iter().any(|one| {
-                one.name.starts_with(&fault_prefix) && one.counts.offered == combined.counts.offered
-            })
+        .filter(|(kind, _)| *kind == WindowKind::OneFault(FaultPhase::During))
+        .count();
+    let is_repetition = |kind: WindowKind, window: &WindowSummary| match kind {
+        WindowKind::AllFaults(phase) if fault_count == 1 => shown.iter().any(|(other_kind, other)| {
+            *other_kind == WindowKind::OneFault(phase) && other.counts.offered == window.counts.offered
+        }),
+        _ => false,
     };
-    let rows = used.iter().filter(|window| !repeats(window));
-    let rows = rows.map(|window| (phrase::window(&window.name), *window));
+    let rows = shown
+        .iter()
+        .filter(|(kind, window)| !is_repetition(*kind, window));
+    let rows = rows.map(|(_, window)| (phrase::window(&window.name), *window));
     doc.table(table("window", rows.collect()));
 }
 

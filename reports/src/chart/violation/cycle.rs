@@ -24,6 +24,16 @@ pub(super) fn draw(steps: &[Step]) -> Result<Chart, Error> {
     ))
 }
 
+/// Breaks the summary of a transaction into lines of at most `width` pixels, with a new line after each `; `. The split
+/// is only layout: a summary in any other form is still wrapped and shown.
+fn lay_out_summary(summary: &str, width: i32) -> Vec<String> {
+    let mut lines: Vec<_> = summary.split("; ").flat_map(|line| wrap(line, width)).collect();
+    if lines.len() > MAX_LINES {
+        lines.splice(MAX_LINES - 1.., ["\u{2026}".to_owned()]);
+    }
+    lines
+}
+
 fn drawing(steps: &[Step], width: i32) -> Drawing {
     let mut svg = Svg::default();
     let mut y = 4;
@@ -37,14 +47,7 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
             continue;
         };
 
-        let mut lines: Vec<_> = model
-            .summary
-            .split("; ")
-            .flat_map(|line| wrap(line, inner - 24))
-            .collect();
-        if lines.len() > MAX_LINES {
-            lines.splice(MAX_LINES - 1.., ["\u{2026}".to_owned()]);
-        }
+        let lines = lay_out_summary(&model.summary, inner - 24);
 
         let height = LINE * (lines.len() as i32 + 1) + 12;
         svg.rect("v-box", LEFT, y, inner, height);
