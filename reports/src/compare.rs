@@ -17,7 +17,7 @@ use crate::metric::{self, ComparedMetric, FAULT_METRICS, METRICS, MetricResult, 
 use crate::plugin::{Plugins, Sections, Subject};
 use crate::run_report::{Correctness, RunReport, TrialReport};
 use crate::service::{claimant, sections_of};
-pub use fairness::{NotComparable, check_comparable, duration};
+pub use fairness::{NotComparable, check_comparable};
 pub use sentence::{safety, title, title_lists_labels};
 
 /// For each arm, the trials that are compared.

@@ -30,9 +30,7 @@ pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
 pub use capacity::{Capacity, RateRun};
 pub use checked_history::CheckedHistory;
 pub use claim::{Claim, ClaimState, ClaimSubject, Reason};
-pub use compare::{
-    NotComparable, check_comparable, duration, safety, title, title_lists_labels, valid_trials,
-};
+pub use compare::{NotComparable, check_comparable, safety, title, title_lists_labels, valid_trials};
 pub use comparison::{
     ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, GateResult, Pairing, TrialLine,
 };

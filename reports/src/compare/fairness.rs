@@ -215,7 +215,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
 }
 
 /// A `std::time::Duration` as serde writes it, in nanoseconds.
-pub fn duration(value: &Value) -> Option<u64> {
+fn duration(value: &Value) -> Option<u64> {
     let fields = value.as_object().filter(|fields| fields.len() == 2)?;
     let secs = fields.get("secs")?.as_u64()?;
     let nanos = fields.get("nanos")?.as_u64()?;

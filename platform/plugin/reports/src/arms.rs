@@ -4,6 +4,8 @@ use serde_json::Value;
 use tally_model::{Protocol, Scaler};
 use tally_reports::{Arm, ArmTrials, Comparison};
 
+use crate::settings::StoredSettings;
+
 /// `threshold`, `fixed-4`: the name that experiment files use for a scaler in `resolved.json`.
 pub fn scaler_name(value: &Value) -> String {
     match value {
@@ -49,7 +51,12 @@ impl LiveBaseline {
 /// The Kubernetes baseline that `arm` ran, if any. The platform's own scaler is idle then, and its setting (`fixed-1`)
 /// says nothing about the arm.
 fn live_baseline(arm: &Arm) -> Option<LiveBaseline> {
-    if arm.is_simulated() || arm.runs.iter().any(|run| !run.settings["service"].is_null()) {
+    if arm.is_simulated()
+        || arm
+            .runs
+            .iter()
+            .any(|run| StoredSettings::decode(&run.settings).is_service)
+    {
         return None;
     }
     LiveBaseline::from_label(&arm.label)
@@ -67,11 +74,13 @@ pub(crate) fn scaler_setting(scaler: &Value, arm: Option<&Arm>) -> String {
 
 /// Protocols need different numbers of replicas to mask a fault, so arms must share the number of faults instead.
 pub(crate) fn add_tolerated_faults(settings: &mut Value) {
-    let Some(replicas) = settings["platform"]["replicas"].as_u64() else {
+    let StoredSettings {
+        protocol, replicas, ..
+    } = StoredSettings::decode(settings);
+    let Some(replicas) = replicas else {
         return;
     };
     let platform = &mut settings["platform"];
-    let protocol = platform["protocol"].as_str().and_then(Protocol::from_name);
 
     // To mask f faults, `vote` and `direct` need 2f+1 replicas, and the other protocols 3f+1.
     let per_fault = if matches!(protocol, Some(Protocol::Vote | Protocol::Direct)) {
@@ -92,7 +101,7 @@ pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
         let configured = arm
             .runs
             .first()
-            .map(|run| scaler_name(&run.settings["platform"]["scaler"]));
+            .map(|run| StoredSettings::decode(&run.settings).scaler);
         let scaler = live_baseline(arm)
             .map(|baseline| baseline.name().to_owned())
             .or(configured)

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 use tally_history::{Function, Metric};
 
 use tally_platform_history::metric::{CRITICAL_PATH, QUEUE_WAIT};
-use tally_reports::{ArmTrials, Comparison, Detail, Document, Table, median, unit};
+use tally_reports::{Arm, ArmTrials, Comparison, Detail, Document, Table, median, unit};
+
+use crate::settings::StoredSettings;
 
 /// What is compared: a percentile of a duration, and the target for the error.
 const COMPARED: [(Function, Metric, Option<f64>); 7] = [
@@ -52,13 +54,12 @@ impl CalibrationError {
 }
 
 /// Every simulated arm against every arm with the same settings that ran elsewhere.
-pub(crate) fn calibrations<'a>(arms: &[ArmTrials<'a>]) -> Vec<Calibration> {
-    let settings = |one: &ArmTrials<'a>| one.arm.runs.first().map(|run| &run.settings["platform"]);
+pub(crate) fn calibrations(arms: &[ArmTrials<'_>]) -> Vec<Calibration> {
     let mut found = Vec::new();
     for simulated in arms.iter().filter(|one| one.arm.is_simulated()) {
         let real = arms
             .iter()
-            .filter(|one| !one.arm.is_simulated() && settings(one) == settings(simulated));
+            .filter(|one| !one.arm.is_simulated() && have_same_platform(one.arm, simulated.arm));
         found.extend(real.map(|measured| Calibration {
             simulated: simulated.arm.label.clone(),
             measured: measured.arm.label.clone(),
@@ -66,6 +67,14 @@ pub(crate) fn calibrations<'a>(arms: &[ArmTrials<'a>]) -> Vec<Calibration> {
         }));
     }
     found
+}
+
+/// Whether the first runs of two arms had the same platform settings.
+fn have_same_platform(left: &Arm, right: &Arm) -> bool {
+    let (Some(left), Some(right)) = (left.runs.first(), right.runs.first()) else {
+        return false;
+    };
+    StoredSettings::decode(&left.settings).has_same_platform(&StoredSettings::decode(&right.settings))
 }
 
 fn errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec<CalibrationError> {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize as _;
 use tally_history::{Function, Metric, RunReader, Window};
 use tally_model::PlatformConfig;
 use tally_platform_history::{HistoryLine, LayerSample, Operation, PlatformHistory, PlatformScaling};
 use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport, Unit};
 
 use crate::metrics::{events, scaling};
+use crate::settings::StoredSettings;
 
 /// How long a function must have had no call for the next one to follow a quiet time, in nanoseconds. Knative removes its
 /// last pod after that long.
@@ -80,7 +80,7 @@ pub(crate) fn metric_sentence(situation: &str, metric: &MetricResult, baseline: 
 }
 
 fn platform(run: &ComparedRun) -> Option<PlatformConfig> {
-    PlatformConfig::deserialize(&run.settings["platform"]).ok()
+    StoredSettings::decode(&run.settings).platform_config()
 }
 
 /// Workers, replicas and spares over the measure phase.

@@ -8,6 +8,7 @@ use tally_reports::chart::{
 use tally_reports::{ArmTrials, ComparedTrial, Document, Error, Table, Text, TrialReport, named_row, unit};
 
 use crate::metrics::events;
+use crate::settings::StoredSettings;
 
 /// The most marks of one kind in one layer; `events.jsonl` has the rest.
 const MAX_MARKS: usize = 60;
@@ -380,11 +381,11 @@ fn work_per_request(entry: &ComparedTrial<'_>) -> Option<f64> {
         .iter()
         .map(|second| second.answered)
         .sum();
-    let work = &entry.run.settings["platform"]["work"];
+    let settings = StoredSettings::decode(&entry.run.settings);
     let seconds: f64 = layers(&entry.trial.summary)
         .iter()
         .filter_map(|layer| {
-            let mean = tally_reports::duration(&work[layer.operation.index()]["mean"])?;
+            let mean = settings.mean_service_time(layer.operation)?.as_nanos();
             let operations = layer.operations.unwrap_or(layer.compute.count);
             Some(operations as f64 * mean as f64 / 1e9)
         })

@@ -12,6 +12,7 @@ mod policies;
 mod reaction;
 mod recovery;
 mod sections;
+mod settings;
 mod simulation_error;
 
 pub use arms::scaler_name;

@@ -9,6 +9,7 @@ use tally_reports::{
 };
 
 use crate::figures::metric_sentence;
+use crate::settings::StoredSettings;
 use trial::{Trial, WindowResult};
 
 /// The key and name of a duration, and its value in a window.
@@ -144,12 +145,11 @@ impl Recovery {
     /// # Errors
     /// If a run cannot be read.
     pub fn read(baseline: &Arm, own: &Arm, broken_by_lies: &[String]) -> Result<Self, String> {
-        let planned = own.runs.first().and_then(|run| run.settings["faults"].as_array());
-        let faults: Vec<String> = planned
-            .into_iter()
-            .flatten()
-            .filter_map(|fault| fault["name"].as_str().map(str::to_owned))
-            .collect();
+        let faults = own
+            .runs
+            .first()
+            .map(|run| StoredSettings::decode(&run.settings).fault_names)
+            .unwrap_or_default();
         let read = |arm: &Arm| -> Result<Vec<Trial>, String> {
             arm.runs
                 .iter()

@@ -8,6 +8,7 @@ use tally_reports::{
     TrialReport, unit,
 };
 
+use crate::settings::StoredSettings;
 use crate::simulation_error::SimulationError;
 use crate::{arms, calibration, correctness, layers, live_hpa, metrics, reaction};
 
@@ -191,8 +192,12 @@ impl Sections for Platform {
     }
 
     fn default_label(&self, run: &ComparedRun) -> Option<String> {
-        let is_platform = run.settings["service"].is_null();
-        is_platform.then(|| arms::scaler_name(&run.settings["platform"]["scaler"]))
+        let settings = StoredSettings::decode(&run.settings);
+        if settings.is_service {
+            None
+        } else {
+            Some(settings.scaler)
+        }
     }
 
     fn normalize_settings(&self, settings: &mut Value, arm: Option<&Arm>) {
