@@ -1,4 +1,8 @@
 //! The input of a comparison: stored runs, grouped into arms.
+//!
+//! An arm is one of the configurations that are compared, such as the old or the new version of a service. A run has
+//! one or more trials. A trial's plan is its schedule of requests; trials of different arms with the same seed and
+//! plan are compared as a pair.
 
 use std::path::PathBuf;
 
@@ -48,7 +52,7 @@ pub struct ComparedTrial<'a> {
     pub run: &'a ComparedRun,
     /// Its results.
     pub trial: &'a TrialReport,
-    /// Which of the trials of its seed and plan it is, from 0.
+    /// Its index among the arm's trials that have the same seed and plan.
     pub(crate) nth: usize,
     /// The ready pods with which it began, and those of its partner in the first arm, if they differ.
     pub(crate) unequal_start: Option<[u32; 2]>,
@@ -84,7 +88,7 @@ impl ComparedTrial<'_> {
         self.trial.validity().counts() && self.unequal_start.is_none()
     }
 
-    /// Why they may not.
+    /// Why its timings may not be compared; none if they may.
     pub(crate) fn invalid_reason(&self) -> Option<String> {
         let unequal =
             |[own, first]: [u32; 2]| format!("it began with {own} ready pod(s), the first arm with {first}");
@@ -120,9 +124,10 @@ impl Arm {
                 unequal_start: None,
             })
         });
+        // A simulation is deterministic, so equal inputs repeat a trial. Real trials get no key and are all kept.
         let mut entries = independent(all.collect(), |entry| {
-            let drawn = (entry.seed(), entry.plan().to_owned(), &entry.run.settings[system]);
-            (entry.run.target == SIMULATED).then_some(drawn)
+            let inputs = (entry.seed(), entry.plan().to_owned(), &entry.run.settings[system]);
+            (entry.run.target == SIMULATED).then_some(inputs)
         });
         for index in 0..entries.len() {
             let earlier = entries[..index].iter();

@@ -43,7 +43,7 @@ pub struct RateRun {
     pub confirms: bool,
     /// Whether the service sustained the rate; none if the run cannot tell.
     pub held: Option<bool>,
-    /// Why not.
+    /// Why the rate did not hold, or why the run cannot tell.
     pub reason: String,
     /// Whether it cannot tell because the load generator was the limit.
     #[serde(skip)]
@@ -97,7 +97,12 @@ impl Capacity {
 
     /// Writes the report.
     pub fn write(&self, doc: &mut Document) {
-        let tone = phrase::held((self.exit_code <= 1).then_some(self.exit_code == 0)).0;
+        let was_found = match self.exit_code {
+            0 => Some(true),
+            1 => Some(false),
+            _ => None,
+        };
+        let (tone, _) = phrase::held(was_found);
         doc.verdict(tone, &self.verdict, self.headline(), self.exit_code);
         if doc.shows(Full) {
             doc.title("The highest rate that holds");

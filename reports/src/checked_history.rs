@@ -21,7 +21,7 @@ pub struct CheckedHistory {
     pub violations: Vec<Violation>,
     /// What the times of their operations are.
     pub clock: Clock,
-    /// The events of the nemesis.
+    /// The faults that the history records (in Jepsen's terms, the events of the nemesis).
     #[serde(skip)]
     pub faults: Vec<FaultRecord>,
 }

@@ -1,4 +1,7 @@
 //! The claims from which a verdict follows.
+//!
+//! A claim is a statement about a trial, such as "this expectation holds" or "this fault took effect". It held, was
+//! violated, or is unknown. The worst claim decides the verdict of the run.
 
 use serde::{Deserialize, Serialize};
 use tally_history::InvalidReason;
@@ -51,7 +54,8 @@ pub enum ClaimState {
     Unknown(Reason),
 }
 
-/// Why a claim did not hold, or the kind of a warning. An earlier one explains more, so it heads the result.
+/// Why a claim did not hold, or the kind of a warning. The order matters: an earlier variant explains more, so it is
+/// reported first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {

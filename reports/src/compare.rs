@@ -2,6 +2,9 @@
 //!
 //! The trial is the unit: requests of one trial are not independent, so every metric is computed per trial and arms are compared
 //! over trials. The first arm is the baseline.
+//!
+//! An arm is one of the configurations that are compared. A trial's plan is its schedule of requests, identified by
+//! a fingerprint. Only plans that ran on every arm are compared.
 
 mod fairness;
 mod gate;
@@ -21,7 +24,7 @@ pub use fairness::{NotComparable, check_comparable};
 pub use sentence::{safety, title, title_lists_labels};
 
 /// For each arm, the trials that are compared.
-type Matched<'a> = Vec<Vec<ComparedTrial<'a>>>;
+type TrialsByArm<'a> = Vec<Vec<ComparedTrial<'a>>>;
 
 impl ComparedRun {
     /// Reads a run that has its results.
@@ -54,7 +57,10 @@ impl Comparison {
     /// Names every field that must be equal on all arms and is not.
     pub fn of(arms: &[Arm], interleaved: bool, plugins: Plugins<'_>) -> Result<Self, NotComparable> {
         let subject = sections_of_arms(arms, plugins).subject();
-        let (settings, (entries, notes)) = match (fairness::settings(arms, plugins), common(arms, subject)) {
+        let (settings, (entries, notes)) = match (
+            fairness::settings(arms, plugins),
+            trials_with_shared_plans(arms, subject),
+        ) {
             (Ok(settings), Ok(common)) => (settings, common),
             (settings, common) => {
                 let problems = settings.err().into_iter().flat_map(|error| error.problems);
@@ -69,11 +75,11 @@ impl Comparison {
             .iter()
             .all(|trials| pair_keys(trials) == pair_keys(&entries[0]));
         // If a plan ran several times, only the order of the runs can pair its runs across arms.
-        let repeated = entries.iter().any(|trials| {
+        let has_repeated_plan = entries.iter().any(|trials| {
             let plans: BTreeSet<&str> = trials.iter().map(ComparedTrial::plan).collect();
             plans.len() < trials.len()
         });
-        let paired = has_same_keys && (interleaved || !repeated);
+        let paired = has_same_keys && (interleaved || !has_repeated_plan);
 
         let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
         let runs = || arms.iter().flat_map(|arm| &arm.runs);
@@ -96,7 +102,7 @@ impl Comparison {
             arms: arms.iter().zip(&entries).map(result).collect(),
             expectations: expectations(arms, &entries),
             gates: Vec::new(),
-            numbers: metrics(&entries, paired, subject),
+            numbers: compare_metrics(&entries, paired, subject),
             settings,
             environment: fairness::environment(arms),
             notes: changed.chain(notes).collect(),
@@ -125,11 +131,11 @@ pub(crate) fn sections_of_arms<'a>(arms: &[Arm], plugins: Plugins<'a>) -> &'a dy
 
 /// The trials of every arm whose timings are compared.
 pub fn valid_trials<'a>(arms: &'a [Arm], plugins: Plugins<'_>) -> Vec<ArmTrials<'a>> {
-    let common = common(arms, sections_of_arms(arms, plugins).subject());
+    let common = trials_with_shared_plans(arms, sections_of_arms(arms, plugins).subject());
     only_valid(arms, common.unwrap_or_default().0)
 }
 
-fn only_valid<'a>(arms: &'a [Arm], entries: Matched<'a>) -> Vec<ArmTrials<'a>> {
+fn only_valid<'a>(arms: &'a [Arm], entries: TrialsByArm<'a>) -> Vec<ArmTrials<'a>> {
     let valid = |(arm, mut trials): (&'a Arm, Vec<ComparedTrial<'a>>)| {
         trials.retain(ComparedTrial::is_valid);
         ArmTrials { arm, trials }
@@ -137,7 +143,7 @@ fn only_valid<'a>(arms: &'a [Arm], entries: Matched<'a>) -> Vec<ArmTrials<'a>> {
     arms.iter().zip(entries).map(valid).collect()
 }
 
-fn metrics(entries: &Matched<'_>, paired: bool, subject: &Subject) -> Vec<MetricResult> {
+fn compare_metrics(entries: &TrialsByArm<'_>, paired: bool, subject: &Subject) -> Vec<MetricResult> {
     let trials = || entries.iter().flatten().map(|entry| entry.trial);
     let mut metrics: Vec<&ComparedMetric> = METRICS.iter().chain(subject.metrics).collect();
     if trials().all(|trial| trial.workload.is_some()) {
@@ -169,8 +175,11 @@ fn metrics(entries: &Matched<'_>, paired: bool, subject: &Subject) -> Vec<Metric
 }
 
 /// For each arm, the trials whose plan and number all other arms have too, in the same order; and notes on those left out.
-fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<String>), String> {
-    let all: Matched<'a> = arms.iter().map(|arm| arm.trials(subject.name)).collect();
+fn trials_with_shared_plans<'a>(
+    arms: &'a [Arm],
+    subject: &Subject,
+) -> Result<(TrialsByArm<'a>, Vec<String>), String> {
+    let all: TrialsByArm<'a> = arms.iter().map(|arm| arm.trials(subject.name)).collect();
     let plans = |entries: &Vec<ComparedTrial<'_>>| -> BTreeSet<(u64, String)> {
         entries
             .iter()
@@ -253,8 +262,9 @@ fn mark_unequal_starts(arms: &mut [Vec<ComparedTrial<'_>>]) {
 }
 
 fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> ArmResult {
-    let found = || trials.iter().filter_map(|entry| entry.trial.correctness.as_ref());
-    let known = || found().filter(|found| !subject.needs_read_back || found.reads > 0);
+    let checked = || trials.iter().filter_map(|entry| entry.trial.correctness.as_ref());
+    // Where a loss shows only in a read-back, a trial without reads cannot claim that nothing was lost.
+    let checked_for_loss = || checked().filter(|found| !subject.needs_read_back || found.reads > 0);
     let line = |entry: &ComparedTrial<'_>| TrialLine {
         run: entry.run.id.clone(),
         page: entry.run.page.clone(),
@@ -267,15 +277,15 @@ fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> Arm
     ArmResult {
         label: arm.label.clone(),
         trials: trials.iter().map(line).collect(),
-        unsafe_answers: (known().count() == trials.len())
-            .then(|| known().map(Correctness::lost_or_corrupted).sum()),
-        accepted: found().map(|found| found.accepted).sum(),
+        unsafe_answers: (checked_for_loss().count() == trials.len())
+            .then(|| checked_for_loss().map(Correctness::lost_or_corrupted).sum()),
+        accepted: checked().map(|found| found.accepted).sum(),
         extra: Extra::default(),
     }
 }
 
 /// Every expectation of any run that is compared, in the order in which they first appear.
-fn expectations(arms: &[Arm], entries: &Matched<'_>) -> Vec<ExpectationResults> {
+fn expectations(arms: &[Arm], entries: &TrialsByArm<'_>) -> Vec<ExpectationResults> {
     let mut all: Vec<ExpectationResults> = Vec::new();
     for (index, (arm, trials)) in arms.iter().zip(entries).enumerate() {
         // A run with several trials evaluated them together.
@@ -284,13 +294,15 @@ fn expectations(arms: &[Arm], entries: &Matched<'_>) -> Vec<ExpectationResults> 
             for line in &run.report.expectations {
                 let known = all
                     .iter()
-                    .position(|one| one.text == line.text && one.when == line.when);
+                    .position(|results| results.text == line.text && results.when == line.when);
                 let at = known.unwrap_or(all.len());
-                all.extend(known.is_none().then(|| ExpectationResults {
-                    text: line.text.clone(),
-                    when: line.when.clone(),
-                    arms: vec![Vec::new(); arms.len()],
-                }));
+                if known.is_none() {
+                    all.push(ExpectationResults {
+                        text: line.text.clone(),
+                        when: line.when.clone(),
+                        arms: vec![Vec::new(); arms.len()],
+                    });
+                }
                 all[at].arms[index].push(ExpectationOutcome {
                     run: run.id.clone(),
                     held: line.held,

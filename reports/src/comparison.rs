@@ -1,4 +1,7 @@
 //! The results of a comparison, as its `results.json` stores them.
+//!
+//! An arm is one of the configurations that are compared; the first arm is the baseline. A gate is a limit on the
+//! difference from the baseline, such as `p99 > +10%`.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Extra;
@@ -157,10 +160,10 @@ impl ExpectationResults {
     /// Whether it held on an arm: true if in all runs, false if it failed in any, none if some are unknown and none failed.
     pub fn held(&self, arm: usize) -> Option<bool> {
         let outcomes = self.arms.get(arm).map_or(&[][..], Vec::as_slice);
-        if outcomes.iter().any(|one| one.held == Some(false)) {
+        if outcomes.iter().any(|outcome| outcome.held == Some(false)) {
             return Some(false);
         }
-        (!outcomes.is_empty() && outcomes.iter().all(|one| one.held == Some(true))).then_some(true)
+        (!outcomes.is_empty() && outcomes.iter().all(|outcome| outcome.held == Some(true))).then_some(true)
     }
 }
 
@@ -199,7 +202,7 @@ impl Comparison {
         let what = if is_per_trial { "trials" } else { "runs" };
         match (
             outcomes.len(),
-            outcomes.iter().filter(|one| one.held == held).count(),
+            outcomes.iter().filter(|outcome| outcome.held == held).count(),
         ) {
             (0, _) => None,
             (1, _) => Some(word.to_owned()),
@@ -212,7 +215,7 @@ impl Comparison {
     pub(crate) fn measured(&self, expected: &ExpectationResults, arm: usize) -> Text {
         let held = expected.held(arm);
         let mut groups: Vec<(&ExpectationOutcome, usize)> = Vec::new();
-        for outcome in expected.arms[arm].iter().filter(|one| one.held == held) {
+        for outcome in expected.arms[arm].iter().filter(|outcome| outcome.held == held) {
             match groups.iter_mut().find(|(known, _)| known.shown == outcome.shown) {
                 Some((_, times)) => *times += 1,
                 None => groups.push((outcome, 1)),

@@ -36,6 +36,7 @@ pub(crate) enum Block {
     Warnings(Vec<Text>),
     Lines(Vec<Text>),
     Table(Table),
+    /// An id that is unique within the page, and the chart.
     Chart(usize, Chart),
     /// A description and a file name.
     Image(&'static str, String),
@@ -63,7 +64,7 @@ pub struct Document {
     /// How often the number of charts is halved, so that a page stays within its size limit.
     halvings: u32,
     depth: usize,
-    ids: usize,
+    last_id: usize,
     blocks: Vec<Block>,
     /// Why a chart could not be drawn.
     pub(crate) error: Option<Error>,
@@ -75,7 +76,7 @@ impl Document {
             detail,
             halvings,
             depth: 0,
-            ids: 0,
+            last_id: 0,
             blocks: Vec::new(),
             error: None,
         };
@@ -125,6 +126,7 @@ impl Document {
         self.blocks.extend(group.map(Block::View));
     }
 
+    /// Collects the blocks that `write` adds into a group, `indent` levels deeper; none if it adds nothing.
     fn group(
         &mut self,
         heading: String,
@@ -136,10 +138,10 @@ impl Document {
         self.depth += indent;
         write(self);
         self.depth -= indent;
-        self.ids += 1;
+        self.last_id += 1;
         let blocks = std::mem::replace(&mut self.blocks, outer);
         (!blocks.is_empty()).then_some(Group {
-            id: self.ids,
+            id: self.last_id,
             heading,
             depth: self.depth,
             open,
@@ -204,21 +206,24 @@ impl Document {
     }
 
     fn list(&mut self, items: impl IntoIterator<Item = impl Into<Text>>, block: fn(Vec<Text>) -> Block) {
-        let items = items.into_iter().take(self.most_rows());
+        let items = items.into_iter().take(self.max_rows());
         let items: Vec<Text> = items.map(Into::into).collect();
-        self.blocks.extend((!items.is_empty()).then(|| block(items)));
+        if !items.is_empty() {
+            self.blocks.push(block(items));
+        }
     }
 
-    fn most_rows(&self) -> usize {
+    fn max_rows(&self) -> usize {
         self.limit(40, 200)
     }
 
     /// A table, unless it has no rows. A long one is cut, and says so.
     pub fn table(&mut self, mut table: Table) {
-        let (more, source) = (table.rows.len().saturating_sub(self.most_rows()), table.source);
-        table.rows.truncate(self.most_rows());
-        self.blocks
-            .extend((!table.rows.is_empty()).then_some(Block::Table(table)));
+        let (more, source) = (table.rows.len().saturating_sub(self.max_rows()), table.source);
+        table.rows.truncate(self.max_rows());
+        if !table.rows.is_empty() {
+            self.blocks.push(Block::Table(table));
+        }
         self.omitted(more, source);
     }
 
@@ -263,8 +268,8 @@ impl Document {
     pub fn chart<C: Into<Option<Chart>>>(&mut self, draw: impl FnOnce() -> Result<C, Error>) -> bool {
         match self.shows(Detail::Full).then(|| draw().map(Into::into)) {
             Some(Ok(Some(chart))) => {
-                self.ids += 1;
-                self.blocks.push(Block::Chart(self.ids, chart));
+                self.last_id += 1;
+                self.blocks.push(Block::Chart(self.last_id, chart));
                 return true;
             }
             Some(Err(error)) => self.error = Some(error),

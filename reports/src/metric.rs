@@ -1,4 +1,8 @@
 //! The metrics of a comparison: how each is computed per trial, its median on every arm, and its difference from the baseline.
+//!
+//! An arm is one of the configurations that are compared; the first arm is the baseline. A family is the set of an
+//! arm's metrics whose intervals are widened to hold 95 % jointly, so that more metrics do not cause more false
+//! alarms.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Function::{self, Max, Median, Value};
@@ -257,8 +261,9 @@ impl MetricResult {
         format!("{}{mark}{}", plain(found.estimate), interval.unwrap_or_default())
     }
 
-    /// `values` per arm; with `paired`, values at one place of every arm belong together. `families` has, for each arm,
-    /// the number of metrics whose intervals must hold jointly.
+    /// Compares every arm with the first. `values` is indexed by arm, then by trial; with `paired`, trials with the
+    /// same index are a pair. `families` has, for each arm, the number of metrics whose intervals must hold jointly;
+    /// it defaults to 1.
     pub fn of(metric: &ComparedMetric, values: Values, paired: bool, families: &[usize]) -> Self {
         let base = values.first().cloned().unwrap_or_default();
         let differences = values.iter().enumerate().map(|(arm, other)| {
@@ -366,13 +371,13 @@ fn verdict(metric: &ComparedMetric, interval: Option<Interval>) -> Significance 
     let noise = if metric.is_relative() { NOISE } else { 0.0 };
     match (interval.low > noise, interval.high < -noise) {
         (false, false) => Significance::NoDifferenceShown,
-        (more, _) if more == metric.lower_is_better() => Significance::Worse,
+        (is_higher, _) if is_higher == metric.lower_is_better() => Significance::Worse,
         _ => Significance::Better,
     }
 }
 
 /// How many more pairs would give an interval; 0 if there are enough.
-pub(crate) const fn missing(trials: usize) -> usize {
+pub(crate) const fn missing_pairs(trials: usize) -> usize {
     MIN_PAIRS.saturating_sub(trials)
 }
 
@@ -410,7 +415,7 @@ mod tests {
         }
         let five = number("latency_p99", &SIX[..5], &times(0.5)[..5], true);
         assert_eq!(
-            (five.verdict, five.interval, missing(five.trials)),
+            (five.verdict, five.interval, missing_pairs(five.trials)),
             (Significance::CannotTell, None, 1)
         );
         let stored = number("latency_p99", &SIX[..4], &times(0.5)[..4], false);

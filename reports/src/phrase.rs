@@ -14,7 +14,7 @@ pub(crate) const fn held(held: Option<bool>) -> (Tone, &'static str) {
     }
 }
 
-/// The display name of a window.
+/// The display name of a time window of a trial. The empty name stands for the whole measure phase.
 pub(crate) fn window(name: &str) -> String {
     match name {
         "" | "always" | "measure" => "whole measurement".into(),
@@ -28,12 +28,16 @@ pub(crate) fn window(name: &str) -> String {
 
 /// The window of an expectation; empty for the whole measurement.
 pub(crate) fn scope(name: &str) -> String {
-    Some(window(name))
-        .filter(|name| *name != window(""))
-        .unwrap_or_default()
+    let display_name = window(name);
+    if display_name == window("") {
+        String::new()
+    } else {
+        display_name
+    }
 }
 
-/// Formats a percentile of `count` durations, unless `count` is too small for it.
+/// Formats `nanos`, the quantile `share` of `count` durations, unless `count` is too small for that quantile. Pass a
+/// share of 0 for the maximum, which needs only one duration.
 pub(crate) fn percentile(count: u64, share: f64, nanos: u64) -> String {
     match count {
         0 => "none".into(),
@@ -56,7 +60,8 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         let links: Vec<String> = links.into_iter().map(link).collect();
         return format!("{kind} on connections {}", links.join(", "));
     }
-    // For programs, the role lists the candidates and the target those that were chosen.
+    // For programs, the role lists the candidates and the target those that were chosen: `db`, or an instance such
+    // as `db-2`. Naming the role too would repeat them.
     let is_candidate = |victim: &str| {
         fault.candidates().any(|candidate| {
             let number = victim

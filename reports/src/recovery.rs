@@ -67,7 +67,7 @@ pub struct FaultRecovery {
     pub system: String,
     /// The valid trials in which the fault was verified.
     pub trials: usize,
-    /// In nanoseconds, like the others.
+    /// The longest time in which no request succeeded. All times are in nanoseconds.
     pub answer_gap: Estimate,
     /// Until another node claimed to lead.
     pub time_to_new_leader: Option<Estimate>,
@@ -81,7 +81,7 @@ fn trials(arm: &Arm) -> impl Iterator<Item = &TrialReport> {
     arm.runs.iter().flat_map(|run| &run.report.trials)
 }
 
-/// `crash` for `crash#2`.
+/// The name of a fault without the number of its repetition: `crash` for `crash#2`.
 fn base_name(name: &str) -> &str {
     name.split('#').next().unwrap_or(name)
 }
@@ -108,13 +108,8 @@ impl FaultRecovery {
             .collect();
         // Keeps the trials that have this fault, and in which every repetition of it took effect.
         valid.retain(|trial| {
-            trial
-                .faults
-                .iter()
-                .filter(is_named)
-                .map(|fault| fault.effective.is_some())
-                .min()
-                == Some(true)
+            let mut repetitions = trial.faults.iter().filter(is_named).peekable();
+            repetitions.peek().is_some() && repetitions.all(|fault| fault.effective.is_some())
         });
 
         let times = |metric| {
@@ -229,10 +224,10 @@ impl RecoveryComparison {
 
         for (index, systems) in self.faults.chunk_by(|a, b| a.fault == b.fault).enumerate() {
             doc.section(Brief, format!("fault: {}", systems[0].fault), |doc| {
-                let rows = systems.iter().map(|one| {
-                    row![&one.system, one.trials.to_string()]
+                let rows = systems.iter().map(|recovery| {
+                    row![&recovery.system, recovery.trials.to_string()]
                         .into_iter()
-                        .chain(one.times().map(|time| cell(time, doc.shows(Full))))
+                        .chain(recovery.times().map(|time| cell(time, doc.shows(Full))))
                 });
                 doc.table(
                     Table::new(
@@ -294,7 +289,9 @@ fn cell(time: Option<&Estimate>, is_page: bool) -> Text {
             .map(|interval| format!("[{}, {}]", show(interval.low), show(interval.high))),
     );
     let missing = time.values.iter().filter(|value| value.is_none()).count();
-    details.extend((missing > 0).then(|| format!("(never in {missing})")));
+    if missing > 0 {
+        details.push(format!("(never in {missing})"));
+    }
     let (median, details) = (
         time.median.map_or_else(|| "not observed".to_owned(), show),
         details.join(" "),
@@ -320,10 +317,10 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
     let x = [8, 4].map(|ticks| Axis::span((longest / 1e9 * 1.05).max(0.001), ticks));
     let mut panels = Vec::new();
     for (index, (name, _)) in TIMES.into_iter().enumerate() {
-        let row = |one: &FaultRecovery| {
-            let time = one.times()[index]?;
+        let row = |recovery: &FaultRecovery| {
+            let time = recovery.times()[index]?;
             Some(Row {
-                name: one.system.clone(),
+                name: recovery.system.clone(),
                 interval: time
                     .interval
                     .map(|interval| (interval.low / 1e9, interval.high / 1e9)),

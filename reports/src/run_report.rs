@@ -254,7 +254,7 @@ impl Correctness {
         self.lost_or_corrupted() + self.overdue + self.unexpected + self.non_monotonic > 0
             || !self.violations.is_empty()
             || self.checkers.iter().any(|result| result.validity == Validity::Violated)
-            // Only a service has examples that are no violations.
+            // For a plug-in's system (`unmet` is none), every example is a violation. That is not so for a service.
             || self.unmet.is_none() && !self.examples.is_empty()
     }
 
@@ -354,7 +354,9 @@ pub struct Memory {
 pub(crate) const SIMULATED: &str = "sim";
 
 impl TrialReport {
-    /// Sorts trials with violations first, and then those with doubts.
+    /// A sort key that puts the worst trial first. Its elements say, in order: no data was lost or corrupted, there
+    /// is no violation, every checker could decide, every fault took effect and was healed, and the timings are
+    /// valid.
     pub(crate) fn soundness(&self) -> [bool; 5] {
         let lacks = |flaw: fn(&Correctness) -> bool| !self.correctness.as_ref().is_some_and(flaw);
         [
@@ -387,8 +389,8 @@ impl RunReport {
     /// The first of the trials that went worst.
     pub(crate) fn worst_trial(&self) -> Option<&TrialReport> {
         self.trials.iter().min_by_key(|trial| {
-            let mut own = self.claims.iter().filter(|claim| claim.trial == trial.number);
-            let has_failed = own.any(|claim| matches!(claim.state, ClaimState::Violated(_)));
+            let mut claims = self.claims.iter().filter(|claim| claim.trial == trial.number);
+            let has_failed = claims.any(|claim| matches!(claim.state, ClaimState::Violated(_)));
             let [is_safe, is_correct, rest @ ..] = trial.soundness();
             (is_safe, is_correct, !has_failed, rest)
         })

@@ -84,7 +84,9 @@ impl Sections for Service {
 /// The line on what the recovery times rest on; none without faults, and in older results.
 fn recovery(trial: &TrialReport) -> Option<Vec<Text>> {
     let coverage = &trial.summary.recovery;
-    coverage.first()?;
+    if coverage.is_empty() {
+        return None;
+    }
     let remedy = coverage.iter().find_map(|one| one.remedy.as_deref());
     let mut faults = trial.faults.iter().filter(|fault| fault.effective.is_some());
     let badge = if remedy.is_none() && faults.all(|fault| fault.recovered.is_some()) {
@@ -97,48 +99,61 @@ fn recovery(trial: &TrialReport) -> Option<Vec<Text>> {
     Some(row![badge, "recovery", details])
 }
 
+/// One kind of violation, and how often it was found.
+struct ViolationCount {
+    count: u64,
+    name: &'static str,
+    /// Whether it is listed even with a count of 0.
+    shows_zero: bool,
+    meaning: &'static str,
+}
+
 fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Text>>) {
     let table = |rows: Vec<Vec<Text>>| Table::new(["result", "check", "details"], rows).layout(Layout::Words);
     let failed = found.unmet.unwrap_or(0);
     let read_back = found.reads > 0;
     const UNMET: &str = "failed a check";
-    // Each kind of violation: its count, its name, whether it is listed even with a count of 0, and its meaning.
     let kinds = [
-        (
-            found.lost,
-            "lost",
-            read_back,
-            "acknowledged, but missing when read back",
-        ),
-        (
-            found.wrong,
-            "wrong",
-            read_back,
-            "another value, or one that was never written",
-        ),
-        (found.duplicated, "duplicated", read_back, "stored more than once"),
-        (
-            found.conflicting,
-            "conflicting",
-            false,
-            "results that contradict each other, such as a stale read",
-        ),
-        (
-            failed,
-            UNMET,
-            true,
-            "responses that did not pass a check; errors count only outside the faults",
-        ),
-        (
-            found.non_monotonic,
-            "not visible at once",
-            false,
-            "missing at first, which violates read-your-writes",
-        ),
+        ViolationCount {
+            count: found.lost,
+            name: "lost",
+            shows_zero: read_back,
+            meaning: "acknowledged, but missing when read back",
+        },
+        ViolationCount {
+            count: found.wrong,
+            name: "wrong",
+            shows_zero: read_back,
+            meaning: "another value, or one that was never written",
+        },
+        ViolationCount {
+            count: found.duplicated,
+            name: "duplicated",
+            shows_zero: read_back,
+            meaning: "stored more than once",
+        },
+        ViolationCount {
+            count: found.conflicting,
+            name: "conflicting",
+            shows_zero: false,
+            meaning: "results that contradict each other, such as a stale read",
+        },
+        ViolationCount {
+            count: failed,
+            name: UNMET,
+            shows_zero: true,
+            meaning: "responses that did not pass a check; errors count only outside the faults",
+        },
+        ViolationCount {
+            count: found.non_monotonic,
+            name: "not visible at once",
+            shows_zero: false,
+            meaning: "missing at first, which violates read-your-writes",
+        },
     ];
 
-    let counted = || kinds.iter().filter(|(count, _, always, _)| *always || *count > 0);
-    let violations: u64 = kinds.iter().map(|kind| kind.0).sum();
+    let counted = || kinds.iter().filter(|kind| kind.shows_zero || kind.count > 0);
+    let violations: u64 = kinds.iter().map(|kind| kind.count).sum();
     if found.checkers.is_empty() && !read_back && violations == 0 {
         doc.paragraph("Only the status of each response was checked: the experiment has no checks.");
         doc.table(table(Vec::from_iter(recovery)));
@@ -147,8 +162,8 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
 
     let late = (found.late > 0).then_some((found.late, "late"));
     // A response that fails a check is not among those that succeeded.
-    let of_successes = counted().filter(|kind| kind.1 != UNMET);
-    let counts = of_successes.map(|kind| (kind.0, kind.1)).chain(late);
+    let of_successes = counted().filter(|kind| kind.name != UNMET);
+    let counts = of_successes.map(|kind| (kind.count, kind.name)).chain(late);
     if doc.shows(Detail::Summary) || found.checkers.is_empty() {
         let line = found.summary(violations, "that succeeded", counts);
         doc.paragraph(line.then(format!("; {} {UNMET}", unit::count(failed))));
@@ -157,8 +172,8 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
     let mut rows: Vec<Vec<Text>> = found.checkers.iter().map(checker).chain(recovery).collect();
     if doc.shows(Detail::Full) {
         // Older results have no checkers, so they list the zeros too.
-        let shown = counted().filter(|kind| kind.0 > 0 || found.checkers.is_empty());
-        rows.extend(shown.map(|(count, name, _, meaning)| violation_row(name, *count, meaning)));
+        let shown = counted().filter(|kind| kind.count > 0 || found.checkers.is_empty());
+        rows.extend(shown.map(|kind| violation_row(kind.name, kind.count, kind.meaning)));
         rows.extend(late.map(|(count, name)| {
             let details = format!(
                 "{}: missing at first, but found by a later read",

@@ -71,6 +71,7 @@ pub fn median_interval(values: &[f64]) -> Option<Interval> {
 
 /// The shift of paired differences by Wilcoxon's signed ranks, one of a family of `family`; none without pairs.
 pub(crate) fn paired(differences: &[f64], family: usize) -> Option<Shift> {
+    // The Walsh averages: the mean of every two differences, including each difference with itself.
     let mut averages = Vec::with_capacity(differences.len() * (differences.len() + 1) / 2);
     for (index, one) in differences.iter().enumerate() {
         averages.extend(
@@ -93,7 +94,8 @@ pub(crate) fn unpaired(base: &[f64], other: &[f64], family: usize) -> Option<Shi
     shift(differences.collect(), outside)
 }
 
-/// Median and interval of all `differences`, of which `outside` at either end are cut off; no interval without one.
+/// The median of `differences`, and the interval that remains when `outside` values are cut off at each end. There
+/// is no interval if `outside` is none.
 fn shift(differences: Vec<f64>, outside: Option<usize>) -> Option<Shift> {
     let sorted = sorted(&differences);
     let estimate = median(&sorted)?;

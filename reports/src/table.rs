@@ -4,9 +4,9 @@ use serde::Serialize;
 use tally_base::Sanitizer;
 
 /// `text` on one line, with unprintable characters escaped, and cut at 600 characters; the files of the run have the rest.
-/// Of several lines, those after the first are dropped first, because a log ends with its error.
+/// A long text of several lines keeps its first and last lines, because a log ends with its error.
 pub fn sanitize(text: &str) -> String {
-    const MAX: usize = 600;
+    const MAX_CHARS: usize = 600;
     // Besides control characters, XML 1.0 forbids U+FFFE and U+FFFF (section 2.2).
     let rules = Sanitizer::replacing(&[
         ('\n', " "),
@@ -14,15 +14,14 @@ pub fn sanitize(text: &str) -> String {
         ('\u{fffe}', "\\u{fffe}"),
         ('\u{ffff}', "\\u{ffff}"),
     ])
-    .truncating(MAX, "\u{2026}");
-    let Some((first, mut rest)) = text
-        .trim_end()
-        .split_once('\n')
-        .filter(|_| text.chars().count() > MAX)
-    else {
+    .truncating(MAX_CHARS, "\u{2026}");
+    if text.chars().count() <= MAX_CHARS {
+        return rules.apply(text);
+    }
+    let Some((first, mut rest)) = text.trim_end().split_once('\n') else {
         return rules.apply(text);
     };
-    while rest.len() > MAX / 2
+    while rest.len() > MAX_CHARS / 2
         && let Some((_, later)) = rest.split_once('\n')
     {
         rest = later;

@@ -2,7 +2,7 @@
 
 /// `41.2 ms`, `911 ms`, `4.21 s`, `2 min 05 s`; three significant digits below 100 s.
 pub fn nanos(nanos: u64) -> String {
-    const LADDER: [(f64, &str); 4] = [(1.0, "ns"), (1e3, "\u{b5}s"), (1e6, "ms"), (1e9, "s")];
+    const UNITS: [(f64, &str); 4] = [(1.0, "ns"), (1e3, "\u{b5}s"), (1e6, "ms"), (1e9, "s")];
     if nanos == 0 {
         return "0 s".into();
     }
@@ -14,11 +14,12 @@ pub fn nanos(nanos: u64) -> String {
             _ => format!("{} h {:02} min", seconds / 3_600, seconds % 3_600 / 60),
         };
     }
-    let (unit, name) = LADDER
+    // A value that rounds up to 1,000 takes the next unit: 999.6 ms is `1 s`.
+    let (unit, name) = UNITS
         .into_iter()
         .rev()
         .find(|(unit, _)| nanos as f64 >= unit * 0.9995)
-        .unwrap_or(LADDER[0]);
+        .unwrap_or(UNITS[0]);
     format!("{} {name}", digits(nanos as f64 / unit))
 }
 

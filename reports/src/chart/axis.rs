@@ -191,7 +191,7 @@ impl Axis {
 
     /// A logarithmic axis of ratios that holds all of `values`, centred on 1; with fewer labels if `narrow`.
     pub fn factors(values: impl IntoIterator<Item = f64>, narrow: bool) -> Self {
-        const NAMED: [(f64, &str); 8] = [
+        const LABELLED_FACTORS: [(f64, &str); 8] = [
             (1.1, "10 %"),
             (1.5, "1.5x"),
             (2.0, "2x"),
@@ -206,7 +206,9 @@ impl Axis {
             .into_iter()
             .filter(|value| *value > 0.0 && value.is_finite());
         let max_factor = finite.fold(1.15f64, |most, value| most.max(value).max(1.0 / value)) * 1.02;
-        let inside = NAMED.into_iter().filter(|(factor, _)| *factor <= max_factor);
+        let inside = LABELLED_FACTORS
+            .into_iter()
+            .filter(|(factor, _)| *factor <= max_factor);
         let named: Vec<(f64, &str)> = inside
             .filter(|(factor, _)| has_room(*factor, max_factor, narrow))
             .collect();
@@ -302,10 +304,11 @@ fn elapsed(seconds: f64) -> String {
 /// narrow axis, and a long axis keeps only the powers of ten.
 fn has_room(factor: f64, max_factor: f64, narrow: bool) -> bool {
     let share = factor.ln() / max_factor.ln();
-    let decade = factor >= 10.0 && (factor.log10() - factor.log10().round()).abs() < 1e-9;
-    share >= if narrow { 0.3 } else { 0.12 }
-        && (max_factor < 15.0 || decade)
-        && !(narrow && factor == 1.5 && max_factor > 1.9)
+    let is_power_of_ten = factor >= 10.0 && (factor.log10() - factor.log10().round()).abs() < 1e-9;
+    let min_share = if narrow { 0.3 } else { 0.12 };
+    let is_short_axis = max_factor < 15.0;
+    let crowds_2x_label = narrow && factor == 1.5 && max_factor > 1.9;
+    share >= min_share && (is_short_axis || is_power_of_ten) && !crowds_2x_label
 }
 
 /// For plotters an axis is a range of places that names its ticks itself.

@@ -20,7 +20,7 @@ const VIOLATION: Style = Style::Bound;
 /// The most lanes of nodes, and of links.
 const MAX_LANES: usize = 32;
 /// Time is rounded to this many steps, which keeps the shortest bar visible and bounds the size of the drawing.
-const STEPS: f64 = 400.0;
+const TIME_STEPS: f64 = 400.0;
 
 /// Collects lanes, and a legend of what they contain.
 struct Lanes {
@@ -46,7 +46,7 @@ impl Lanes {
         if !meaning.is_empty() {
             self.periods.push((from, to, format!("{lane}: {meaning}")));
         }
-        let (step, last) = (self.end / STEPS, self.rows.len() - 1);
+        let (step, last) = (self.end / TIME_STEPS, self.rows.len() - 1);
         let bars = &mut self.rows[last].bars;
         // A bar is `(from, to, style)`. If the new one touches the latest bar of its style, that bar is extended instead.
         match bars
@@ -104,10 +104,11 @@ impl Lanes {
         }
         for violation in &found.violations {
             let steps = &violation.evidence;
-            let is_marked = !found.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
+            let is_marked_as_loss =
+                !found.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
             let step = steps
                 .iter()
-                .find(|step| Some(step.op) == violation.request && !is_marked);
+                .find(|step| Some(step.op) == violation.request && !is_marked_as_loss);
             if let Some((step, at)) = step.and_then(|step| Some((step, step.done.or(step.sent)?))) {
                 let node = step.model.as_ref().and_then(|model| model.node.as_deref());
                 self.mark(node, [at; 2], "the first violations");
@@ -130,6 +131,7 @@ impl Lanes {
         {
             self.period(node, period, UNREACHABLE, "not responding");
         }
+        // Later bars cover earlier ones, so the leader's role is added last.
         let (leaders, others): (Vec<_>, Vec<_>) = cluster
             .roles
             .chunk_by(|a, b| a.seen.role == b.seen.role)
@@ -199,7 +201,9 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
                 let arrow = if is_mutual { '\u{2194}' } else { '\u{2192}' };
                 // Within one program, the second node needs only its number; a narrow window has no room for more.
                 let sibling = link.to.rsplit_once('-').filter(|(program, _)| {
-                    link.from.rsplit_once('-').is_some_and(|(own, _)| own == *program)
+                    link.from
+                        .rsplit_once('-')
+                        .is_some_and(|(from_program, _)| from_program == *program)
                 });
                 let to = sibling.map_or(&link.to[..], |(_, number)| number);
                 lanes
@@ -213,9 +217,9 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
 }
 
 pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error> {
-    let single = ClusterSummary::default();
+    let no_cluster = ClusterSummary::default();
     let faults = &trial.faults[..];
-    let cluster = trial.summary.cluster.as_ref().unwrap_or(&single);
+    let cluster = trial.summary.cluster.as_ref().unwrap_or(&no_cluster);
     let mut lanes = Lanes {
         end: time.end,
         rows: Vec::new(),

@@ -26,6 +26,7 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
         return Ok(None);
     };
     let time = |share, nanos| phrase::percentile(whole.count, share, nanos);
+    // The share only decides whether there are enough requests. The maximum needs just one, hence 0.
     let [p50, p99, max] = [time(0.5, whole.p50), time(0.99, whole.p99), time(0.0, whole.max)];
     let description = format!("The tail is on the right. p50: {p50}, p99: {p99}, max: {max}.");
     chart("Latency by percentile", description, &curves, None).map(Some)

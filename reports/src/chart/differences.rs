@@ -9,9 +9,10 @@ use crate::table::Table;
 pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     let is_shown = |metric: &&MetricResult| metric.relative && metric.differences.iter().any(Option::is_some);
     let metrics: Vec<&MetricResult> = comparison.numbers.iter().filter(is_shown).collect();
-    let ends = |found: &Difference| {
-        let interval = found.interval.map(|interval| [interval.low, interval.high]);
-        let all = std::iter::once(found.estimate).chain(interval.into_iter().flatten());
+    // A difference is stored as a relative change (0.06), and the axis shows factors (1.06).
+    let ends = |difference: &Difference| {
+        let interval = difference.interval.map(|interval| [interval.low, interval.high]);
+        let all = std::iter::once(difference.estimate).chain(interval.into_iter().flatten());
         all.map(|ratio| 1.0 + ratio).collect::<Vec<f64>>()
     };
 
@@ -26,7 +27,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     let x = [false, true].map(|narrow| Axis::factors(factors.iter().copied(), narrow));
     let panel = |metric: &&MetricResult| {
         Rows {
-            rows: &differing(&comparison.arms, metric),
+            rows: &difference_rows(&comparison.arms, metric),
             x: [&x[0], &x[1]],
             shaded: Some((1.0 - NOISE, 1.0 + NOISE)),
             upright: Some(1.0),
@@ -46,13 +47,13 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
             .arms
             .iter()
             .zip(&metric.differences)
-            .filter_map(|(arm, found)| {
-                let found = found.as_ref()?;
+            .filter_map(|(arm, difference)| {
+                let difference = difference.as_ref()?;
                 Some([
                     metric.name.clone(),
                     arm.label.clone(),
-                    metric.show_difference(found),
-                    found.trials.to_string(),
+                    metric.show_difference(difference),
+                    difference.trials.to_string(),
                 ])
             })
     });
@@ -68,15 +69,15 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
 }
 
 /// One row for each arm that has a difference from the first.
-fn differing(arms: &[ArmResult], metric: &MetricResult) -> Vec<Row> {
-    let row = |(arm, found): (&ArmResult, &Option<Difference>)| {
-        let found = found.as_ref()?;
+fn difference_rows(arms: &[ArmResult], metric: &MetricResult) -> Vec<Row> {
+    let row = |(arm, difference): (&ArmResult, &Option<Difference>)| {
+        let difference = difference.as_ref()?;
         Some(Row {
             name: arm.label.clone(),
-            interval: found
+            interval: difference
                 .interval
                 .map(|interval| (1.0 + interval.low, 1.0 + interval.high)),
-            dots: vec![(1.0 + found.estimate, Style::series(0))],
+            dots: vec![(1.0 + difference.estimate, Style::series(0))],
             bars: Vec::new(),
         })
     };

@@ -13,6 +13,7 @@ pub(crate) struct Band {
     pub(crate) label: String,
     /// Its name.
     name: String,
+    /// The fill pattern; see [`Style::Band`].
     pattern: u8,
     /// When it was requested.
     pub(crate) requested: f64,

@@ -1,4 +1,6 @@
 //! The chart that opens a comparison: load, ready workers and latency of all arms on one time axis.
+//!
+//! An arm is one of the configurations that are compared.
 
 use super::arms::{longest_trial, median_over_time, median_per_second, tail, timeline};
 use super::{Arrangement, Axis, Chart, Error, LegendEntry, Line, Point, Style, values};
@@ -8,13 +10,13 @@ use crate::statistics::median;
 use crate::table::Table;
 use crate::unit;
 
-/// Most arms: there are no more line styles.
+/// The most arms that are drawn, which is the number of line styles.
 const MAX_ARMS: usize = 7;
 /// Rows of the table behind the chart.
 const ROWS: usize = 20;
 
 /// One panel, before it is drawn.
-struct Series {
+struct PanelData {
     label: String,
     y: Axis,
     /// One for each arm, or one for all.
@@ -35,7 +37,7 @@ pub(crate) fn overview(
         Line::stepped(style, median_over_time(trials, end, ready))
     });
     if let Some(most) = values(&lines).reduce(f64::max) {
-        series.push(Series {
+        series.push(PanelData {
             label: "ready workers".into(),
             y: Axis::counts(most + 0.5),
             lines,
@@ -47,7 +49,7 @@ pub(crate) fn overview(
     let lines = per_arm(arms, |style, trials| {
         Line::straight(style, median_per_second(trials, value_of))
     });
-    series.push(Series {
+    series.push(PanelData {
         label: format!("latency, {name} of each second"),
         y: Axis::durations(values(&lines)),
         lines,
@@ -56,11 +58,11 @@ pub(crate) fn overview(
 
     let width = series
         .iter()
-        .map(|one_series| one_series.y.label_width())
+        .map(|panel| panel.y.label_width())
         .max()
         .unwrap_or(0);
-    for one_series in &mut series {
-        one_series.y.pad_labels(width);
+    for panel in &mut series {
+        panel.y.pad_labels(width);
     }
 
     let mut time = timeline(arms.iter().find(|arm| !arm.trials.is_empty()), end);
@@ -78,15 +80,9 @@ pub(crate) fn overview(
 
     // Pixels in a wide and in a narrow window, for load, ready workers (if known) and latency.
     let heights = [[90, 80], [130, 110], [170, 140]];
-    let panels = series.iter().enumerate().map(|(index, one_series)| {
+    let panels = series.iter().enumerate().map(|(index, panel)| {
         let height = if index + 1 == series.len() { 2 } else { index };
-        time.panel(
-            &one_series.label,
-            heights[height],
-            &one_series.y,
-            &one_series.lines,
-            &[],
-        )
+        time.panel(&panel.label, heights[height], &panel.y, &panel.lines, &[])
     });
     let mut description = "Medians over the trials; latency is on a logarithmic scale.".to_owned();
     if all.len() > MAX_ARMS {
@@ -112,7 +108,7 @@ fn per_arm(arms: &[ArmTrials<'_>], line: impl Fn(Style, &[ComparedTrial<'_>]) ->
 }
 
 /// Arms of an open workload get the same requests, so one line stands for all. Under a closed one each arm has its own rate.
-fn load(arms: &[ArmTrials<'_>]) -> Series {
+fn load(arms: &[ArmTrials<'_>]) -> PanelData {
     let mut lines = per_arm(arms, |style, trials| {
         let seconds = trials.iter().map(|entry| &entry.trial.summary.seconds);
         let last = seconds
@@ -138,7 +134,7 @@ fn load(arms: &[ArmTrials<'_>]) -> Series {
             line.name = "all arms".into();
         }
     }
-    Series {
+    PanelData {
         label: if is_shared {
             "load, requests/s (the same for all arms)"
         } else {
@@ -152,11 +148,12 @@ fn load(arms: &[ArmTrials<'_>]) -> Series {
 }
 
 /// One column for each line, with its highest value in each interval.
-fn table(arms: &[ArmTrials<'_>], series: &[Series], end: f64, step: usize) -> Table {
+fn table(arms: &[ArmTrials<'_>], series: &[PanelData], end: f64, step: usize) -> Table {
     let mut head = vec!["from".to_owned()];
-    for one_series in series {
-        let name = one_series.label.split(',').next().unwrap_or_default();
-        if one_series.lines.len() == arms.len() {
+    for panel in series {
+        // A column heading has room only for the label up to its first comma.
+        let name = panel.label.split(',').next().unwrap_or_default();
+        if panel.lines.len() == arms.len() {
             head.extend(arms.iter().map(|arm| format!("{name}: {}", arm.arm.label)));
         } else {
             head.push(name.to_owned());
@@ -165,11 +162,10 @@ fn table(arms: &[ArmTrials<'_>], series: &[Series], end: f64, step: usize) -> Ta
     let row = |from: usize| {
         let within = |point: &&Point| (from as f64..(from + step) as f64).contains(&point.0);
         let mut cells = vec![format!("{from} s")];
-        for one_series in series {
-            cells.extend(one_series.lines.iter().map(|line| {
+        for panel in series {
+            cells.extend(panel.lines.iter().map(|line| {
                 let seen = line.points.iter().filter(within).filter_map(|point| point.1);
-                seen.reduce(f64::max)
-                    .map_or_else(|| "-".to_owned(), one_series.show)
+                seen.reduce(f64::max).map_or_else(|| "-".to_owned(), panel.show)
             }));
         }
         cells

@@ -33,7 +33,7 @@ pub enum Style {
 }
 
 /// Red and green of all placeholder colours; the blue part is the number of the class.
-const STAND_IN: (u8, u8) = (1, 2);
+const PLACEHOLDER_RED_GREEN: (u8, u8) = (1, 2);
 
 impl Style {
     const ALL: [Self; 19] = [
@@ -64,7 +64,7 @@ impl Style {
 
     /// The colour that plotters is given in its place.
     pub(crate) fn color(self) -> RGBColor {
-        RGBColor(STAND_IN.0, STAND_IN.1, self.index())
+        RGBColor(PLACEHOLDER_RED_GREEN.0, PLACEHOLDER_RED_GREEN.1, self.index())
     }
 
     /// `s-l0`: stroke of series 0; `f-b1`: fill of band 1.
@@ -91,7 +91,8 @@ impl Style {
     }
 }
 
-/// The content of an SVG document by plotters with classes in place of colours, and without what the page says anyway.
+/// Takes the content of the `<svg>` element that plotters wrote, replaces the placeholder colours with CSS classes,
+/// and removes redundant attributes and line breaks.
 pub(crate) fn with_classes(svg: &str) -> String {
     let inner = svg.find('>').map_or(svg, |end| &svg[end + 1..]);
     let inner = inner.trim().strip_suffix("</svg>").unwrap_or(inner);
@@ -106,8 +107,8 @@ pub(crate) fn with_classes(svg: &str) -> String {
         let _ = write!(
             color,
             "#{:02X}{:02X}{:02X}",
-            STAND_IN.0,
-            STAND_IN.1,
+            PLACEHOLDER_RED_GREEN.0,
+            PLACEHOLDER_RED_GREEN.1,
             style.index()
         );
         for (attribute, kind) in [("stroke", "s"), ("fill", "f")] {

@@ -115,6 +115,7 @@ fn chart(
         let divisor = if scale == Scale::Bytes { 1_048_576.0 } else { 1.0 };
         (
             second as f64 + 0.5,
+            // A latency of 0 means that no request succeeded, which is drawn as a gap.
             (*value > 0 || scale != Scale::Nanoseconds).then_some(*value as f64 / divisor),
         )
     };

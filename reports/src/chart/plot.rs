@@ -62,7 +62,9 @@ pub(crate) struct Plot<'a> {
     pub(crate) size: Size,
     pub(crate) x: &'a Axis,
     pub(crate) y: &'a Axis,
+    /// Ranges of the x axis that are shaded, such as warm-up and drain.
     pub(crate) outside: &'a [(f64, f64)],
+    /// The periods of faults.
     pub(crate) bands: &'a [Band],
     pub(crate) lines: &'a [Line],
     pub(crate) marks: &'a [Mark],
@@ -129,6 +131,7 @@ impl<'a> Plot<'a> {
             height: self.size.height,
             body: with_classes(&svg),
             edges: [edges.start, edges.end],
+            // The pointer's values are stored once per panel, with its narrow drawing.
             readout: self
                 .size
                 .is_narrow()
@@ -167,13 +170,13 @@ impl<'a> Plot<'a> {
             let (from, to) = band.active?;
             filled(band.style(), from, to)
         }))?;
-        let upright = |style: Style, at: f64| {
+        let vertical_line = |style: Style, at: f64| {
             let at = self.x.place(at)?;
             Some(PathElement::new([(at, bottom), (at, top)], stroke(style)))
         };
         chart.draw_series(self.bands.iter().flat_map(|band| {
-            let requested = upright(Style::Requested, band.requested);
-            let edges = band.edges.iter().filter_map(|at| upright(Style::Edge, *at));
+            let requested = vertical_line(Style::Requested, band.requested);
+            let edges = band.edges.iter().filter_map(|at| vertical_line(Style::Edge, *at));
             requested.into_iter().chain(edges).collect::<Vec<_>>()
         }))?;
         Ok(())
@@ -183,21 +186,23 @@ impl<'a> Plot<'a> {
         let points = thin(&line.points, self.size.groups());
         let points = if line.steps { stairs(&points) } else { points };
         let placed = |point: &Point| Some((self.x.place(point.0)?, self.y.place(point.1?)?));
-        let runs: Vec<Vec<(f64, f64)>> = points
+        let segments: Vec<Vec<(f64, f64)>> = points
             .split(|point| placed(point).is_none())
-            .map(|run| run.iter().filter_map(placed).collect())
+            .map(|segment| segment.iter().filter_map(placed).collect())
             .collect();
         // A point between two gaps has no length, so it would not be seen as a line.
-        let lone = |run: &&Vec<(f64, f64)>| run.len() == 1;
+        let lone = |segment: &&Vec<(f64, f64)>| segment.len() == 1;
         chart.draw_series(
-            runs.iter()
+            segments
+                .iter()
                 .filter(lone)
-                .map(|run| Circle::new(run[0], 2, line.style.color().filled())),
+                .map(|segment| Circle::new(segment[0], 2, line.style.color().filled())),
         )?;
         chart.draw_series(
-            runs.iter()
-                .filter(|run| run.len() > 1)
-                .map(|run| PathElement::new(run.clone(), stroke(line.style))),
+            segments
+                .iter()
+                .filter(|segment| segment.len() > 1)
+                .map(|segment| PathElement::new(segment.clone(), stroke(line.style))),
         )?;
         Ok(())
     }

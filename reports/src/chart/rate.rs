@@ -97,11 +97,13 @@ pub(crate) fn rate_curve(dots: &[(f64, [Option<f64>; 3])], failed: Option<f64>) 
     ))
 }
 
+/// Draws `lines` and `dots`, each a rate with its latencies. The ranges of rates in `outside` are shaded.
 fn panel<const N: usize>(
     dots: &[(f64, [Option<f64>; N])],
     mut lines: Vec<Line>,
     outside: &[(f64, f64)],
 ) -> Result<Panel, Error> {
+    // A line with a single point is drawn as a dot.
     for (rate, times) in dots {
         lines.extend(
             times

@@ -9,7 +9,7 @@ use super::palette::Style;
 /// The most stops on a time axis, which bounds the size of a page.
 const MAX_STOPS: f64 = 240.0;
 
-/// Something that lasted from one second to another, such as a fault.
+/// The start and end in seconds, and the label, of something that lasted, such as a fault.
 pub(super) type Period = (f64, f64, String);
 
 /// The values of a plot at the *stops* where the pointer can rest. Each list has an item per stop, separated by `|`, and holds
@@ -57,14 +57,15 @@ impl Readout {
             if known.is_none() {
                 merged.push((line, vec![None; stops.len()]));
             }
-            collect(line, x, &stops, &mut merged[index].1);
+            widen_extremes(line, x, &stops, &mut merged[index].1);
         }
 
         let series = merged.into_iter().map(|(line, extremes)| Series {
             name: line.name.clone(),
             class: line.style.class(""),
             values: joined(&extremes, |at| {
-                at.map(|(low, high)| range(y, low, high)).unwrap_or_default()
+                at.map(|(low, high)| format_range(y, low, high))
+                    .unwrap_or_default()
             }),
         });
         let covered = if step > 1.0 { step } else { 0.0 };
@@ -72,7 +73,7 @@ impl Readout {
             places: joined(&stops, |at| {
                 format!("{:.3}", x.fraction(at + step / 2.0).unwrap_or(0.0))
             }),
-            labels: joined(&stops, |at| range(x, at, at + covered)),
+            labels: joined(&stops, |at| format_range(x, at, at + covered)),
             step,
             series: series.collect(),
             ..Self::default()
@@ -99,12 +100,15 @@ fn stops(x: &Axis, lines: &[&Line]) -> (Vec<f64>, f64) {
 }
 
 /// Widens the extremes of each stop by the values that `line` has there.
-fn collect(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes]) {
+fn widen_extremes(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes]) {
     for (index, &(at, value)) in line.points.iter().enumerate() {
-        // A point at the very end of time only closes the last step.
-        let Some(value) = value.filter(|_| !x.is_time() || at < x.to) else {
+        let Some(value) = value else {
             continue;
         };
+        // A point at the very end of time only closes the last step.
+        if x.is_time() && at >= x.to {
+            continue;
+        }
         let first_stop = stops.partition_point(|stop| *stop <= at).saturating_sub(1);
         // The value of a stepped line also applies to every stop before its next point.
         let next: Option<&Point> = if line.steps {
@@ -125,7 +129,7 @@ fn collect(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes]) {
     }
 }
 
-fn range(axis: &Axis, low: f64, high: f64) -> String {
+fn format_range(axis: &Axis, low: f64, high: f64) -> String {
     let [low, high] = [low, high].map(axis.show);
     if low == high {
         low

@@ -15,7 +15,8 @@ const REQUESTS: Style = Style::Series(5);
 const SUCCEEDED: Style = Style::Series(2);
 const ERRORS: Style = Style::Series(1);
 const MEDIAN: Style = Style::Series(4);
-const EXPECTED: [Style; ExpectedLatency::MAX] = [Style::Series(0), Style::Series(6), Style::Series(3)];
+const EXPECTED_LATENCY_STYLES: [Style; ExpectedLatency::MAX] =
+    [Style::Series(0), Style::Series(6), Style::Series(3)];
 
 /// One panel, before it is drawn.
 struct Strip {
@@ -78,6 +79,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
             &strip.lines,
             &strip.marks,
         )?;
+        // Only the first panel gets the periods, so the page stores them once.
         panels.push(panel.annotated(time.started, std::mem::take(&mut periods)));
 
         legend.extend(
@@ -146,7 +148,8 @@ fn load(seconds: &[Second]) -> Strip {
 fn latency(trial: &TrialReport) -> Strip {
     let seconds = &trial.summary.seconds;
     let mut lines = vec![durations(MEDIAN, "p50", seconds.iter().map(|second| second.p50))];
-    for (expected, style) in trial.expected_latency.iter().zip(EXPECTED) {
+    for (expected, style) in trial.expected_latency.iter().zip(EXPECTED_LATENCY_STYLES) {
+        // An expectation on p50 replaces the default p50 line.
         lines.retain(|line| line.name != expected.name);
         lines.push(durations(
             style,
@@ -157,9 +160,17 @@ fn latency(trial: &TrialReport) -> Strip {
     }
     if trial.expected_latency.is_empty() {
         lines.push(if supports_p99(seconds) {
-            durations(EXPECTED[0], "p99", seconds.iter().map(|second| second.p99))
+            durations(
+                EXPECTED_LATENCY_STYLES[0],
+                "p99",
+                seconds.iter().map(|second| second.p99),
+            )
         } else {
-            durations(EXPECTED[0], "max", seconds.iter().map(|second| second.max))
+            durations(
+                EXPECTED_LATENCY_STYLES[0],
+                "max",
+                seconds.iter().map(|second| second.max),
+            )
         });
     }
 

@@ -13,8 +13,8 @@ use crate::table::sanitize;
 /// The most operations in a picture.
 const MAX_STEPS: usize = 20;
 /// A generous width of a character, and the height of a line, in pixels.
-const CHAR: i32 = 7;
-const LINE: i32 = 17;
+const CHAR_WIDTH: i32 = 7;
+const LINE_HEIGHT: i32 = 17;
 
 /// What the times of operations are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
@@ -35,7 +35,7 @@ impl Clock {
     }
 }
 
-/// None for a single request, or for too many.
+/// Draws a violation; none if its evidence is a single plain request, or has more than [`MAX_STEPS`] operations.
 pub(crate) fn violation(
     violation: &Violation,
     faults: &[FaultRecord],
@@ -52,13 +52,13 @@ pub(crate) fn violation(
 }
 
 /// As in the sentence of the violation: `T12`, `#12`.
-fn number(step: &Step) -> String {
+fn operation_label(step: &Step) -> String {
     format!("{}{}", if step.action == "txn" { 'T' } else { '#' }, step.op)
 }
 
 /// Breaks `text` at spaces into lines of at most `width` pixels. A longer word is cut.
 fn wrap(text: &str, width: i32) -> Vec<String> {
-    let (columns, mut lines) = ((width / CHAR) as usize, Vec::<String>::new());
+    let (columns, mut lines) = ((width / CHAR_WIDTH) as usize, Vec::<String>::new());
     for word in text.split_whitespace() {
         let length = word.chars().count();
         match lines.last_mut() {

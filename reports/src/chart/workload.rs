@@ -6,13 +6,16 @@ use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_ro
 use crate::table::{Table, named_row};
 use crate::unit;
 
+/// Indices into a size, which is `[desired, current, ready]`.
+const DESIRED: usize = 0;
+const READY: usize = 2;
+
 /// None if the pods were never counted.
 pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<Chart>, Error> {
     let Some(last) = summary.sizes.last() else {
         return Ok(None);
     };
 
-    // Each size is `[desired, current, ready]`.
     let line = |style, size_index: usize| {
         let sizes = summary.sizes.iter();
         let points = sizes.map(|(at, size)| {
@@ -25,7 +28,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
         let end = (time.end, Some(f64::from(last.1[size_index])));
         Line::stepped(style, points.chain([end]).collect())
     };
-    let mut lines = vec![line(Style::Series(0), 2), line(Style::Series(1), 0)];
+    let mut lines = vec![line(Style::Series(0), READY), line(Style::Series(1), DESIRED)];
     let mut legend = vec![
         LegendEntry::line(Style::Series(0), "ready"),
         LegendEntry::line(Style::Series(1), "desired"),

@@ -1,4 +1,8 @@
 //! Which settings must be equal in a comparison, which may differ, and which did.
+//!
+//! Comparing configurations (arms) is unfair if, for example, their faults differ. Each run's `resolved.json` is
+//! flattened into paths and values, such as `phases.drain` and `9 s`. It is walked as plain JSON so that every
+//! setting is compared, including those of plug-ins and of other releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,63 +42,63 @@ pub fn check_comparable(
     arms: &[(&str, Vec<&Value>)],
     plugins: Plugins<'_>,
 ) -> Result<Vec<Differing>, NotComparable> {
-    let leaves = |settings: &&Value| normalized(settings, None, plugins);
+    let leaves = |settings: &&Value| normalized_leaves(settings, None, plugins);
     let per_arm = arms
         .iter()
-        .map(|(label, runs)| (*label, gathered(runs.iter().map(leaves))));
-    check(per_arm, plugins)
+        .map(|(label, runs)| (*label, group_by_path(runs.iter().map(leaves))));
+    allowed_differences(per_arm, plugins)
 }
 
-/// The same for stored runs.
+/// Like [`check_comparable`], for stored runs.
 pub(super) fn settings(arms: &[Arm], plugins: Plugins<'_>) -> Result<Vec<Differing>, NotComparable> {
     let per_arm = arms.iter().map(|arm| {
         let runs = arm
             .runs
             .iter()
-            .map(|run| normalized(&run.settings, Some(arm), plugins));
-        (arm.label.as_str(), gathered(runs))
+            .map(|run| normalized_leaves(&run.settings, Some(arm), plugins));
+        (arm.label.as_str(), group_by_path(runs))
     });
-    check(per_arm, plugins)
+    allowed_differences(per_arm, plugins)
 }
 
-fn normalized(settings: &Value, arm: Option<&Arm>, plugins: Plugins<'_>) -> Vec<(String, String)> {
+fn normalized_leaves(settings: &Value, arm: Option<&Arm>, plugins: Plugins<'_>) -> Vec<(String, String)> {
     let mut settings = settings.clone();
     for plugin in plugins {
         plugin.normalize_settings(&mut settings, arm);
     }
-    flat(&settings)
+    flatten(&settings)
 }
 
 /// Every value that the runs of an arm have, by path.
-type Gathered = BTreeMap<String, BTreeSet<String>>;
+type ValuesByPath = BTreeMap<String, BTreeSet<String>>;
 
-fn check<'a>(
-    arms: impl Iterator<Item = (&'a str, Gathered)>,
+fn allowed_differences<'a>(
+    arms: impl Iterator<Item = (&'a str, ValuesByPath)>,
     plugins: Plugins<'_>,
 ) -> Result<Vec<Differing>, NotComparable> {
-    let (labels, per_arm): (Vec<&str>, Vec<Gathered>) = arms.unzip();
-    let paths = |own: &[&'static str], of: fn(&Subject) -> &'static [&'static str]| -> Vec<&str> {
+    let (labels, per_arm): (Vec<&str>, Vec<ValuesByPath>) = arms.unzip();
+    let paths = |built_in: &[&'static str], of: fn(&Subject) -> &'static [&'static str]| -> Vec<&str> {
         let added = plugins.iter().flat_map(|plugin| of(plugin.subject()));
-        own.iter().chain(added).copied().collect()
+        built_in.iter().chain(added).copied().collect()
     };
     let shared = paths(&MUST_BE_EQUAL, |subject| subject.shared_settings);
     let varying = paths(&[], |subject| subject.varying_settings);
     let ignored = paths(&IGNORED, |subject| subject.ignored_settings);
     let (mut differing, mut problems) = (Vec::new(), Vec::new());
-    for one in differences(&per_arm) {
+    for setting in differences(&per_arm) {
         // Arms may differ in the role that a fault hits: that compares the cost of losing a leader with that of losing a worker.
-        let is_victim = one
+        let is_fault_role = setting
             .name
             .strip_prefix("faults.")
             .is_some_and(|rest| rest.split('.').skip(1).eq(["role"]));
-        if is_under(&one.name, &shared) && !is_under(&one.name, &varying) && !is_victim {
-            let named = labels.iter().zip(&one.values);
+        if is_under(&setting.name, &shared) && !is_under(&setting.name, &varying) && !is_fault_role {
+            let named = labels.iter().zip(&setting.values);
             let values: Vec<String> = named
                 .map(|(label, value)| format!("{value} on {label}"))
                 .collect();
-            problems.push(format!("`{}` differs: {}", one.name, values.join(", ")));
-        } else if !is_under(&one.name, &ignored) {
-            differing.push(one);
+            problems.push(format!("`{}` differs: {}", setting.name, values.join(", ")));
+        } else if !is_under(&setting.name, &ignored) {
+            differing.push(setting);
         }
     }
     if problems.is_empty() {
@@ -107,7 +111,7 @@ fn check<'a>(
 /// The differences between the environments of the arms.
 pub(super) fn environment(arms: &[Arm]) -> Vec<Differing> {
     let facts = |run: &ComparedRun| {
-        let mut facts = flat(&serde_json::to_value(&run.environment).unwrap_or_default());
+        let mut facts = flatten(&serde_json::to_value(&run.environment).unwrap_or_default());
         // The load average differs between any two runs.
         facts.retain(|(name, _)| !name.starts_with("load_") && name != "schema_version");
         facts.push(("target".to_owned(), run.target.clone()));
@@ -115,11 +119,12 @@ pub(super) fn environment(arms: &[Arm]) -> Vec<Differing> {
     };
     let per_arm: Vec<_> = arms
         .iter()
-        .map(|arm| gathered(arm.runs.iter().map(facts)))
+        .map(|arm| group_by_path(arm.runs.iter().map(facts)))
         .collect();
     differences(&per_arm)
 }
 
+/// Whether the path `name` is one of `prefixes`, or lies below one.
 fn is_under(name: &str, prefixes: &[&str]) -> bool {
     let below = |prefix: &&str| {
         name.strip_prefix(*prefix)
@@ -128,18 +133,18 @@ fn is_under(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(below)
 }
 
-fn gathered(all: impl Iterator<Item = Vec<(String, String)>>) -> Gathered {
-    let mut gathered = Gathered::new();
+fn group_by_path(all: impl Iterator<Item = Vec<(String, String)>>) -> ValuesByPath {
+    let mut gathered = ValuesByPath::new();
     for (name, value) in all.flatten() {
         gathered.entry(name).or_default().insert(value);
     }
     gathered
 }
 
-fn differences(per_arm: &[Gathered]) -> Vec<Differing> {
+fn differences(per_arm: &[ValuesByPath]) -> Vec<Differing> {
     let names: BTreeSet<&String> = per_arm.iter().flat_map(BTreeMap::keys).collect();
     let row = |name: &String| {
-        let value = |arm: &Gathered| match arm.get(name) {
+        let value = |arm: &ValuesByPath| match arm.get(name) {
             Some(values) => values.iter().cloned().collect::<Vec<_>>().join(" / "),
             None => "none".to_owned(),
         };
@@ -158,13 +163,15 @@ fn differences(per_arm: &[Gathered]) -> Vec<Differing> {
 }
 
 /// Every leaf with its path; durations as one leaf, in the form in which they are read.
-fn flat(value: &Value) -> Vec<(String, String)> {
+fn flatten(value: &Value) -> Vec<(String, String)> {
     let mut leaves = Vec::new();
-    walk(value, String::new(), &mut leaves);
+    collect_leaves(value, String::new(), &mut leaves);
     leaves
 }
 
-fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
+/// Adds the leaves of `value` under the paths that users know from experiment files: programs, environment variables
+/// and headers go by name, not by index.
+fn collect_leaves(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
     let below = |key: &str| {
         if path.is_empty() {
             key.to_owned()
@@ -175,7 +182,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
 
     match value {
         Value::Object(fields) => {
-            if let Some(nanos) = duration(value) {
+            if let Some(nanos) = duration_nanos(value) {
                 leaves.push((path, crate::unit::nanos(nanos)));
                 return;
             }
@@ -186,7 +193,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
                 } else {
                     key
                 };
-                walk(value, below(key), leaves);
+                collect_leaves(value, below(key), leaves);
             }
         }
         Value::Array(programs) if path == "target.programs" => {
@@ -195,17 +202,17 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
                     Some("service") | None => "target".to_owned(),
                     Some(name) => format!("program.{name}"),
                 };
-                walk(program, place, leaves);
+                collect_leaves(program, place, leaves);
             }
         }
         Value::Array(pairs) if path.ends_with(".environment") || path == "target.headers" => {
             for pair in pairs {
-                walk(&pair[1], below(pair[0].as_str().unwrap_or_default()), leaves);
+                collect_leaves(&pair[1], below(pair[0].as_str().unwrap_or_default()), leaves);
             }
         }
         Value::Array(items) => {
             for (index, value) in items.iter().enumerate() {
-                walk(value, below(&index.to_string()), leaves);
+                collect_leaves(value, below(&index.to_string()), leaves);
             }
         }
         Value::Null => {}
@@ -215,7 +222,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
 }
 
 /// A `std::time::Duration` as serde writes it, in nanoseconds.
-fn duration(value: &Value) -> Option<u64> {
+fn duration_nanos(value: &Value) -> Option<u64> {
     let fields = value.as_object().filter(|fields| fields.len() == 2)?;
     let secs = fields.get("secs")?.as_u64()?;
     let nanos = fields.get("nanos")?.as_u64()?;

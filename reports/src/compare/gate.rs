@@ -1,8 +1,11 @@
 //! Applies gates to a comparison. A gate fails only if the whole confidence interval lies beyond its limit.
+//!
+//! A gate is a limit on the difference from the baseline, such as `p99 > +10%`. With that gate, an interval of +12 %
+//! to +20 % fails, and an interval of +5 % to +20 % passes with a remark.
 
 use tally_history::{Gate, Metric};
 
-use super::{common, sections_of_arms};
+use super::{sections_of_arms, trials_with_shared_plans};
 use crate::arm::{Arm, ComparedTrial};
 use crate::comparison::{Comparison, GateResult, Pairing};
 use crate::metric::shift;
@@ -12,7 +15,7 @@ use crate::unit;
 impl Comparison {
     /// Evaluates every gate for each arm against the baseline. `arms` are those that this comparison was made from.
     pub fn apply_gates(&mut self, gates: &[Gate], arms: &[Arm], plugins: Plugins<'_>) {
-        let trials = common(arms, sections_of_arms(arms, plugins).subject())
+        let trials = trials_with_shared_plans(arms, sections_of_arms(arms, plugins).subject())
             .unwrap_or_default()
             .0;
         // The intervals hold jointly, so that more gates do not mean more false alarms.
@@ -27,9 +30,9 @@ impl Comparison {
                 }
             };
 
-            for (arm, own) in arms.iter().zip(&trials).skip(1) {
+            for (arm, arm_trials) in arms.iter().zip(&trials).skip(1) {
                 let [base, other] =
-                    [&trials[0], own].map(|trials| trials.iter().map(value).collect::<Vec<_>>());
+                    [&trials[0], arm_trials].map(|trials| trials.iter().map(value).collect::<Vec<_>>());
                 let mut result = judge(
                     gate,
                     &arm.label,
@@ -39,7 +42,7 @@ impl Comparison {
                 );
 
                 // A trial that never recovered, or in which nothing succeeded, has no value: leaving it out would flatter the arm.
-                let missing = own
+                let missing = arm_trials
                     .iter()
                     .filter(|entry| entry.is_valid() && value(entry).is_none())
                     .count();
@@ -94,7 +97,7 @@ fn judge(
         ),
         Some((estimate, interval)) => {
             let [estimate, low, high] =
-                [estimate, interval.low, interval.high].map(|value| signed(gate, value));
+                [estimate, interval.low, interval.high].map(|value| format_signed(gate, value));
             let straddles_limit = is_beyond(interval.low) != is_beyond(interval.high);
             let remark = if straddles_limit {
                 "; the interval includes the limit, so more trials may change this"
@@ -118,7 +121,7 @@ fn judge(
     }
 }
 
-fn signed(gate: &Gate, value: f64) -> String {
+fn format_signed(gate: &Gate, value: f64) -> String {
     let size = match gate.metric {
         _ if gate.is_relative => format!("{} %", unit::digits(value.abs() * 100.0)),
         Metric::SuccessRate => format!("{} points", unit::digits(value.abs() * 100.0)),

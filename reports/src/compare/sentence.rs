@@ -1,8 +1,10 @@
 //! The result of a comparison in a few sentences that can be read on their own.
+//!
+//! An arm is one of the configurations that are compared; the first arm is the baseline.
 
 use crate::arm::Arm;
 use crate::comparison::{ArmResult, Comparison, Pairing};
-use crate::metric::{Difference, METRICS, MetricResult, NOISE, Significance, missing};
+use crate::metric::{Difference, METRICS, MetricResult, NOISE, Significance, missing_pairs};
 use crate::unit::{self, list};
 
 /// With up to this many arms, each gets its own sentence.
@@ -36,7 +38,7 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
         note_trials(arm, &mut notes);
     }
 
-    notes.extend(certainty(comparison));
+    notes.extend(too_few_trials_note(comparison));
     if comparison.pairing == Pairing::Unpaired {
         notes.push("The trials are not paired, so any change in the machine between the arms appears as a difference.".into());
     } else if !interleaved && comparison.environment.iter().all(|fact| fact.name != "target") {
@@ -71,19 +73,19 @@ fn note_trials(arm: &ArmResult, notes: &mut Vec<String>) {
         ));
     }
 
-    let bad: Vec<String> = arm
+    let failed_verdicts: Vec<String> = arm
         .trials
         .iter()
         .filter(|trial| !trial.passed())
         .map(|t| t.verdict.clone())
         .collect();
-    if !bad.is_empty() {
-        let mut words = bad.clone();
+    if !failed_verdicts.is_empty() {
+        let mut words = failed_verdicts.clone();
         words.sort();
         words.dedup();
         notes.push(format!(
             "{} of {} trials of {} did not pass: {}.",
-            bad.len(),
+            failed_verdicts.len(),
             arm.trials.len(),
             arm.label,
             words.join(", ")
@@ -91,7 +93,7 @@ fn note_trials(arm: &ArmResult, notes: &mut Vec<String>) {
     }
 }
 
-fn certainty(comparison: &Comparison) -> Option<String> {
+fn too_few_trials_note(comparison: &Comparison) -> Option<String> {
     let valid_trials = |arm: &ArmResult| arm.trials.iter().filter(|trial| trial.valid).count();
     let fewest = comparison.arms.iter().map(valid_trials).min().unwrap_or(0);
     let mut differences = comparison
@@ -111,7 +113,7 @@ fn certainty(comparison: &Comparison) -> Option<String> {
         .min()
         .unwrap_or(fewest)
         .min(fewest);
-    match (fewest, missing(used)) {
+    match (fewest, missing_pairs(used)) {
         (0, _) => Some("An arm has no valid trial, so its timings cannot be compared.".into()),
         (1, _) => Some("One trial, no interval: this is a single observation.".into()),
         (_, more) if more > 0 && !has_interval => Some(format!(
@@ -128,11 +130,11 @@ pub(super) fn sentences(comparison: &Comparison, cost: Option<&str>) -> Vec<Stri
     let mut sentences = Vec::new();
     if comparison.arms.len() <= MAX_NAMED_ARMS {
         for arm in 1..comparison.arms.len() {
-            sentences.extend(latency(comparison, arm));
+            sentences.extend(latency_sentence(comparison, arm));
             sentences.extend(cost.and_then(|cost| cost_sentence(comparison, cost, arm)));
         }
     } else {
-        sentences.extend(best(comparison, cost));
+        sentences.extend(best_arms_sentence(comparison, cost));
     }
     let low_rates = low_success_rates(comparison);
     if !low_rates.is_empty() {
@@ -159,7 +161,7 @@ fn low_success_rates(comparison: &Comparison) -> Vec<String> {
 }
 
 /// Latency is measured on responses, which stand for all requests only if nearly all got one.
-fn scope(comparison: &Comparison) -> &'static str {
+fn latency_qualifier(comparison: &Comparison) -> &'static str {
     if low_success_rates(comparison).is_empty() {
         ""
     } else {
@@ -167,7 +169,7 @@ fn scope(comparison: &Comparison) -> &'static str {
     }
 }
 
-fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
+fn latency_sentence(comparison: &Comparison, arm: usize) -> Option<String> {
     // Reports the median instead if the first metric has no value, or if only the median shows a difference.
     let has_values = |metric: &&MetricResult| metric.arms.iter().any(|estimate| estimate.median.is_some());
     let differs = |metric: &MetricResult| {
@@ -182,20 +184,23 @@ fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
     let (base, label) = (&comparison.arms.first()?.label, &comparison.arms[arm].label);
     let shown = |arm: usize| Some(unit::nanos(metric.arms[arm].median? as u64));
     let Some(arm_value) = shown(arm) else {
-        return Some(format!("{label} {}.", no_latency(comparison, arm)));
+        return Some(format!("{label} {}.", missing_latency_reason(comparison, arm)));
     };
-    let start = format!("{percentile}{}: {label} {arm_value}, {base}", scope(comparison));
+    let start = format!(
+        "{percentile}{}: {label} {arm_value}, {base}",
+        latency_qualifier(comparison)
+    );
     let Some(baseline_value) = shown(0) else {
-        return Some(format!("{start} {}.", no_latency(comparison, 0)));
+        return Some(format!("{start} {}.", missing_latency_reason(comparison, 0)));
     };
     Some(format!(
         "{start} {baseline_value}{}",
-        compared(comparison, metric, arm, Quantity::Latency)
+        difference_clause(comparison, metric, arm, Quantity::Latency)
     ))
 }
 
 /// Why an arm has no latency to report.
-fn no_latency(comparison: &Comparison, arm: usize) -> &'static str {
+fn missing_latency_reason(comparison: &Comparison, arm: usize) -> &'static str {
     let answered = comparison
         .metric("success_rate")
         .and_then(|metric| metric.arms[arm].median);
@@ -219,7 +224,7 @@ fn cost_sentence(comparison: &Comparison, metric: &MetricResult, arm: usize) -> 
         unit::digits(arm_value),
         comparison.arms[0].label,
         unit::digits(baseline_value),
-        compared(comparison, metric, arm, Quantity::Cost)
+        difference_clause(comparison, metric, arm, Quantity::Cost)
     ))
 }
 
@@ -231,7 +236,12 @@ enum Quantity {
 }
 
 /// The end of a sentence that gave two medians: ` (4.6 times faster, 95 % interval 4 to 5.3).`
-fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, quantity: Quantity) -> String {
+fn difference_clause(
+    comparison: &Comparison,
+    metric: &MetricResult,
+    arm: usize,
+    quantity: Quantity,
+) -> String {
     let Some(difference) = metric.differences[arm].as_ref() else {
         return ".".into();
     };
@@ -239,6 +249,7 @@ fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, quantity
         return " (no difference shown).".into();
     }
     let medians = metric.arms[arm].median.zip(metric.arms[0].median);
+    // A reader may divide the two medians. If that gives another ratio than the estimate, the sentence says why.
     let disagrees_with_medians = medians.is_some_and(|(arm_value, baseline_value)| {
         (arm_value / baseline_value / (1.0 + difference.estimate) - 1.0).abs() > NOISE
     });
@@ -247,11 +258,11 @@ fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, quantity
         Pairing::Paired => "; estimated pair by pair, not from these medians",
         Pairing::Unpaired => "; estimated trial against trial, not from these medians",
     };
-    format!(" ({}{basis}).", size(difference, quantity))
+    format!(" ({}{basis}).", describe_difference(difference, quantity))
 }
 
 /// `4.6 times faster, 95 % interval 4 to 5.3`, `6 % more in the only trial`.
-fn size(difference: &Difference, quantity: Quantity) -> String {
+fn describe_difference(difference: &Difference, quantity: Quantity) -> String {
     let (low, high) = match quantity {
         Quantity::Latency => ("faster", "slower"),
         Quantity::Cost => ("less", "more"),
@@ -297,7 +308,7 @@ fn size(difference: &Difference, quantity: Quantity) -> String {
 }
 
 /// For many arms: names the best by the first metric and the best by cost.
-fn best(comparison: &Comparison, cost: Option<&MetricResult>) -> Option<String> {
+fn best_arms_sentence(comparison: &Comparison, cost: Option<&MetricResult>) -> Option<String> {
     let least = |metric: &MetricResult| {
         let medians = metric
             .arms
@@ -312,7 +323,7 @@ fn best(comparison: &Comparison, cost: Option<&MetricResult>) -> Option<String> 
         "Of {} arms, {} had the lowest p99{}, {}",
         comparison.arms.len(),
         label(fastest),
-        scope(comparison),
+        latency_qualifier(comparison),
         unit::nanos(latency as u64)
     );
     if let Some((metric, (cheapest, cost))) = cost.zip(cost.and_then(least)) {

@@ -63,7 +63,9 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
     let mut bytes = 0;
     for halvings in 0..=6 {
         let mut document = Document::build(Detail::Full, halvings, &write);
-        document.error.take().map_or(Ok(()), Err)?;
+        if let Some(error) = document.error.take() {
+            return Err(error);
+        }
         let blocks = Value::from(Serde(document.blocks()));
         let values = context! { title, blocks, hash, style => STYLE, script => SCRIPT };
         let page = fill(include_str!("../../templates/page.html"), values)?;
@@ -81,26 +83,27 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
 /// # Errors
 /// If the template does not match its values, which is a bug.
 pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
-    const LINE: usize = 22;
+    const LINE_HEIGHT: usize = 22;
     let width = chart
         .panels
         .first()
         .map_or(0, |panel| panel.drawings[0].width as usize);
-    let (mut left, mut height) = (0, LINE + 6);
+    let (mut left, mut height) = (0, LINE_HEIGHT + 6);
     let mut legend = Vec::new();
     for entry in &chart.legend {
+        // In pixels: the symbol with its spacing, and about 7 for each character.
         let length = 52 + 7 * entry.text.chars().count();
         if left > 0 && left + length > width {
-            (left, height) = (0, height + LINE);
+            (left, height) = (0, height + LINE_HEIGHT);
         }
         legend.push((left, height, entry));
         left += length;
     }
     let mut panels = Vec::new();
-    height += LINE;
+    height += LINE_HEIGHT;
     for panel in &chart.panels {
         panels.push((height, panel));
-        height += LINE + panel.drawings[0].height as usize;
+        height += LINE_HEIGHT + panel.drawings[0].height as usize;
     }
     let (legend, panels) = (Value::from(Serde(&legend)), Value::from(Serde(&panels)));
     let values = context! { title, legend, panels, width, height, style => STYLE };

@@ -1,4 +1,7 @@
 //! JUnit XML for CI systems: a suite per experiment or arm, a case per expectation and per other claim that did not hold.
+//!
+//! An arm is one of the configurations that are compared. A claim is a statement on which the verdict rests, such as
+//! "this fault took effect".
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
@@ -65,18 +68,18 @@ impl<'a> JunitSuite<'a> {
     /// A suite per arm; each took a share of `seconds`.
     pub fn of_arms(comparison: &'a Comparison, names: &'a [String], seconds: f64) -> Vec<Self> {
         let arms = comparison.arms.iter().zip(names).enumerate();
-        let suite = |(place, (arm, name)): (usize, (&'a ArmResult, &'a String))| {
+        let suite = |(index, (arm, name)): (usize, (&'a ArmResult, &'a String))| {
             let mut failed = arm.trials.iter().filter(|trial| !trial.passed());
-            let lossy = failed
+            let unsafe_trial = failed
                 .clone()
                 .find(|trial| Verdict::from_word(&trial.verdict) == Verdict::Unsafe);
-            let failed = lossy.or_else(|| failed.next());
+            let failed = unsafe_trial.or_else(|| failed.next());
             Self {
                 name,
                 verdict: failed.map_or("PASS", |trial| trial.verdict.as_str()),
                 passed: failed.is_none(),
                 seconds: seconds / comparison.arms.len() as f64,
-                found: JunitFound::Arm(comparison, place),
+                found: JunitFound::Arm(comparison, index),
             }
         };
         arms.map(suite).collect()
@@ -138,8 +141,8 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
         }
     };
 
-    // A target that did not start has no claims, nor have older reports and the arms of a comparison. A loss must not hide
-    // behind a missed expectation there either.
+    // A suite that did not pass must have a failing case. Without claims (a target that did not start, an older
+    // report, an arm), data loss has no case of its own, so it gets one even if an expectation failed too.
     let has_claims = matches!(run.found, JunitFound::Run(report) if !report.claims.is_empty());
     let hides_loss = !has_claims && Verdict::from_word(run.verdict) == Verdict::Unsafe;
     if !run.passed && (hides_loss || cases.iter().all(|case| case.element.is_none())) {

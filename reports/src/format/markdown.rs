@@ -19,6 +19,9 @@ pub(super) const FORMAT: Format = Format {
     comparison: Some(|comparison, arms, options| Ok(comparison_markdown(comparison, arms, options))),
 };
 
+/// The width of `---`, the line below a table heading.
+const MIN_COLUMN_WIDTH: usize = 3;
+
 /// A short summary of a run.
 pub fn markdown(report: &RunReport, options: Options<'_>) -> String {
     to_markdown(2, |doc| sections::run(doc, report, options.plugins))
@@ -102,11 +105,13 @@ fn table(table: &Table) -> String {
     );
     let is_numeric = !matches!(table.layout, Layout::Words | Layout::Records);
     let width = |column: usize| {
-        let cells = rows
-            .iter()
-            .filter_map(|row| row.get(column))
-            .filter(|_| is_numeric);
-        cells.map(|cell| cell.chars().count()).fold(3, usize::max)
+        if !is_numeric {
+            return MIN_COLUMN_WIDTH;
+        }
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells
+            .map(|cell| cell.chars().count())
+            .fold(MIN_COLUMN_WIDTH, usize::max)
     };
     let widths: Vec<usize> = (0..table.head.len()).map(width).collect();
     rows.insert(1, widths.iter().map(|width| "-".repeat(*width)).collect());

@@ -31,9 +31,11 @@ type Sample<T> = (Labels, T);
 struct Figures {
     runs: Vec<Labels>,
     exit_codes: Vec<Sample<i64>>,
+    /// For each expectation: 1 if it held, 0 if it failed, NaN if unknown.
     held: Vec<Sample<f64>>,
     requests: Vec<Sample<u64>>,
     findings: Vec<Sample<u64>>,
+    /// The histograms of latency, then those of send lag.
     times: [Vec<Sample<Distribution>>; 2],
     /// Counters and gauges that only some runs have, by name and help.
     counters: BTreeMap<(String, &'static str), Vec<Sample<u64>>>,
@@ -57,7 +59,7 @@ fn label(name: &'static str, value: &str) -> (&'static str, String) {
     (name, sanitize(value))
 }
 
-fn with(labels: &Labels, name: &'static str, value: &str) -> Labels {
+fn with_label(labels: &Labels, name: &'static str, value: &str) -> Labels {
     labels.iter().cloned().chain([label(name, value)]).collect()
 }
 
@@ -88,7 +90,7 @@ impl Figures {
             self.counters
                 .entry((format!("tally_{by}_{name}"), help))
                 .or_default()
-                .push((with(labels, key, value), count));
+                .push((with_label(labels, key, value), count));
         };
 
         for (outcome, requests) in outcomes(&group.counts) {
@@ -133,7 +135,7 @@ impl Figures {
             (99, latency.p99),
         ] {
             if is_decided(latency.count, f64::from(percentile) / 100.0) {
-                let labels = with(labels, "percentile", &percentile.to_string());
+                let labels = with_label(labels, "percentile", &percentile.to_string());
                 self.gauge(
                     &format!("{by}_latency_seconds"),
                     "Latency of successful requests.",
@@ -150,7 +152,7 @@ impl Figures {
         };
         for (by, groups) in [("load", &breakdown.loads), ("node", &breakdown.nodes)] {
             for group in groups {
-                self.add_group(by, &with(trial, by, &group.name), group);
+                self.add_group(by, &with_label(trial, by, &group.name), group);
             }
         }
 
@@ -165,7 +167,7 @@ impl Figures {
         }
 
         for program in &summary.programs {
-            let labels = with(trial, "program", &program.name);
+            let labels = with_label(trial, "program", &program.name);
             let peak = program.rss.iter().copied().max().unwrap_or(0);
             self.gauge(
                 "program_peak_rss_bytes",
@@ -186,7 +188,7 @@ impl Figures {
                 ("new_leader", failover.time_to_new_leader),
                 ("first_write", failover.time_to_first_write),
             ] {
-                let labels = with(&with(trial, "fault", &failover.fault), "until", until);
+                let labels = with_label(&with_label(trial, "fault", &failover.fault), "until", until);
                 self.gauge(
                     "failover_seconds",
                     "Time since a fault on the leader; NaN if not observed.",
@@ -248,8 +250,8 @@ impl Figures {
 
         for (number, times) in &run.times {
             let labels = of_run(&[("trial", &number.to_string())]);
-            for (all, one) in self.times.iter_mut().zip(times) {
-                all.push((labels.clone(), one.clone()));
+            for (all, histogram) in self.times.iter_mut().zip(times) {
+                all.push((labels.clone(), histogram.clone()));
             }
         }
     }
@@ -334,7 +336,7 @@ impl Collector for Figures {
     }
 }
 
-/// A bound in seconds.
+/// Converts a histogram bucket's upper bound from nanoseconds to seconds.
 fn bucket((bound, count): &(u64, u64)) -> (f64, u64) {
     let seconds = if *bound == u64::MAX {
         f64::INFINITY

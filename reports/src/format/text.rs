@@ -135,6 +135,7 @@ impl Terminal {
         self.out.push_str(&format!("{gap}{text}\n"));
     }
 
+    /// Wraps `text` in the ANSI style `code`, if colours are on.
     fn styled(&self, code: &str, text: &str) -> String {
         if self.color {
             format!("\u{1b}[{code}m{text}\u{1b}[0m")
@@ -155,12 +156,12 @@ impl Terminal {
     }
 
     fn wrapped(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
-        let hangs = badge.is_some() || text.starts_with("! ");
+        let has_hanging_indent = badge.is_some() || text.starts_with("! ");
         let lines = wrap(&sanitize(text), self.width.saturating_sub(indent));
         for (index, line) in lines.iter().enumerate() {
             match index {
                 0 => self.line(indent, line, badge),
-                _ => self.line(indent + 2 * usize::from(hangs), line, None),
+                _ => self.line(indent + 2 * usize::from(has_hanging_indent), line, None),
             }
         }
     }
@@ -185,6 +186,7 @@ impl Terminal {
         let columns = table.head.len();
         let numeric = columns - usize::from(table.layout == Layout::Verdicts);
         let widest = MAX_COLUMN_WIDTH.max(self.width * 2 / 5);
+        // Lays out the first column, which names the rows, and the columns `from..to`.
         let lines = |head: &[Vec<String>], from: usize, to: usize| {
             let part = |row: &Vec<String>| {
                 let rest = row.iter().take(to).skip(from);
@@ -201,6 +203,7 @@ impl Terminal {
         let mut from = 1;
         while from < columns {
             let fits = |to: &usize| lines(&head, from, *to).iter().all(|line| self.fits(line));
+            // As many columns as fit, and at least one.
             let to = (from + 2..=columns).take_while(fits).last().unwrap_or(from + 1);
             for (index, line) in lines(&head, from, to).iter().enumerate() {
                 let row = index.checked_sub(head.len()).map(|row| &table.rows[row]);

@@ -36,6 +36,7 @@ fn shutdowns(doc: &mut Document, trial: &TrialReport) {
 }
 
 fn files(doc: &mut Document, trial: &TrialReport) {
+    // A fault is blamed if it was never healed, or if it may have lost or corrupted a write.
     let is_blamed = |fault: &FaultRecord| {
         fault.healed.is_none()
             || trial

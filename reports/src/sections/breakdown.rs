@@ -10,7 +10,7 @@ use crate::document::{Document, SHORT_TABLE};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
-/// What the table of percentiles leaves out.
+/// Writes the latencies that the table of percentiles leaves out: minimum, mean, p90 and time to first byte.
 pub(super) fn averages(doc: &mut Document, window: &WindowSummary) {
     let latency = &window.latency;
     if latency.count > 0 {
@@ -52,7 +52,7 @@ pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
     if !window.statuses.is_empty() {
         doc.paragraph(format!(
             "statuses: {}",
-            counted(statuses(&window.statuses).collect(), 12)
+            list_most_frequent(statuses(&window.statuses).collect(), 12)
         ));
     }
     if window.counts.redirected > 0 {
@@ -79,7 +79,7 @@ fn statuses(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = (String, u64
 }
 
 /// Lists the most frequent names with their counts, and sums up those beyond `max_entries`: `200 (1,197), 503 (3)`.
-fn counted(mut counts: Vec<(String, u64)>, max_entries: usize) -> String {
+fn list_most_frequent(mut counts: Vec<(String, u64)>, max_entries: usize) -> String {
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     let mut parts: Vec<String> = counts
         .iter()
@@ -93,7 +93,8 @@ fn counted(mut counts: Vec<(String, u64)>, max_entries: usize) -> String {
     parts.join(", ")
 }
 
-/// If `is_featured`, the overview has the table by endpoint already.
+/// Writes a section each by load, endpoint and node. If the page opens with this trial (`is_featured`), its overview
+/// has the table by endpoint already.
 pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline, is_featured: bool) {
     let Breakdown {
         loads,
@@ -109,6 +110,7 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline,
         (false, false) => (loads, endpoints),
     };
 
+    // Each section: what it groups by, the rows of its table, and the lines of its charts.
     for (by, groups, series) in [
         ("load", loads_shown, &loads[..]),
         ("endpoint", endpoints, &[]),
@@ -174,6 +176,8 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
     let rows = sorted.into_iter().map(|group| {
         let counts = &group.counts;
         let latency = &group.latency;
+        // A step of a scenario is called `load.step`. Any other endpoint has only the name of its load, so its
+        // request is shown.
         let is_named = by != "endpoint" || group.name.contains('.');
         let name = match (is_named, has_one_name) {
             _ if group.is_unnamed_step() && !group.request.is_empty() => {
@@ -211,7 +215,7 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
             .filter(|failure| failure.cause != Cause::Status);
         let outcomes =
             statuses(&group.statuses).chain(errors.map(|failure| (failure.label(), failure.count)));
-        row.push(counted(outcomes.collect(), doc.limit(3, 8)).into());
+        row.push(list_most_frequent(outcomes.collect(), doc.limit(3, 8)).into());
         row
     });
 

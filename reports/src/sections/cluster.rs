@@ -33,20 +33,22 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
         rows,
     ));
 
-    let same = |a: &RolePeriod, b: &RolePeriod| a.until.is_some() && a.seen.holders == b.seen.holders;
+    // A term is a series of consecutive periods in which the same nodes claimed a role.
+    let is_same_term = |a: &RolePeriod, b: &RolePeriod| a.until.is_some() && a.seen.holders == b.seen.holders;
     let terms: Vec<_> = cluster
         .roles
-        .chunk_by(same)
+        .chunk_by(is_same_term)
         .filter(|term| term[0].is_leader)
         .collect();
-    let unusual: Vec<Text> = terms
+    // Terms with no leader or several are listed, and so is a term that is the only one.
+    let notable_terms: Vec<Text> = terms
         .iter()
         .filter(|term| term[0].seen.holders.len() != 1 || terms.len() == 1)
         .map(|term| describe(term).into())
         .collect();
     let shown = doc.limit(8, 40);
-    let omitted = unusual.len().saturating_sub(shown);
-    doc.lines(unusual.into_iter().take(shown));
+    let omitted = notable_terms.len().saturating_sub(shown);
+    doc.lines(notable_terms.into_iter().take(shown));
     doc.omitted(omitted, "roles.jsonl");
 
     if !cluster.roles.is_empty() {

@@ -1,4 +1,7 @@
 //! The report on a comparison: the result, a chart of all arms, and then the numbers.
+//!
+//! An arm is one of the configurations that are compared; the first arm is the baseline. A gate is a limit on the
+//! difference from the baseline.
 
 use crate::arm::{Arm, ArmTrials};
 use crate::chart::{self, Chart};
@@ -172,6 +175,9 @@ fn facts(comparison: &Comparison, arms: &[Arm]) -> Vec<(&'static str, String)> {
 }
 
 fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
+    /// The number of trials goes between the difference and the verdict.
+    const TRIALS_COLUMN: usize = 4;
+
     let shown = doc.limit(8, 64);
     for (index, arm) in comparison.arms.iter().enumerate().skip(1).take(shown) {
         let rows = comparison.numbers.iter().filter_map(|metric| {
@@ -179,11 +185,11 @@ fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
             let trials = metric.differences[index]
                 .as_ref()
                 .map(|found| found.trials.to_string());
-            row.insert(4, trials.unwrap_or_default().into());
+            row.insert(TRIALS_COLUMN, trials.unwrap_or_default().into());
             Some(row)
         });
         let mut table = Comparison::differences_table(baseline, &arm.label, rows);
-        table.head.insert(4, "n".into());
+        table.head.insert(TRIALS_COLUMN, "n".into());
         if doc.shows(Full) && comparison.arms.len() > 4 {
             doc.fold(&arm.label, false, |doc| doc.table(table));
         } else {

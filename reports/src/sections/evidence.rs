@@ -17,41 +17,49 @@ const OPENING_EXAMPLES: usize = 5;
 
 /// What a page opens with if `trial` has a violation: the first one, and where and when the others happened.
 pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
-    let Some(found) = trial.correctness.as_ref().filter(|found| found.is_violated()) else {
+    let Some(correctness) = trial
+        .correctness
+        .as_ref()
+        .filter(|correctness| correctness.is_violated())
+    else {
         return;
     };
-    let Some(first) = found.violations.first() else {
-        return doc.lines(found.examples.iter().take(OPENING_EXAMPLES));
+    let Some(first) = correctness.violations.first() else {
+        return doc.lines(correctness.examples.iter().take(OPENING_EXAMPLES));
     };
-    doc.paragraph(described(first));
+    doc.paragraph(violation_headline(first));
     doc.short_table(operations(first), "operations");
-    doc.short_table(losses(&found.losses), "losses");
+    doc.short_table(losses(&correctness.losses), "losses");
     doc.fold("A picture of these operations", false, |doc| {
         doc.chart(|| chart::violation(first, &trial.faults, chart::Clock::Time));
     });
 }
 
-/// The same in a few lines.
+/// Writes the first violation of `trial` in a few lines, for a terminal of `width` columns.
 pub(super) fn first_violation(doc: &mut Document, trial: &TrialReport, width: usize) {
-    let Some(found) = trial.correctness.as_ref().filter(|found| found.is_violated()) else {
+    let Some(correctness) = trial
+        .correctness
+        .as_ref()
+        .filter(|correctness| correctness.is_violated())
+    else {
         return;
     };
-    let Some(first) = found.violations.first() else {
-        return doc.lines(found.examples.first());
+    let Some(first) = correctness.violations.first() else {
+        return doc.lines(correctness.examples.first());
     };
-    doc.paragraph(described(first));
+    doc.paragraph(violation_headline(first));
     doc.lines(
         first
             .evidence
             .iter()
             .take(MAX_STEPS)
-            .map(|step| line(step, width)),
+            .map(|step| operation_line(step, width)),
     );
     doc.more(first.evidence.len().saturating_sub(MAX_STEPS), "operation");
 }
 
 /// An operation, shortened for a terminal of `width` columns.
-fn line(step: &Step, width: usize) -> String {
+fn operation_line(step: &Step, width: usize) -> String {
     let node = step.model.as_ref().and_then(|model| model.node.as_ref());
     let name = step.name() + &node.map_or_else(String::new, |node| format!(" on {node}"));
     let room = width.saturating_sub(name.len() + 10).max(30);
@@ -71,7 +79,7 @@ fn line(step: &Step, width: usize) -> String {
     )
 }
 
-fn described(violation: &Violation) -> Text {
+fn violation_headline(violation: &Violation) -> Text {
     let request = violation.request.map(|request| format!("request {request}: "));
     Text::badge(Tone::Bad, &violation.kind).then(request.unwrap_or_default() + &violation.detail)
 }
@@ -108,12 +116,12 @@ fn operations(violation: &Violation) -> Table {
 
 /// Gaps in the history, and the first violations with the operations that prove them. If `is_featured`, those of the
 /// [`opening`] are left out.
-pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord], is_featured: bool) {
-    for gap in found.gaps.iter().take(doc.limit(5, 64)) {
+pub(super) fn all(doc: &mut Document, correctness: &Correctness, faults: &[FaultRecord], is_featured: bool) {
+    for gap in correctness.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
 
-    for (index, violation) in found
+    for (index, violation) in correctness
         .violations
         .iter()
         .take(doc.limit(3, 64))
@@ -136,9 +144,9 @@ pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord
     }
 
     // The first examples repeat the violations.
-    let shown = match found.violations.len() {
-        0 if is_featured && found.is_violated() => OPENING_EXAMPLES,
+    let shown = match correctness.violations.len() {
+        0 if is_featured && correctness.is_violated() => OPENING_EXAMPLES,
         count => count,
     };
-    doc.lines(found.examples.iter().skip(shown).take(doc.limit(5, 64)));
+    doc.lines(correctness.examples.iter().skip(shown).take(doc.limit(5, 64)));
 }

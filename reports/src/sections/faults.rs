@@ -125,13 +125,13 @@ fn verification_badge(fault: &FaultRecord) -> (Tone, &'static str) {
 /// Whether all that remained of a fault is slowness, or errors that the experiment allows. The checker of availability reports
 /// anything worse.
 fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
-    let is_accepted = (trial.correctness.as_ref()).is_some_and(|found| {
+    let has_no_availability_result = (trial.correctness.as_ref()).is_some_and(|found| {
         found
             .checkers
             .iter()
             .all(|result| result.checker != "availability")
     });
-    is_accepted && fault.aftermath.deadline.is_some() && !fault.failing_by_load.is_empty()
+    has_no_availability_result && fault.aftermath.deadline.is_some() && !fault.failing_by_load.is_empty()
 }
 
 /// A fault in one line.
@@ -172,6 +172,7 @@ fn lost_writes_cell(found: Option<&Correctness>, fault: &str) -> String {
     }
 }
 
+/// When a later step of a fault, such as its healing, was observed, relative to its effect: `after 1.2 s`.
 fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
     match (fault.effective.as_ref(), step) {
         (Some(effect), Some(step)) if step.at >= effect.at => {
@@ -201,7 +202,8 @@ fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
     times.find(|times| times.name == fault.name)?.answer_gap
 }
 
-/// Percentiles of the gaps, by nearest rank, for each kind and role of fault that was injected more than once.
+/// Writes percentiles (by nearest rank) of the longest gap in responses, for each kind and role of fault that was
+/// injected more than once.
 pub(super) fn gaps(doc: &mut Document, report: &RunReport) {
     let mut all = BTreeMap::<String, Vec<u64>>::new();
     for trial in &report.trials {

@@ -1,4 +1,7 @@
 //! The report on a run: the verdict first, then what it rests on.
+//!
+//! An HTML page opens with the worst trial, called the featured trial, and has a view for each topic. Text and
+//! Markdown list the trials in order.
 
 use tally_history::{Counts, FaultRecord, Function, Metric};
 
@@ -65,29 +68,29 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
     if doc.shows(Full) {
         page(doc, report, system);
     } else {
-        column(doc, report, system);
+        linear_report(doc, report, system);
     }
 }
 
 /// One trial after the other. Warnings come late, because the end stays on a terminal's screen.
-fn column(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
-    const TRIALS: usize = 20;
+fn linear_report(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
+    const MAX_TRIALS: usize = 20;
     let is_only = report.trials.len() == 1;
 
-    identity(doc, report);
+    run_identity(doc, report);
     doc.section(Brief, "expectations", |doc| {
         expectations(doc, &Vec::from_iter(&report.expectations));
     });
-    trials(doc, report, system.subject(), TRIALS);
+    trials(doc, report, system.subject(), MAX_TRIALS);
 
-    for trial in report.trials.iter().take(TRIALS) {
+    for trial in report.trials.iter().take(MAX_TRIALS) {
         let shown = Shown {
             trial,
             system,
             is_only,
             is_featured: false,
         };
-        of_trial(doc, &shown, |doc, shown| {
+        write_trial_part(doc, &shown, |doc, shown| {
             for (_, topic) in TOPICS {
                 topic(doc, shown);
             }
@@ -110,23 +113,23 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
         is_featured: featured.is_some_and(|worst| std::ptr::eq(worst, trial)),
     });
     let mut shown: Vec<Shown<'_>> = all.collect();
-    shown.sort_by_key(|one| !one.is_featured);
+    shown.sort_by_key(|shown_trial| !shown_trial.is_featured);
     shown.truncate(doc.charted(6));
 
     doc.view("overview", |doc| overview(doc, report, subject));
     doc.view("trials", |doc| {
         trials(doc, report, subject, shown.len());
-        for one in shown.iter().skip(1) {
-            of_trial(doc, one, |doc, one| {
-                doc.chart(|| chart::timeline(one.trial));
+        for shown_trial in shown.iter().skip(1) {
+            write_trial_part(doc, shown_trial, |doc, shown_trial| {
+                doc.chart(|| chart::timeline(shown_trial.trial));
             });
         }
     });
 
     for (name, topic) in TOPICS {
         doc.view(name, |doc| {
-            for one in &shown {
-                of_trial(doc, one, topic);
+            for shown_trial in &shown {
+                write_trial_part(doc, shown_trial, topic);
             }
             if name == "faults" {
                 gaps(doc, report);
@@ -137,7 +140,7 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
     doc.view("run", |doc| {
         next_steps(doc, report);
         doc.section(Full, "environment", |doc| {
-            identity(doc, report);
+            run_identity(doc, report);
             let rows = report.environment.iter().map(|(name, value)| [name, value]);
             doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
         });
@@ -191,7 +194,7 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
 }
 
 /// Writes a part of a trial, in a fold if the run has several.
-fn of_trial(doc: &mut Document, shown: &Shown<'_>, write: Topic) {
+fn write_trial_part(doc: &mut Document, shown: &Shown<'_>, write: Topic) {
     if shown.is_only {
         write(doc, shown);
     } else {
@@ -233,7 +236,7 @@ fn next_steps(doc: &mut Document, report: &RunReport) {
     });
 }
 
-fn identity(doc: &mut Document, report: &RunReport) {
+fn run_identity(doc: &mut Document, report: &RunReport) {
     let mut facts = vec![
         ("run", report.run_id.clone()),
         ("seed", report.seed.to_string()),
@@ -259,6 +262,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
     });
     let mut table = Table::new(["result", "expectation", "measured", "window"], rows).layout(Layout::Words);
     if doc.shows(Full) {
+        // A page fills the window column also for the whole measurement, which other formats leave blank.
         for (row, line) in table.rows.iter_mut().zip(lines) {
             row[3] = phrase::window(&line.when).into();
         }
@@ -293,10 +297,11 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize)
     });
 }
 
+/// The key figures that a page shows in large type.
 fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
     let duration = |nanos: f64| unit::nanos(nanos as u64);
     let of_requests = |function, metric, show: fn(f64) -> String| {
-        over_trials(
+        median_tile(
             report,
             "too few requests",
             |trial| trial.summary.decided(function, metric),
@@ -350,6 +355,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
     let read_back = checked.filter(|found| subject.needs_read_back && found.reads > 0);
     if read_back.clone().next().is_some() {
         let count: u64 = read_back.map(Correctness::lost_or_corrupted).sum();
+        // Lost writes come before all other figures.
         let place = if count > 0 { 0 } else { tiles.len() };
         tiles.insert(
             place,
@@ -362,7 +368,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
 
     if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
         for metric in subject.fault_metrics.iter().chain(&FAULT_METRICS) {
-            let mut tile = over_trials(report, "not observed", metric.of, duration);
+            let mut tile = median_tile(report, "not observed", metric.of, duration);
             let mut faults = report.trials.iter().flat_map(|trial| &trial.faults);
             if metric.key == Metric::TimeToRecover.name() && faults.all(FaultRecord::had_no_outage) {
                 tile = Text::from("no outage").note("clients saw no run of errors and no stall");
@@ -384,7 +390,7 @@ fn name_window(tile: &mut Text, window: &str) {
 }
 
 /// The median over the valid trials, with their range. The trial is the unit, because its requests are not independent.
-fn over_trials(
+fn median_tile(
     report: &RunReport,
     missing: &str,
     value_of: impl Fn(&TrialReport) -> Option<f64>,

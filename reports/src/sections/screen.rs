@@ -26,19 +26,23 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
             doc.paragraph(caveat);
         }
         doc.section(Brief, "", |doc| {
-            let (lines, more) = worst_of(&report.expectations, MAX_EXPECTATIONS, |line| {
+            let (lines, omitted) = worst_of(&report.expectations, MAX_EXPECTATIONS, |line| {
                 // Failed expectations rank first, then those that could not be evaluated.
-                line.held.map_or(1, |held| 2 * u8::from(held))
+                match line.held {
+                    Some(false) => 0,
+                    None => 1,
+                    Some(true) => 2,
+                }
             });
             run::expectations(doc, &lines);
-            doc.more(more, "expectation");
+            doc.more(omitted, "expectation");
 
             if report.trials.len() > 1 {
                 doc.paragraph(format!("trial {} of {}:", worst.number, report.trials.len()));
             }
             system.trial(doc, Slot::Correctness, worst);
 
-            let (shown, more) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
+            let (shown, omitted) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
                 // `false` sorts first: unverified faults, then suspects of a loss, then those without a recovery.
                 let mut suspects = worst.correctness.iter().flat_map(crate::Correctness::suspects);
                 (
@@ -50,7 +54,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
             for fault in shown {
                 doc.paragraph(faults::line(worst, fault));
             }
-            doc.more(more, "fault");
+            doc.more(omitted, "fault");
             evidence::first_violation(doc, worst, width);
         });
 
@@ -107,13 +111,13 @@ fn latency_row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
 }
 
 fn trials_table(doc: &mut Document, trials: &[TrialReport]) {
-    let (shown, more) = worst_of(trials, MAX_ROWS, TrialReport::soundness);
+    let (shown, omitted) = worst_of(trials, MAX_ROWS, TrialReport::soundness);
     let rows = shown.into_iter().filter_map(|one| {
         let window = one.summary.window("")?;
         Some(latency_row(&trial::label(one), &window.counts, &window.latency))
     });
     doc.table(latency_table(rows.collect()));
-    doc.more(more, "trial");
+    doc.more(omitted, "trial");
 }
 
 /// The requests of a trial in all, by fault window, and by endpoint under names of at most `width` characters.
@@ -134,7 +138,7 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
 
     let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
     let endpoints = endpoints.filter(|all| all.len() > 1).unwrap_or_default();
-    let (shown, more) = worst_of(endpoints, MAX_ROWS, |Group { counts, latency, .. }| {
+    let (shown, omitted) = worst_of(endpoints, MAX_ROWS, |Group { counts, latency, .. }| {
         std::cmp::Reverse((counts.offered.saturating_sub(counts.answered), latency.p95))
     });
     rows.extend(shown.into_iter().map(|group| {
@@ -147,7 +151,7 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
         latency_row(&breakdown::shortened(name, width), &group.counts, &group.latency)
     }));
     doc.table(latency_table(rows));
-    doc.more(more, "endpoint");
+    doc.more(omitted, "endpoint");
 
     if let Some(throughput) = breakdown::throughput(whole) {
         let sent = if trial.generator.valid {

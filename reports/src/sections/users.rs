@@ -78,22 +78,28 @@ fn formatted_value(metric: &CustomSummary, function: &str) -> String {
 fn load_lines(breakdown: &Breakdown) -> Vec<String> {
     let mut lines = Vec::new();
     for load in &breakdown.users {
-        let carriers = breakdown.carriers.iter().find(|own| own.load == load.load);
-        lines.push(match carriers.and_then(|own| carried_by(own, load.users)) {
-            Some(carriers) => format!("{}; {carriers}", users_line(load)),
-            None => users_line(load),
-        });
+        let carriers = breakdown
+            .carriers
+            .iter()
+            .find(|carriers| carriers.load == load.load);
+        lines.push(
+            match carriers.and_then(|carriers| connections_and_rows(carriers, load.users)) {
+                Some(carriers) => format!("{}; {carriers}", users_line(load)),
+                None => users_line(load),
+            },
+        );
     }
     for carriers in &breakdown.carriers {
         if breakdown.users.iter().all(|load| load.load != carriers.load) {
-            lines.extend(carried_by(carriers, 0).map(|text| format!("{}: {text}", carriers.load)));
+            lines.extend(connections_and_rows(carriers, 0).map(|text| format!("{}: {text}", carriers.load)));
         }
     }
     lines
 }
 
-/// `2 shared connections, 60 of 100 rows`. They are called shared if there are fewer than `users`.
-fn carried_by(carriers: &Carriers, users: u64) -> Option<String> {
+/// The connections and data rows that a load used: `2 shared connections, 60 of 100 rows`. Connections are called
+/// shared if there are fewer than `users`.
+fn connections_and_rows(carriers: &Carriers, users: u64) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(count) = carriers.connections {
         let is_shared = (1..users).contains(&count);

@@ -16,7 +16,7 @@ pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Tim
     if summary.rises.is_empty() {
         doc.paragraph("The load did not rise, and there was no scale-up.");
     } else {
-        doc.table(Table::new(stages(), summary.rises.iter().map(rise)));
+        doc.table(Table::new(scale_up_header(), summary.rises.iter().map(rise)));
         doc.note("Times count from the rise in load, and follow the first new pod that became ready; \u{201c}-\u{201d} was not observed.");
     }
     for note in notes(summary) {
@@ -25,7 +25,7 @@ pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Tim
 }
 
 /// The header of the table of scale-ups.
-fn stages() -> Vec<String> {
+fn scale_up_header() -> Vec<String> {
     let later = WorkloadStage::ALL
         .iter()
         .skip(1)
@@ -34,21 +34,21 @@ fn stages() -> Vec<String> {
     fixed.into_iter().chain(later).collect()
 }
 
-/// A row of that table.
+/// The table row for one rise in load: the pods before and after, and the time from the rise to each later stage.
 fn rise(rise: &WorkloadRise) -> Vec<String> {
     let pods = if rise.to > rise.from {
         format!("{} to {}", rise.from, rise.to)
     } else {
         format!("{}, no reaction", rise.from)
     };
-    let risen = rise.at(WorkloadStage::LoadRises);
+    let load_rose_at = rise.at(WorkloadStage::LoadRises);
     let mut cells = vec![
         pods,
-        risen.map_or_else(|| "not observed".to_owned(), unit::moment),
+        load_rose_at.map_or_else(|| "not observed".to_owned(), unit::moment),
     ];
     let later = WorkloadStage::ALL.iter().skip(1);
-    cells.extend(later.map(|stage| match (rise.at(*stage), risen) {
-        (Some(at), Some(risen)) => unit::nanos(at.saturating_sub(risen)),
+    cells.extend(later.map(|stage| match (rise.at(*stage), load_rose_at) {
+        (Some(at), Some(load_rose_at)) => unit::nanos(at.saturating_sub(load_rose_at)),
         (Some(at), None) => format!("at {}", unit::moment(at)),
         (None, _) if *stage == WorkloadStage::LatencyBack && rise.latency_masked => "unknown".to_owned(),
         (None, _)
@@ -117,7 +117,7 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
 
 /// What was tested and what it cost, in one sentence.
 pub(super) fn sentence(summary: &WorkloadSummary) -> String {
-    let sizes = || summary.sizes.iter().map(|(_, [_, there, _])| *there);
+    let sizes = || summary.sizes.iter().map(|(_, [_, current, _])| *current);
     let first = sizes().next().unwrap_or(0);
     let most = sizes().max().unwrap_or(0);
     let turns = match summary.flaps {
@@ -188,7 +188,7 @@ mod tests {
             (row[0].as_str(), row[3].as_str(), row[9].as_str()),
             ("2 to 4", "15 s", "-")
         );
-        assert_eq!(row.len(), stages().len());
+        assert_eq!(row.len(), scale_up_header().len());
         one.latency_masked = true;
         assert_eq!(rise(&one)[9], "unknown");
     }

@@ -1,4 +1,7 @@
 //! What scales the workers of an arm: a policy of the platform, a model of Kubernetes, or Kubernetes itself.
+//!
+//! An arm is one of the configurations that are compared. A "live" autoscaler is a real Kubernetes object; a "model"
+//! is Tally's implementation of the same algorithm.
 
 use serde_json::Value;
 use tally_model::{Protocol, Scaler};
@@ -83,12 +86,12 @@ pub(crate) fn add_tolerated_faults(settings: &mut Value) {
     let platform = &mut settings["platform"];
 
     // To mask f faults, `vote` and `direct` need 2f+1 replicas, and the other protocols 3f+1.
-    let per_fault = if matches!(protocol, Some(Protocol::Vote | Protocol::Direct)) {
+    let replicas_per_fault = if matches!(protocol, Some(Protocol::Vote | Protocol::Direct)) {
         2
     } else {
         3
     };
-    platform["replicas_that_may_fail"] = (replicas.saturating_sub(1) / per_fault).into();
+    platform["replicas_that_may_fail"] = (replicas.saturating_sub(1) / replicas_per_fault).into();
     if protocol == Some(Protocol::None) {
         platform["replicas"] = 0.into();
     }

@@ -1,4 +1,7 @@
 //! Compares virtual time with real time: the same settings, run both ways.
+//!
+//! If a comparison has a simulated and a real configuration (arm) with equal settings, the report shows the relative
+//! error of each simulated latency.
 
 use serde::{Deserialize, Serialize};
 use tally_history::{Function, Metric};
@@ -9,7 +12,7 @@ use tally_reports::{Arm, ArmTrials, Comparison, Detail, Document, Table, median,
 use crate::settings::StoredSettings;
 
 /// What is compared: a percentile of a duration, and the target for the error.
-const COMPARED: [(Function, Metric, Option<f64>); 7] = [
+const COMPARED_DURATIONS: [(Function, Metric, Option<f64>); 7] = [
     (P50, Metric::Latency, Some(0.10)),
     (Function::Percentile(9_000), Metric::Latency, None),
     (Function::P99, Metric::Latency, Some(0.20)),
@@ -56,14 +59,14 @@ impl CalibrationError {
 /// Every simulated arm against every arm with the same settings that ran elsewhere.
 pub(crate) fn calibrations(arms: &[ArmTrials<'_>]) -> Vec<Calibration> {
     let mut found = Vec::new();
-    for simulated in arms.iter().filter(|one| one.arm.is_simulated()) {
+    for simulated in arms.iter().filter(|trials| trials.arm.is_simulated()) {
         let real = arms
             .iter()
-            .filter(|one| !one.arm.is_simulated() && have_same_platform(one.arm, simulated.arm));
+            .filter(|trials| !trials.arm.is_simulated() && have_same_platform(trials.arm, simulated.arm));
         found.extend(real.map(|measured| Calibration {
             simulated: simulated.arm.label.clone(),
             measured: measured.arm.label.clone(),
-            errors: errors(simulated, measured),
+            errors: simulation_errors(simulated, measured),
         }));
     }
     found
@@ -77,8 +80,8 @@ fn have_same_platform(left: &Arm, right: &Arm) -> bool {
     StoredSettings::decode(&left.settings).has_same_platform(&StoredSettings::decode(&right.settings))
 }
 
-fn errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec<CalibrationError> {
-    let compared = COMPARED.iter().filter_map(|(percentile, metric, aim)| {
+fn simulation_errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec<CalibrationError> {
+    let compared = COMPARED_DURATIONS.iter().filter_map(|(percentile, metric, aim)| {
         let median_of = |arm: &ArmTrials<'_>| {
             let values = arm
                 .trials
@@ -102,19 +105,20 @@ fn errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec<Calibratio
 pub(crate) fn section(doc: &mut Document, comparison: &Comparison) {
     let calibrations: Vec<Calibration> = comparison.extra.get("calibrations");
     let rows = calibrations.iter().flat_map(|found| {
-        found.errors.iter().map(move |one| {
-            let side = if one.is_within() == Some(true) {
+        found.errors.iter().map(move |duration| {
+            let side = if duration.is_within() == Some(true) {
                 "within"
             } else {
                 "beyond"
             };
             [
-                one.name.clone(),
+                duration.name.clone(),
                 format!("{} by {}", found.measured, found.simulated),
-                unit::nanos(one.measured as u64),
-                unit::nanos(one.simulated as u64),
-                format!("{:+.1} %", one.error * 100.0),
-                one.aim
+                unit::nanos(duration.measured as u64),
+                unit::nanos(duration.simulated as u64),
+                format!("{:+.1} %", duration.error * 100.0),
+                duration
+                    .aim
                     .map_or_else(|| "-".to_owned(), |aim| format!("{side} {:.0} %", aim * 100.0)),
             ]
         })

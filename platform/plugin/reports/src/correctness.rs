@@ -1,4 +1,7 @@
 //! The correctness of the platform's answers, and the audit of their certificates.
+//!
+//! A certificate holds the signatures of the replicas that agreed on a task's result. The audit verifies them after
+//! the trial.
 
 use std::collections::BTreeMap;
 
@@ -7,56 +10,61 @@ use tally_platform_history::Audit;
 use tally_reports::{Correctness, Detail, Document, Layout, Table, Text, Tone, unit, violation_row};
 
 /// Stores the results of the audit.
-pub(crate) fn complete(found: &mut Correctness, check: &Extra) {
+pub(crate) fn complete(correctness: &mut Correctness, check: &Extra) {
     let audit = Audit::of(check);
     let flaws = audit.flaws.iter().map(|(name, finding)| (name, finding.count));
-    found
+    correctness
         .extra
         .set("certificates_audited", &audit.certificates_audited);
-    found.extra.set("certificates_total", &audit.certificates());
-    found.extra.set("flaws", &flaws.collect::<BTreeMap<_, _>>());
+    correctness.extra.set("certificates_total", &audit.certificates());
+    correctness.extra.set("flaws", &flaws.collect::<BTreeMap<_, _>>());
 }
 
-pub(crate) fn section(doc: &mut Document, found: &Correctness) {
+pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
+    // Each kind of violation: its count, its name and its meaning.
     let mut kinds = vec![
-        (found.lost, "lost", "accepted, but without an outcome"),
-        (found.wrong, "wrong", "differs from the reference evaluator"),
+        (correctness.lost, "lost", "accepted, but without an outcome"),
+        (correctness.wrong, "wrong", "differs from the reference evaluator"),
         (
-            found.duplicated,
+            correctness.duplicated,
             "duplicated",
             "one request with two records or two ids",
         ),
         (
-            found.conflicting,
+            correctness.conflicting,
             "conflicting",
             "one request with two different outcomes",
         ),
         (
-            found.unexpected,
+            correctness.unexpected,
             "unexpected",
             "an outcome for a request that was refused or never sent",
         ),
         (
-            found.non_monotonic,
+            correctness.non_monotonic,
             "non-monotonic",
             "an answer that a later read did not find again",
         ),
     ];
-    if found.overdue > 0 {
+    if correctness.overdue > 0 {
         kinds.push((
-            found.overdue,
+            correctness.overdue,
             "overdue",
             "still in progress when Tally stopped waiting",
         ));
     }
 
-    let flaws: BTreeMap<String, u64> = found.extra.get("flaws");
+    let flaws: BTreeMap<String, u64> = correctness.extra.get("flaws");
     let invalid: u64 = flaws.values().sum();
-    let violations = invalid + kinds.iter().map(|kind| kind.0).sum::<u64>();
-    doc.paragraph(found.summary(violations, "accepted", kinds.iter().map(|kind| (kind.0, kind.1))));
+    let violations = invalid + kinds.iter().map(|(count, ..)| *count).sum::<u64>();
+    doc.paragraph(correctness.summary(
+        violations,
+        "accepted",
+        kinds.iter().map(|(count, name, _)| (*count, *name)),
+    ));
 
-    let audited = found.extra.get::<u64>("certificates_audited");
-    let total = found.extra.get::<u64>("certificates_total");
+    let audited = correctness.extra.get::<u64>("certificates_audited");
+    let total = correctness.extra.get::<u64>("certificates_total");
     doc.paragraph(if total + invalid == 0 {
         Text::badge(Tone::Doubtful, "certificates").then("no answer has one")
     } else {

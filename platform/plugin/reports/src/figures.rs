@@ -1,4 +1,7 @@
 //! The metrics that an evaluation adds to those of a comparison.
+//!
+//! The evaluation is the report that compares Tally's platform with Kubernetes. These metrics need a run's settings
+//! or files, or appear only there. An arm is one of the configurations that are compared.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +19,7 @@ const QUIET_TIME: u64 = 60_000_000_000;
 
 type Figure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
 
+/// Each metric: its key in JSON, its name in tables, its unit, and how it is computed.
 const FIGURES: [(&str, &str, Unit, Figure); 8] = [
     ("pod_seconds", "pod-seconds", Unit::SetSeconds, pod_seconds),
     (
@@ -79,13 +83,13 @@ pub(crate) fn metric_sentence(situation: &str, metric: &MetricResult, baseline: 
     )
 }
 
-fn platform(run: &ComparedRun) -> Option<PlatformConfig> {
+fn platform_config(run: &ComparedRun) -> Option<PlatformConfig> {
     StoredSettings::decode(&run.settings).platform_config()
 }
 
-/// Workers, replicas and spares over the measure phase.
+/// The number of workers, replicas and spares, integrated over the measure phase.
 pub(crate) fn pod_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    let members = platform(run)?.members_per_set();
+    let members = platform_config(run)?.members_per_set();
     let measure = trial.measure_phase()?;
     let samples = trial.samples.iter().map(LayerSample::of).collect();
 
@@ -94,21 +98,22 @@ pub(crate) fn pod_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64>
 }
 
 fn requested_cpu(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    Some(pod_seconds(run, trial)? * f64::from(platform(run)?.member_requests().cpu_millis) / 1_000.0)
+    Some(pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_requests().cpu_millis) / 1_000.0)
 }
 
 fn requested_memory(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    Some(pod_seconds(run, trial)? * f64::from(platform(run)?.member_requests().memory_mib) / 1_024.0)
+    Some(pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_requests().memory_mib) / 1_024.0)
 }
 
-/// In the last sample of the measure phase. It shows whether an arm has shrunk again, and so has paid its whole cost.
+/// The pods in the last sample of the measure phase. This shows whether an arm has shrunk again, and so has paid its
+/// whole cost.
 fn final_pods(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let end = trial.measure_phase()?.to;
     let last = trial.samples.iter().rfind(|sample| sample.at <= end)?;
-    Some(LayerSample::of(last).sets() * f64::from(platform(run)?.members_per_set()))
+    Some(LayerSample::of(last).sets() * f64::from(platform_config(run)?.members_per_set()))
 }
 
-/// Over the whole trial. A kind cluster is everything on its machine but Tally itself.
+/// The CPU time of the whole trial. On a kind cluster, all CPU time of the machine counts, except Tally's own.
 fn cpu_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let nanos = if run.target == "kind" {
         trial.host?.other_cpu
@@ -120,7 +125,8 @@ fn cpu_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     Some(nanos as f64 / 1e9)
 }
 
-/// Later scale-ups correct a layer that is already growing, and say little about the reaction to a surge.
+/// The delay of the first scale-up. Later scale-ups correct a layer that is already growing, and say little about
+/// the reaction to a surge.
 fn first_reaction(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let delays = scaling(trial).durations(Metric::ScaleUpDelay, &[trial.measure_phase()?]);
     delays.first().copied().flatten().map(|nanos| nanos as f64)
@@ -131,9 +137,10 @@ fn longest_wait(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     (latency.count > 0).then_some(latency.max as f64)
 }
 
-/// Of an experiment with a load for each synthetic function.
+/// The p99 latency of calls to a function that was idle for [`QUIET_TIME`]. It assumes one load for each synthetic
+/// function, and is none if there are no such functions.
 fn quiet_p99(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    if platform(run)?.functions.is_empty() {
+    if platform_config(run)?.functions.is_empty() {
         return None;
     }
     let readers = RunReader::open(&run.directory, &run.directory.display().to_string())

@@ -1,4 +1,7 @@
 //! The layers over time: their queues, their worker sets, and where tasks spend their time.
+//!
+//! A layer is a task queue with its workers. It scales in worker sets: a worker and the replicas that check its
+//! results.
 
 use tally_model::{Layer, Observation, Step};
 use tally_platform_history::{LayerSample, LayerTimes, layers};
@@ -23,7 +26,7 @@ pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> 
     (next < trial.samples.len()).then(|| LayerSample::of(&trial.samples[next.saturating_sub(1)]))
 }
 
-/// `+ add`.
+/// The name of a layer, with the symbol of its operator if it has one: `+ add`.
 pub(crate) fn label(layer: Layer) -> String {
     match layer.operation() {
         Some(operator) if Layer::OPERATORS.contains(&layer) => format!("{} {layer}", operator.symbol()),
@@ -133,10 +136,15 @@ fn sets_chart(
             .map(|sample| sample.ready[layer.index()].max(sample.starting[layer.index()]))
             .max()
     };
-    let decided = decisions(events)
+    let most_desired = decisions(events)
         .map(|event| event.value.unwrap_or(0.0) as u32)
         .max();
-    let highest = layers.iter().filter_map(peak).chain(decided).max().unwrap_or(1);
+    let highest = layers
+        .iter()
+        .filter_map(peak)
+        .chain(most_desired)
+        .max()
+        .unwrap_or(1);
     // Half a set of room above, for the marks.
     let y = Axis::counts(f64::from(highest) + 0.5);
 
@@ -197,7 +205,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
         let every = per_row(marks.len(), MAX_MARKS);
         marks.into_iter().step_by(every)
     };
-    let decided = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
+    let decision_marks = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
         style: Style::Decision,
         at: at as f64 / 1e9,
         value: value.unwrap_or(0.0),
@@ -214,7 +222,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
         at: at as f64 / 1e9,
         value: f64::from(ready_at(at)),
     });
-    decided.chain(ready).collect()
+    decision_marks.chain(ready).collect()
 }
 
 fn format_range(low: u32, high: u32) -> String {
@@ -368,6 +376,7 @@ fn demand(trials: &[ComparedTrial<'_>]) -> Vec<Point> {
         return Vec::new();
     };
     let points = chart::median_per_second(trials, |second| second.offered);
+    // The points are in the middle of their seconds, but a step begins at the start of its second.
     let busy = |(at, offered): Point| (at - 0.5, Some(offered.unwrap_or(0.0) * per_request));
     points.into_iter().map(busy).collect()
 }

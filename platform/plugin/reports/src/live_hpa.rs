@@ -1,4 +1,7 @@
-//! A live autoscaler compared with the model of it, reconcile by reconcile.
+//! Compares the decisions of a real (live) HorizontalPodAutoscaler with those of Tally's model of it.
+//!
+//! A reconcile is one pass of the autoscaler's control loop: it reads the metric and decides on a number of
+//! replicas.
 
 mod replay;
 

@@ -2,6 +2,10 @@
 //!
 //! The seed is the unit: what a policy scored on the cases of one seed is combined first, then medians and intervals
 //! are taken over the seeds.
+//!
+//! A case is one simulated experiment, and an arm is one policy on one case. Policies scale worker sets (a worker
+//! with its replicas). They are measured against the ideal: the policy `clairvoyant`, which knows all arrivals in
+//! advance.
 
 mod report;
 
@@ -106,83 +110,83 @@ const MEASURES: [Measure; 11] = [
     Measure {
         name: "target missed, % of windows",
         meaning: "V: share of the 5 s windows with tasks in which more than 5 % of the tasks took longer than the objective; mean over layers and cases.",
-        of: |own, _| Some(own.violations),
+        of: |scores, _| Some(scores.violations),
     },
     Measure {
         name: "cost, set-seconds",
         meaning: "K: replica-seconds, which are how long sets existed, starting and ending ones included; sum over layers and cases.",
-        of: |own, _| Some(own.cost),
+        of: |scores, _| Some(scores.cost),
     },
     Measure {
         name: "missed more than the ideal, points",
         meaning: "Regret: the share of missed windows minus what the ideal, the policy `clairvoyant`, missed on the same seed; at least 0.",
-        of: |own, bound| Some(regret_against(own, bound?).violations),
+        of: |scores, ideal| Some(regret_against(scores, ideal?).violations),
     },
     Measure {
         name: "cost, times the ideal",
         meaning: "The cost divided by that of the ideal on the same seed.",
-        of: |own, bound| Some(regret_against(own, bound?).cost).filter(|ratio| ratio.is_finite()),
+        of: |scores, ideal| Some(regret_against(scores, ideal?).cost).filter(|ratio| ratio.is_finite()),
     },
     Measure {
         name: "sets missing, %",
         meaning: "SPEC accuracy, under-provisioned: sets that were missing as a share of those needed, averaged over time.",
-        of: |own, _| Some(own.elasticity.under_accuracy),
+        of: |scores, _| Some(scores.elasticity.under_accuracy),
     },
     Measure {
         name: "excess sets, %",
         meaning: "SPEC accuracy, over-provisioned: sets beyond those needed as a share of those needed, averaged over time.",
-        of: |own, _| Some(own.elasticity.over_accuracy),
+        of: |scores, _| Some(scores.elasticity.over_accuracy),
     },
     Measure {
         name: "time with too few, %",
         meaning: "SPEC timeshare, under-provisioned: the time with too few sets.",
-        of: |own, _| Some(own.elasticity.under_time),
+        of: |scores, _| Some(scores.elasticity.under_time),
     },
     Measure {
         name: "time with too many, %",
         meaning: "SPEC timeshare, over-provisioned: the time with too many sets.",
-        of: |own, _| Some(own.elasticity.over_time),
+        of: |scores, _| Some(scores.elasticity.over_time),
     },
     Measure {
         name: "instability, %",
         meaning: "SPEC instability: windows in which supply and demand did not move the same way.",
-        of: |own, _| Some(own.elasticity.instability),
+        of: |scores, _| Some(scores.elasticity.instability),
     },
     Measure {
         name: "changes of direction",
         meaning: "How often the desired number changed direction; sum over layers and cases.",
-        of: |own, _| Some(own.flaps),
+        of: |scores, _| Some(scores.flaps),
     },
     Measure {
         name: "p99 task latency, s",
         meaning: "From ready to answered; the maximum over layers and cases.",
-        of: |own, _| Some(own.p99),
+        of: |scores, _| Some(scores.p99),
     },
 ];
 
 /// The reference policy that others are compared with.
-const BOUND: &str = "clairvoyant";
+const IDEAL_POLICY: &str = "clairvoyant";
 /// The three configurations of the model of the HorizontalPodAutoscaler that are the baseline.
 const BASELINES: [&str; 3] = ["hpa", "hpa-cpu80", "hpa-cpu50"];
 /// The policies that know the plan in advance, so they cannot be used in practice.
-const ORACLES: [&str; 2] = [BOUND, "static-optimum"];
+const ORACLES: [&str; 2] = [IDEAL_POLICY, "static-optimum"];
 
-fn regret_against(own: &Scores, bound: &Scores) -> Regret {
-    regret((own.violations, own.cost), (bound.violations, bound.cost))
+fn regret_against(scores: &Scores, ideal: &Scores) -> Regret {
+    regret((scores.violations, scores.cost), (ideal.violations, ideal.cost))
 }
 
 /// Scores per seed of each policy.
 type PerSeed = Vec<(String, Vec<Scores>)>;
 
 fn rows(policies: &PerSeed) -> Vec<PolicyRow> {
-    let bound = policies.iter().find(|(policy, _)| policy == BOUND);
+    let ideal = policies.iter().find(|(policy, _)| policy == IDEAL_POLICY);
     let row = |(policy, seeds): &(String, Vec<Scores>)| PolicyRow {
         policy: policy.clone(),
         estimates: MEASURES
             .iter()
             .map(|measure| {
-                let value = |(index, own): (usize, &Scores)| {
-                    (measure.of)(own, bound.and_then(|(_, seeds)| seeds.get(index)))
+                let value = |(index, scores): (usize, &Scores)| {
+                    (measure.of)(scores, ideal.and_then(|(_, seeds)| seeds.get(index)))
                 };
                 Estimate::of(seeds.iter().enumerate().map(value).collect())
             })
@@ -277,7 +281,7 @@ impl PolicyComparison {
         sentences
     }
 
-    /// Which share of the gap between the best baseline and the bound a policy closes, and every case in which it loses.
+    /// Which share of the gap between the best baseline and the ideal a policy closes, and every case in which it loses.
     fn gap_sentence(&self, policy: &str, all: &[PolicyRow]) -> Option<String> {
         let missed = |all: &[PolicyRow], name: &str| {
             let found = all.iter().find(|row| row.policy == name);
@@ -289,17 +293,21 @@ impl PolicyComparison {
                 .filter_map(|name| Some((*name, missed(all, name)?)));
             known.min_by(|a, b| a.1.total_cmp(&b.1))
         };
-        let (own, bound, (name, baseline)) = (missed(all, policy)?, missed(all, BOUND)?, best(all)?);
-        let share = gap_closed(own, baseline, bound)?;
+        let (policy_missed, ideal, (name, baseline)) =
+            (missed(all, policy)?, missed(all, IDEAL_POLICY)?, best(all)?);
+        let share = gap_closed(policy_missed, baseline, ideal)?;
         let lost: Vec<String> = self
             .cases
             .iter()
             .filter_map(|case| {
                 let all = case.rows();
-                let (own, (name, other)) = (missed(&all, policy)?, best(&all)?);
-                (own > other).then(|| {
-                    let (own, other) = (unit::digits(own), unit::digits(other));
-                    format!("{} ({own} % of windows against {other} % of {name})", case.name)
+                let (policy_missed, (name, other)) = (missed(&all, policy)?, best(&all)?);
+                (policy_missed > other).then(|| {
+                    let (policy_missed, other) = (unit::digits(policy_missed), unit::digits(other));
+                    format!(
+                        "{} ({policy_missed} % of windows against {other} % of {name})",
+                        case.name
+                    )
                 })
             })
             .collect();
@@ -319,23 +327,24 @@ impl PolicyComparison {
     fn identical_policies(&self) -> Vec<String> {
         let policies = self.cases.first().map_or(0, |case| case.arms.len());
         let name = |arm: usize| self.cases[0].arms[arm].policy.as_str();
-        let equal = |one: usize, other: usize| {
+        let equal = |arm: usize, other: usize| {
             let mut cases = self.cases.iter();
-            cases.all(|case| case.arms[one].runs == case.arms[other].runs)
+            cases.all(|case| case.arms[arm].runs == case.arms[other].runs)
         };
         let mut sentences = Vec::new();
-        for one in 0..policies {
-            if (0..one).any(|earlier| equal(earlier, one)) {
+        for arm in 0..policies {
+            // A group of equal policies is reported once, at its first member.
+            if (0..arm).any(|earlier| equal(earlier, arm)) {
                 continue;
             }
-            let others: Vec<&str> = (one + 1..policies)
-                .filter(|other| equal(one, *other))
+            let others: Vec<&str> = (arm + 1..policies)
+                .filter(|other| equal(arm, *other))
                 .map(name)
                 .collect();
             if others.is_empty() {
                 continue;
             }
-            let names = [&[name(one)], &others[..]].concat();
+            let names = [&[name(arm)], &others[..]].concat();
             let reason = if names.contains(&"keda") && names.contains(&"hpa") {
                 "KEDA decides between no set and one, and leaves the rest to the autoscaler that `hpa` models; no layer went to zero here"
             } else {

@@ -1,4 +1,9 @@
-//! The scaling reaction in nine stages: of each scale-up in a trial, and over the scale-ups of an arm.
+//! How fast the platform scaled up: for each scale-up of a trial, and as medians for each arm of a comparison.
+//!
+//! A scale-up passes through nine stages, from the onset (the first task of a busy period) to the drained backlog.
+//! An overload is a busy period in which the queue depth passed the threshold. A layer is a task queue with its
+//! workers. It scales in worker sets: a worker and the replicas that check its results. An arm is one of the
+//! configurations that are compared.
 
 use std::collections::BTreeSet;
 
@@ -125,7 +130,7 @@ impl Reaction {
             all.extend(
                 scale_ups_of(&entry.trial.summary)
                     .into_iter()
-                    .filter(|one| window.contains(one.begin())),
+                    .filter(|episode| window.contains(episode.begin())),
             );
         }
         let episodes: Vec<&ScaleUp> = all.iter().collect();
@@ -257,15 +262,15 @@ fn no_reaction_summary(overloads: &[ScaleUp]) -> Option<String> {
         return None;
     }
     let layer = |operation: Layer| {
-        let own = overloads.iter().filter(|one| one.operation == operation);
-        format!("{operation} {}", own.count())
+        let of_layer = overloads.iter().filter(|episode| episode.operation == operation);
+        format!("{operation} {}", of_layer.count())
     };
-    let overloaded: BTreeSet<Layer> = overloads.iter().map(|one| one.operation).collect();
+    let overloaded: BTreeSet<Layer> = overloads.iter().map(|episode| episode.operation).collect();
     let layers: Vec<String> = overloaded.into_iter().map(layer).collect();
     let count = unit::plural(overloads.len(), "overload");
-    let durations = overloads.iter().filter_map(|one| {
-        let over = one.at(Stage::OverThreshold)?;
-        Some(one.at(Stage::BacklogDrained)?.saturating_sub(over))
+    let durations = overloads.iter().filter_map(|episode| {
+        let over = episode.at(Stage::OverThreshold)?;
+        Some(episode.at(Stage::BacklogDrained)?.saturating_sub(over))
     });
     let longest = durations.max().map_or_else(String::new, |nanos| {
         format!(" The longest that drained took {}.", unit::nanos(nanos))
@@ -317,6 +322,7 @@ pub(crate) fn comparison_section(doc: &mut Document, comparison: &Comparison) {
 
 /// A bar of stages for each arm; none if no stage was observed.
 fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
+    // The seven stages up to the first answer are bars. The drained backlog can come at any time, so it is a dot.
     let stages = || stages_after_onset().take(7).zip((0..).map(Style::series));
     let bar = |(label, reaction): &(&str, Reaction)| {
         let mut from = 0.0;

@@ -1,5 +1,8 @@
 //! Compares a baseline and the platform fault by fault, and each fault with a control. All windows are equally long, so a slow
 //! repair does not widen the window in which the outage is measured.
+//!
+//! The measure phase of each trial is split into windows: first the control, which has no fault, then one window per
+//! fault. A victim is the process that a fault hits. A liar is a process that a fault makes return wrong results.
 
 mod trial;
 
@@ -55,7 +58,12 @@ struct ComparedWindow {
 }
 
 /// Compares two series of values, trial by trial.
-fn paired(key: &'static str, name: &'static str, unit: Unit, values: [Vec<Option<f64>>; 2]) -> MetricResult {
+fn compare_paired(
+    key: &'static str,
+    name: &'static str,
+    unit: Unit,
+    values: [Vec<Option<f64>>; 2],
+) -> MetricResult {
     MetricResult::of(
         &ComparedMetric::new(key, name, unit, |_| None),
         values.into(),
@@ -65,7 +73,7 @@ fn paired(key: &'static str, name: &'static str, unit: Unit, values: [Vec<Option
 }
 
 /// Compares two windows, each given by the trials of an arm and its index.
-fn compare((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> MetricResult {
+fn compare_windows((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> MetricResult {
     let values = sides.map(|(trials, index)| {
         let valid_value = |trial: &Trial| {
             if !trial.is_valid {
@@ -75,7 +83,7 @@ fn compare((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> Metric
         };
         trials.iter().map(valid_value).collect()
     });
-    paired(key, name, Unit::Nanoseconds, values)
+    compare_paired(key, name, Unit::Nanoseconds, values)
 }
 
 fn metric_row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
@@ -84,16 +92,16 @@ fn metric_row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
     Some(row)
 }
 
-fn total_row(prefix: &str, name: &str, [baseline, own]: [String; 2]) -> Vec<Text> {
+fn total_row(prefix: &str, name: &str, [baseline, platform]: [String; 2]) -> Vec<Text> {
     named_row(
         format!("{prefix}: {name}"),
-        [baseline, own, String::new(), String::new()],
+        [baseline, platform, String::new(), String::new()],
     )
 }
 
 impl ComparedWindow {
     fn of(name: &str, index: usize, arms: [&[Trial]; 2]) -> Self {
-        let between_arms = |measure| compare(measure, arms.map(|trials| (trials, index)));
+        let between_arms = |measure| compare_windows(measure, arms.map(|trials| (trials, index)));
         let count = |holds: fn(&WindowResult) -> bool| {
             arms.map(|trials| trials.iter().filter(|trial| holds(&trial.windows[index])).count())
         };
@@ -103,7 +111,7 @@ impl ComparedWindow {
             pause: between_arms(PAUSE),
             time_to_redundancy: between_arms(REDUNDANCY),
             against_control: arms.map(|trials| {
-                [OUTAGE, PAUSE].map(|measure| compare(measure, [(trials, 0), (trials, index)]))
+                [OUTAGE, PAUSE].map(|measure| compare_windows(measure, [(trials, 0), (trials, index)]))
             }),
             victims: count(|window| window.fault.is_some()),
             replaced: count(|window| window.time_to_redundancy.is_some()),
@@ -116,7 +124,8 @@ impl ComparedWindow {
         [&self.outage, &self.pause, &self.time_to_redundancy]
     }
 
-    /// The totals are shown only where they say something that the times do not.
+    /// The table rows of this window. With `is_summarized`, the longest wait and the wrong answers are left out,
+    /// because the summary shows them. Replaced victims are listed only if some were not replaced.
     fn rows(&self, is_summarized: bool) -> Vec<Vec<Text>> {
         let prefix = &self.name;
         let times = self.times().into_iter().skip(usize::from(is_summarized));
@@ -144,8 +153,8 @@ impl Recovery {
     ///
     /// # Errors
     /// If a run cannot be read.
-    pub fn read(baseline: &Arm, own: &Arm, broken_by_lies: &[String]) -> Result<Self, String> {
-        let faults = own
+    pub fn read(baseline: &Arm, platform: &Arm, broken_by_lies: &[String]) -> Result<Self, String> {
+        let faults = platform
             .runs
             .first()
             .map(|run| StoredSettings::decode(&run.settings).fault_names)
@@ -158,13 +167,13 @@ impl Recovery {
                 })
                 .collect()
         };
-        let trials = [read(baseline)?, read(own)?];
+        let trials = [read(baseline)?, read(platform)?];
         let trials = trials.each_ref().map(Vec::as_slice);
         let names = std::iter::once("no fault").chain(faults.iter().map(String::as_str));
         let costs = trials.map(|trials| trials.iter().map(|trial| trial.pod_seconds).collect());
         Ok(Self {
-            arms: [baseline.label.clone(), own.label.clone()],
-            pod_seconds: paired("pod_seconds", "pod-seconds, with spares", Unit::SetSeconds, costs),
+            arms: [baseline.label.clone(), platform.label.clone()],
+            pod_seconds: compare_paired("pod_seconds", "pod-seconds, with spares", Unit::SetSeconds, costs),
             windows: names
                 .enumerate()
                 .map(|(index, name)| ComparedWindow::of(name, index, trials))
@@ -213,7 +222,8 @@ impl Recovery {
             .flat_map(|window| window.times().map(|metric| (window.name.as_str(), metric)))
     }
 
-    /// The first comparison with a baseline describes it too, and leaves out the rows of the summary.
+    /// Writes the tables. Several arms may be compared with one baseline: only the first comparison (`is_first`)
+    /// explains the terms and shows the effects on the baseline, and it omits the rows that the summary has.
     pub(crate) fn write(&self, doc: &mut Document, is_first: bool) {
         if is_first {
             doc.paragraph(DEFINITIONS.into_iter().fold(Text::default(), Text::then));

@@ -1,4 +1,6 @@
 //! How far simulated latencies were from measured ones. Every simulated report begins with that.
+//!
+//! A simulation charges virtual time for what the platform does. These "costs" are built in, or fitted to a machine.
 
 use std::fmt;
 
@@ -54,7 +56,10 @@ impl fmt::Display for SimulationError {
             ),
             Self::Calibrated(predictions) => {
                 let ratios = || predictions.iter().map(Prediction::ratio);
-                let mut names: Vec<&str> = predictions.iter().map(|one| one.experiment.as_str()).collect();
+                let mut names: Vec<&str> = predictions
+                    .iter()
+                    .map(|prediction| prediction.experiment.as_str())
+                    .collect();
                 names.dedup();
                 write!(
                     f,

@@ -1,8 +1,11 @@
-//! Transactions one below the other, each with an arrow to the next, and the last with an arrow back to the first.
+//! Draws a dependency cycle between transactions.
+//!
+//! Each transaction must precede the next, so no serial order exists. They are drawn as a column of boxes, with an
+//! arrow from each to the next, and from the last back to the first.
 
 use tally_history::Step;
 
-use super::{LINE, Svg, number, wrap};
+use super::{LINE_HEIGHT, Svg, operation_label, wrap};
 use crate::chart::{Chart, Drawing, Panel};
 use crate::error::Error;
 
@@ -37,7 +40,7 @@ fn lay_out_summary(summary: &str, width: i32) -> Vec<String> {
 fn drawing(steps: &[Step], width: i32) -> Drawing {
     let mut svg = Svg::default();
     let mut y = 4;
-    let inner = (width - LEFT - 4).min(420);
+    let box_width = (width - LEFT - 4).min(420);
     for (at, step) in steps.iter().enumerate() {
         let Some((model, dependency)) = step
             .model
@@ -47,29 +50,31 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
             continue;
         };
 
-        let lines = lay_out_summary(&model.summary, inner - 24);
+        let lines = lay_out_summary(&model.summary, box_width - 24);
 
-        let height = LINE * (lines.len() as i32 + 1) + 12;
-        svg.rect("v-box", LEFT, y, inner, height);
+        let height = LINE_HEIGHT * (lines.len() as i32 + 1) + 12;
+        svg.rect("v-box", LEFT, y, box_width, height);
         let client = model.client.map(|client| format!(", client {client}"));
         svg.text(
             "v-name",
             LEFT + 12,
-            y + LINE + 1,
-            &(number(step) + &client.unwrap_or_default()),
+            y + LINE_HEIGHT + 1,
+            &(operation_label(step) + &client.unwrap_or_default()),
         );
         for (line, row) in lines.iter().zip(2..) {
-            svg.text("v-text", LEFT + 12, y + LINE * row + 1, line);
+            svg.text("v-text", LEFT + 12, y + LINE_HEIGHT * row + 1, line);
         }
         y += height;
 
         let reason = wrap(&dependency.reason, width - ARROW - 44);
         svg.text("v-name", ARROW + 12, y + 26, &dependency.kind);
         for (line, row) in reason.iter().zip(0..) {
-            svg.text("f-t", ARROW + 40, y + 26 + LINE * row, line);
+            svg.text("f-t", ARROW + 40, y + 26 + LINE_HEIGHT * row, line);
         }
 
-        let length = LINE * reason.len() as i32 + 28;
+        let length = LINE_HEIGHT * reason.len() as i32 + 28;
+        // SVG path commands: a downward arrowhead or, after the last box, a line along the left edge up to the
+        // first.
         let end = if at + 1 < steps.len() {
             "m-5 -8l5 8l5 -8".to_owned()
         } else {

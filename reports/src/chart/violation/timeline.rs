@@ -4,7 +4,7 @@
 
 use tally_history::{FaultRecord, Step};
 
-use super::{CHAR, Clock, LINE, Svg, number, wrap};
+use super::{CHAR_WIDTH, Clock, LINE_HEIGHT, Svg, operation_label, wrap};
 use crate::chart::faults::Band;
 use crate::chart::{Chart, Drawing, LegendEntry, Panel, Style};
 use crate::error::Error;
@@ -25,6 +25,7 @@ struct Fault<'a> {
 struct Layout<'a> {
     /// Lanes in the order of their first operations.
     lanes: Vec<Vec<&'a Step>>,
+    /// The operation whose result is impossible.
     blamed: Option<&'a Step>,
     faults: Vec<Fault<'a>>,
     /// All times, sorted.
@@ -57,6 +58,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
     let first = events.iter().copied().min();
     let last = events.iter().copied().max();
 
+    // Only faults that overlap the operations in time are drawn.
     let faults = faults.iter().enumerate().filter_map(|(index, fault)| {
         let from = fault.effective.as_ref()?.at;
         let to = fault
@@ -121,7 +123,7 @@ impl Layout<'_> {
                 let node = model.node.as_ref().map(|node| format!(" (on {node})"));
                 format!(
                     "{mark}{} {}{}",
-                    number(step),
+                    operation_label(step),
                     model.summary,
                     node.unwrap_or_default()
                 )
@@ -136,7 +138,8 @@ impl Layout<'_> {
     }
 
     fn draw(&self, width: i32) -> Drawing {
-        let left = if self.lanes.iter().any(|lane| lane[0].model.is_some()) {
+        // Lanes of a consistency model have a name, which needs room.
+        let left_margin = if self.lanes.iter().any(|lane| lane[0].model.is_some()) {
             76
         } else {
             4
@@ -144,7 +147,8 @@ impl Layout<'_> {
         // Each event gets an equal share of the width, and is drawn in the middle of it.
         let x = |at: u64| {
             let place = self.events.partition_point(|event| *event < at) as i32;
-            (left + (width - left) * (2 * place + 1) / (2 * self.events.len().max(1) as i32)).min(width - 4)
+            (left_margin + (width - left_margin) * (2 * place + 1) / (2 * self.events.len().max(1) as i32))
+                .min(width - 4)
         };
 
         let mut foreground = Svg::default();
@@ -152,22 +156,27 @@ impl Layout<'_> {
         for lane in &self.lanes {
             foreground.path("s-g", &format!("M0 {y}H{width}"));
             if let Some(client) = client(lane[0]) {
-                foreground.text("f-t", 0, y + LINE, &format!("client {client}"));
+                foreground.text("f-t", 0, y + LINE_HEIGHT, &format!("client {client}"));
             } else if lane[0].model.is_some() {
-                foreground.text("f-t", 0, y + LINE, "final read");
+                foreground.text("f-t", 0, y + LINE_HEIGHT, "final read");
             }
             for step in lane {
                 let from = x(step.sent.or(step.done).unwrap_or(0));
                 let to = x(step.done.unwrap_or(u64::MAX));
-                let lines = wrap(&self.label(step), width - left - 4);
+                let lines = wrap(&self.label(step), width - left_margin - 4);
                 let longest = lines
                     .iter()
                     .map(|line| line.chars().count() as i32)
                     .max()
                     .unwrap_or(0);
                 for line in lines.iter().take(6) {
-                    y += LINE;
-                    foreground.text("v-text v-halo", from.min(width - 4 - longest * CHAR), y, line);
+                    y += LINE_HEIGHT;
+                    foreground.text(
+                        "v-text v-halo",
+                        from.min(width - 4 - longest * CHAR_WIDTH),
+                        y,
+                        line,
+                    );
                 }
                 let style = Style::Series((self.blamed == Some(step)).into());
                 foreground.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);
@@ -187,25 +196,26 @@ impl Layout<'_> {
                 y - TOP,
             );
             svg.path("s-edge", &format!("M{from} {TOP}V{y}"));
-            let length = (fault.band.label.len() as i32 + 1) * CHAR;
+            let length = (fault.band.label.len() as i32 + 1) * CHAR_WIDTH;
             next_free_x = from.max(next_free_x).min(width - length) + length;
             svg.text("f-t", next_free_x - length, TOP - 5, &fault.band.label);
         }
 
+        // The time axis: a grid line for each event, and a label where there is room.
         svg.path("s-a", &format!("M0 {y}H{width}"));
         next_free_x = 0;
         for at in &self.events {
             svg.path("s-g", &format!("M{} {TOP}V{y}", x(*at)));
             let label = self.clock.show(*at);
-            let half = label.len() as i32 * CHAR / 2;
+            let half = label.len() as i32 * CHAR_WIDTH / 2;
             if x(*at) - half >= next_free_x && x(*at) + half <= width {
                 svg.path("s-a", &format!("M{} {y}v4", x(*at)));
-                svg.text("f-t v-middle", x(*at), y + LINE, &label);
-                next_free_x = x(*at) + half + CHAR;
+                svg.text("f-t v-middle", x(*at), y + LINE_HEIGHT, &label);
+                next_free_x = x(*at) + half + CHAR_WIDTH;
             }
         }
 
         svg.0 += &foreground.0;
-        svg.finish(width, y + LINE + 6)
+        svg.finish(width, y + LINE_HEIGHT + 6)
     }
 }

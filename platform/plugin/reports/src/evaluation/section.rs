@@ -1,4 +1,7 @@
 //! One topic of an evaluation: its text, its charts and the figures of its trials.
+//!
+//! The evaluation compares Tally's platform with Kubernetes, topic by topic (bursts, recovery). An arm is one of the
+//! configurations that are compared; the first arm is the baseline.
 
 use tally_reports::chart::{Chart, latency_against_cost};
 use tally_reports::{
@@ -178,6 +181,7 @@ impl EvaluationSection {
         for (index, recovery) in (PLATFORM_ARM..).zip(&self.recoveries) {
             for (window, metric) in recovery.times() {
                 let key = format!("{}.{}", window.replace(' ', "_"), metric.key);
+                // All recovery comparisons share the baseline, so its values are written once.
                 if index == PLATFORM_ARM {
                     csv.extend(csv_lines(&key, &self.arms[0], &metric.arms[0]));
                 }
@@ -282,8 +286,8 @@ impl EvaluationSection {
         }
 
         for (index, arm) in self.arms.iter().enumerate().skip(PLATFORM_ARM) {
-            let shown = if index == PLATFORM_ARM { self.summarized } else { 0 };
-            let rows = self.rows(index, &self.numbers[shown..], "");
+            let already_in_summary = if index == PLATFORM_ARM { self.summarized } else { 0 };
+            let rows = self.rows(index, &self.numbers[already_in_summary..], "");
             doc.table(Comparison::differences_table(
                 &self.arms[0].label,
                 &arm.label,
@@ -333,7 +337,7 @@ fn is_lower(value: f64, other: f64) -> bool {
     value < other * (1.0 - 1e-9)
 }
 
-/// A long paragraph, because a single string has a length limit.
+/// Builds a paragraph with one span per sentence, because rendering truncates any single long span.
 pub(super) fn by_sentence(text: &str) -> Text {
     text.split_inclusive(". ").fold(Text::default(), Text::then)
 }

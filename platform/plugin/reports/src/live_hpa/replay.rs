@@ -60,7 +60,7 @@ fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<L
 
 fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
     let reading = match recorded.read {
-        // Thousandths are exact for every depth there can be.
+        // The model takes thousandths, as Kubernetes does. They represent every queue depth exactly.
         Some(value) => Ok(vec![(value * 1000.0).round() as i64]),
         None => Err("it was not answered".to_owned()),
     };

@@ -8,7 +8,7 @@ use crate::simulation_error::{CLUSTER_ERROR, LOCAL_ERROR};
 
 const TITLE: &str = "Scaling policies on the same arrivals";
 /// The number of groups that the curve of a small panel is thinned to.
-const GROUPS: usize = 90;
+const CURVE_GROUPS: usize = 90;
 
 const METHOD: [(&str, &str); 3] = [
     (
@@ -65,7 +65,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     };
     doc.section(detail, "all experiments", |doc| {
         doc.table(table(&all));
-        doc.chart(|| scores(&all));
+        doc.chart(|| scores_chart(&all));
     });
 
     for (index, case) in comparison.cases.iter().enumerate() {
@@ -74,7 +74,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
             doc.paragraph(&case.setting);
             doc.table(table(&case.rows()));
             if index < charted {
-                doc.chart(|| workers(case));
+                doc.chart(|| workers_chart(case));
             } else {
                 doc.note("Its chart is left out to keep this page small.");
             }
@@ -82,7 +82,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     }
 
     // A page has the intervals in its tables.
-    if !doc.shows(Detail::Full) && all.iter().any(|row| row.estimates[0].interval.is_some()) {
+    if !doc.shows(Detail::Full) && all.iter().any(|row| row.estimates[MISSED].interval.is_some()) {
         doc.section(
             Detail::Summary,
             "medians over seeds, 95 % intervals in brackets",
@@ -134,7 +134,7 @@ fn table(rows: &[PolicyRow]) -> Table {
 }
 
 /// How often each missed the target, and what it cost, one row per policy.
-fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
+fn scores_chart(policies: &[PolicyRow]) -> Result<Chart, Error> {
     let ends = |estimate: &Estimate| {
         let interval = estimate.interval.map(|interval| [interval.low, interval.high]);
         let ends = interval.into_iter().flatten();
@@ -162,11 +162,11 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
         policies.iter().map(row).collect()
     };
 
-    let violated = Axis::counts(values(MISSED).into_iter().fold(1.0, f64::max));
+    let missed_axis = Axis::counts(values(MISSED).into_iter().fold(1.0, f64::max));
     let mut panels = vec![
         Rows {
             rows: &rows(MISSED),
-            x: [&violated, &violated],
+            x: [&missed_axis, &missed_axis],
             shaded: None,
             upright: None,
         }
@@ -205,7 +205,7 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
 }
 
 /// Sets against demand over time, one panel per policy on one scale.
-fn workers(case: &PolicyCase) -> Result<Chart, Error> {
+fn workers_chart(case: &PolicyCase) -> Result<Chart, Error> {
     let points = || {
         case.arms
             .iter()
@@ -216,7 +216,7 @@ fn workers(case: &PolicyCase) -> Result<Chart, Error> {
     let line = |style, curve: &[(f64, f64)]| {
         let held: Vec<_> = curve.iter().map(|(at, value)| (*at, Some(*value))).collect();
         let last = curve.last().map(|(_, value)| (end, Some(*value)));
-        let points: Vec<_> = chart::thin(&held, GROUPS).into_iter().chain(last).collect();
+        let points: Vec<_> = chart::thin(&held, CURVE_GROUPS).into_iter().chain(last).collect();
         Line::stepped(style, points)
     };
     let panel = |arm: &PolicyArm| {

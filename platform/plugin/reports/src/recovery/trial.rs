@@ -1,4 +1,7 @@
 //! What clients saw in each window of one trial, and when the victims were replaced.
+//!
+//! The first window is the control, which has no fault; each later window has one fault. A victim is the process
+//! that the fault hit.
 
 use tally_history::{FaultRecord, RunReader, Window};
 use tally_model::{NodeId, Observation, Outcome, Protocol, Step};
@@ -19,9 +22,12 @@ const INCONCLUSIVE: u8 = 3;
 pub(super) struct WindowResult {
     /// None in the control, and if the trial ended before the fault.
     pub(super) fault: Option<FaultRecord>,
+    /// The longest wait of a request that was due in the window.
     pub(super) outage: Option<u64>,
+    /// The longest time without any response.
     pub(super) pause: Option<u64>,
     pub(super) time_to_redundancy: Option<u64>,
+    /// The number of wrong answers.
     pub(super) wrong: u64,
 }
 
@@ -69,6 +75,7 @@ impl Trial {
             let has_effect = fault
                 .and_then(|fault| fault.effective.as_ref())
                 .is_some_and(|effect| span.contains(effect.at));
+            // Timings say nothing about a fault that did not take effect in its window. Wrong answers still count.
             if name.is_some() && !has_effect {
                 return WindowResult {
                     wrong: seen.wrong,
@@ -122,6 +129,7 @@ impl Trial {
 }
 
 impl WindowResult {
+    /// Whether the window's fault made a process return wrong results.
     pub(super) fn has_liar(&self) -> bool {
         self.fault.as_ref().is_some_and(PlatformFault::is_corruption)
     }
@@ -149,7 +157,8 @@ fn answered_at(request: &Operation) -> Option<u64> {
     }
 }
 
-/// A request that is never answered waits until `end`.
+/// The longest wait, the longest pause and the wrong answers in `span`. A request that is never answered waits until
+/// `end`.
 fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
     let due = || requests.iter().filter(|request| span.contains(request.intended));
     let responses = requests

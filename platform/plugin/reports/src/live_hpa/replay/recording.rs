@@ -1,4 +1,7 @@
 //! Groups the lines of `hpa.jsonl` by autoscaler and finds its reconciles.
+//!
+//! A reconcile, one pass of an autoscaler's control loop, is not recorded directly. It is inferred from a request
+//! for the metric, or from a status that says that the metric could not be read.
 
 use serde_json::Value;
 use tally_history::HpaCondition;
@@ -16,7 +19,7 @@ pub(super) struct Recording<'a> {
     pub(super) objects: Vec<Object<'a>>,
     readings: Vec<MetricReading<'a>>,
     statuses: Vec<Status<'a>>,
-    sizes: Vec<Size<'a>>,
+    sizes: Vec<DeploymentSize<'a>>,
 }
 
 /// An autoscaler.
@@ -49,7 +52,7 @@ pub(super) struct Status<'a> {
 }
 
 #[derive(Debug)]
-struct Size<'a> {
+struct DeploymentSize<'a> {
     at: i64,
     name: &'a str,
     /// The desired, current and ready replicas of a Deployment.
@@ -123,7 +126,7 @@ impl<'a> Recording<'a> {
                 wanted,
                 there: current,
                 ready,
-            } => self.sizes.push(Size {
+            } => self.sizes.push(DeploymentSize {
                 at,
                 name,
                 counts: [*wanted, *current, *ready].map(|count| i32::try_from(count).unwrap_or(i32::MAX)),
@@ -139,14 +142,15 @@ impl<'a> Recording<'a> {
         metric: &str,
         target: &str,
     ) -> Vec<RecordedReconcile<'_>> {
-        let is_own_reading = |served: &&MetricReading<'_>| {
-            served.operation == object.operation && served.metric == metric && served.at >= object.since
+        let is_own_reading = |reading: &&MetricReading<'_>| {
+            reading.operation == object.operation && reading.metric == metric && reading.at >= object.since
         };
+        // The time of each reconcile, and the metric value that it read.
         let mut syncs: Vec<(i64, Option<f64>)> = self
             .readings
             .iter()
             .filter(is_own_reading)
-            .map(|served| (served.at, served.value))
+            .map(|reading| (reading.at, reading.value))
             .collect();
 
         let has_reading = |at: i64| {
@@ -162,29 +166,33 @@ impl<'a> Recording<'a> {
         syncs.extend(without_reading.into_iter().map(|at| (at, None)));
         syncs.sort_by_key(|(at, _)| *at);
 
+        // A status counts for a reconcile until the next reconcile begins, and for at most `SETTLE_NS`.
         let next = syncs.iter().skip(1).map(|(at, _)| *at).chain([i64::MAX]);
-        let ends = syncs
+        let status_deadlines = syncs
             .iter()
             .zip(next)
             .map(|((at, _), next)| next.min(at + SETTLE_NS));
-        let reconciles = syncs.iter().zip(ends).filter_map(|(&(at, read), end)| {
-            let sizes = self
-                .sizes
-                .iter()
-                .filter(|size| size.name == target && size.at <= at);
-            let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
-            Some(RecordedReconcile {
-                at,
-                read,
-                desired,
-                current,
-                ready,
-                // An unchanged status is not recorded again, so the latest one applies.
-                status: own_statuses()
-                    .filter(|status| status.at < end)
-                    .max_by_key(|status| status.at),
-            })
-        });
+        let reconciles = syncs
+            .iter()
+            .zip(status_deadlines)
+            .filter_map(|(&(at, read), end)| {
+                let sizes = self
+                    .sizes
+                    .iter()
+                    .filter(|size| size.name == target && size.at <= at);
+                let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
+                Some(RecordedReconcile {
+                    at,
+                    read,
+                    desired,
+                    current,
+                    ready,
+                    // An unchanged status is not recorded again, so the latest one applies.
+                    status: own_statuses()
+                        .filter(|status| status.at < end)
+                        .max_by_key(|status| status.at),
+                })
+            });
         reconciles.collect()
     }
 }
@@ -192,7 +200,11 @@ impl<'a> Recording<'a> {
 impl Status<'_> {
     /// Whether it could not read its metric.
     fn is_metric_unavailable(&self) -> bool {
-        let active = self.conditions.iter().find(|one| one.kind == "ScalingActive");
-        active.is_some_and(|one| one.status == "False" && one.reason.starts_with("FailedGet"))
+        let active = self
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "ScalingActive");
+        active
+            .is_some_and(|condition| condition.status == "False" && condition.reason.starts_with("FailedGet"))
     }
 }
