@@ -1,4 +1,7 @@
-//! The queue model behind a lock. Receivers that wait are woken by the next event; nothing polls.
+//! Shares the in-memory queues between tasks, and adds long polling: a receiver sleeps until a message may be available.
+//!
+//! A lease is the time for which a received message is hidden from other receivers. A queue's deadline is the next time at
+//! which a lease or a delay ends. A body is evicted if it was dropped from memory and is only on disk.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -153,11 +156,9 @@ impl Broker {
         if lease.is_zero() {
             let state = self.lock();
             state.notify(queue);
-            state
-                .queues
-                .redrive_of(queue)
-                .into_iter()
-                .for_each(|dead| state.notify(dead));
+            if let Some(dead_letter_queue) = state.queues.redrive_of(queue) {
+                state.notify(dead_letter_queue);
+            }
         }
         stale
     }
@@ -213,14 +214,15 @@ impl Broker {
     /// Changes the queues and wakes receivers that would otherwise sleep too long.
     fn change<T>(&self, queue: QueueId, f: impl FnOnce(&mut Queues, Instant) -> T) -> T {
         let mut state = self.lock();
+        // A change can also move messages to the dead-letter queue.
         let watched = [Some(queue), state.queues.redrive_of(queue)];
         let deadlines = |queues: &Queues| watched.map(|queue| queues.deadline(queue?));
         let before = deadlines(&state.queues);
         let result = f(&mut state.queues, self.now());
         let after = deadlines(&state.queues);
         for ((queue, before), after) in watched.into_iter().zip(before).zip(after) {
-            let earlier = after.is_some_and(|after| before.is_none_or(|before| after < before));
-            if let Some(queue) = queue.filter(|_| earlier) {
+            let is_due_earlier = after.is_some_and(|after| before.is_none_or(|before| after < before));
+            if is_due_earlier && let Some(queue) = queue {
                 state.notify(queue);
             }
         }

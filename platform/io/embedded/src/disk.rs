@@ -1,4 +1,7 @@
 //! The store's files, on a disk with fault injection.
+//!
+//! To simulate a loss of power, writes are held back in an in-memory overlay, which stands for the disk's cache. Reads see
+//! the overlay until the power fails; then whatever has not reached the real file is lost.
 
 mod held;
 
@@ -206,9 +209,11 @@ impl DiskFile {
                 Ok(())
             }
             Pages::File => self.file.sync_data(),
+            // The disk confirms the sync although the data is only in its cache.
             Pages::Overlay(held, until) if Instant::now() < *until && held.bytes() < MAX_HELD_BYTES => Ok(()),
             Pages::Overlay(held, _) => {
                 let mut lost = held.bytes();
+                // An honest disk is interrupted in the middle of this sync, so a part of the data survives.
                 if cache.is_zero() {
                     lost -= held.for_file(self)?.write_random_sectors(&self.file, seed)?;
                 }

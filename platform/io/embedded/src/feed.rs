@@ -54,26 +54,28 @@ impl Feed {
 
     fn notify(&self, changes: &[Committed]) {
         let mut pending = self.lock();
-        let mut reported = false;
+        let mut has_changed = false;
         for change in changes
             .iter()
             .filter(|change| change.key.starts_with(&self.prefix))
         {
-            let Some(known) = pending.as_mut() else { return };
+            let Some(newest_by_key) = pending.as_mut() else {
+                return;
+            };
             let value = change.value.clone();
             let value = value.map(|value| Versioned {
                 value,
                 version: change.revision,
             });
-            known.insert(change.key.clone(), (change.revision, value));
-            reported = true;
-            if known.len() > FEED_CAPACITY {
+            newest_by_key.insert(change.key.clone(), (change.revision, value));
+            has_changed = true;
+            if newest_by_key.len() > FEED_CAPACITY {
                 *pending = None;
             }
         }
         drop(pending);
 
-        if reported {
+        if has_changed {
             self.changed.notify_waiters();
         }
     }

@@ -154,6 +154,7 @@ fn count_opening(transaction: &WriteTransaction) -> Result<u64, redb::Error> {
     let counter = |key| Ok::<_, redb::Error>(counters.get(key)?.map_or(0, |value| value.value()));
     let openings = counter(OPENINGS_KEY)? + 1;
     let format = counter(FORMAT_KEY)?;
+    // A new file has no layout number yet.
     if !matches!(format, CLOSED | LOGGED) && openings > 1 {
         return Err(redb::Error::Corrupted(format!(
             "its layout is {format}, this program reads {CLOSED} and {LOGGED}"

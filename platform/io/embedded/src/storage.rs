@@ -1,4 +1,7 @@
 //! The durable state: the tables as of the last checkpoint, and the commits in the log since then.
+//!
+//! Reads look in three places, newest first: the changes in the write-ahead log's current segment, those of the full
+//! ("sealed") segment that a checkpoint is writing to the tables, and the tables themselves.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

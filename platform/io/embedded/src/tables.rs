@@ -98,13 +98,13 @@ impl<'t> Tables<'t> {
         for row in self.messages.iter()? {
             let (id, message) = row?;
             let (sent_to, body) = message.value();
-            let row = self
+            let (queue, received) = self
                 .placements
                 .get(id.value())?
                 .map_or((sent_to, 0), |row| row.value());
             let placement = Placement {
-                queue: QueueId(row.0),
-                received: row.1,
+                queue: QueueId(queue),
+                received,
             };
             visit(MessageId(id.value()), placement, body.len());
         }

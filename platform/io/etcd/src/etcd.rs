@@ -1,4 +1,4 @@
-//! The client.
+//! The etcd client: its connection, the key prefix, and the limits on the duration and concurrency of calls.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub(crate) struct Inner {
 #[derive(Debug, Default)]
 pub(crate) struct LargeWrites {
     pub(crate) bytes: usize,
-    /// The revision at that time; none before the first.
+    /// The revision at which `bytes` was last reset; `None` before the first reset.
     pub(crate) since: Option<u64>,
 }
 

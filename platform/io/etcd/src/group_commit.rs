@@ -1,5 +1,5 @@
-//! Puts concurrent conditional writes into one transaction. etcd syncs its log for each, and a request causes four: its record
-//! and its answer are created, and later deleted.
+//! Puts concurrent conditional writes into one transaction. etcd syncs its log once per transaction, and each request to the
+//! platform causes four writes: its record and its answer are created, and later deleted.
 //!
 //! The transaction applies all its writes if all their conditions hold, and otherwise none. Each caller then repeats its write
 //! alone, which is rare: it takes a repeated request or a second answer.

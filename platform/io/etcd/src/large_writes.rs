@@ -15,15 +15,16 @@ use crate::api::{CompactionRequest, DeleteRangeRequest};
 use crate::etcd::LargeWrites;
 use crate::{Error, Etcd};
 
-/// The most bytes of an average entry. With the `--snapshot-count` of deploy/base/store/etcd.yaml the log has 110 MiB.
+/// The limit on the average entry size. With the `--snapshot-count` of deploy/base/store/etcd.yaml the log has 110 MiB.
 const BYTES_PER_ENTRY: usize = 16 << 10;
 /// The history holds between one and two times so many bytes of large writes.
 const BYTES_PER_COMPACTION: usize = 64 << 20;
-/// Nobody writes it. Deleting it adds an entry to the log, but no revision.
+/// A key that is never written. Deleting it adds an entry to the log, but no revision.
 const ABSENT_KEY: &str = "absent";
 
 impl Etcd {
-    /// Follows a write of so many bytes. That has taken effect, so a failure here is only logged.
+    /// After a put of a large value, pads the Raft log and compacts the history if that is due. The put has already
+    /// completed, so a failure here is only logged.
     pub(crate) async fn compensate_for_size(&self, bytes: usize, put: &Put) {
         if bytes < BYTES_PER_ENTRY {
             return;
@@ -44,7 +45,8 @@ impl Etcd {
         }
     }
 
-    /// Counts a write. Returns the revision of the last compaction if the next is due: readers may still use newer ones.
+    /// Counts a write. If a compaction is due, returns the revision up to which to compact: the one at which the previous
+    /// compaction fell due, because readers may still use newer revisions.
     fn compaction_due(&self, bytes: usize, revision: u64) -> Option<u64> {
         let mut writes = self.0.large_writes.lock().unwrap_or_else(PoisonError::into_inner);
         writes.bytes += bytes;

@@ -53,6 +53,7 @@ impl Etcd {
             let Some(last) = response.kvs.last() else {
                 return Ok(snapshot);
             };
+            // Appending a zero byte gives the smallest key after the last one.
             from = last.key.clone();
             from.push(0);
         }

@@ -31,10 +31,14 @@ impl Etcd {
     /// # Errors
     /// If a call to etcd fails.
     pub async fn reclaim(&self, root: &str) -> Result<(), Error> {
-        let own = self.0.config.prefix.as_bytes();
-        let (root, own_end) = (root.as_bytes(), prefix_end(own));
+        let own_prefix = self.0.config.prefix.as_bytes();
+        let (root, own_end) = (root.as_bytes(), prefix_end(own_prefix));
         let mut deleted = 0;
-        for (key, range_end) in [(root, own), (own_end.as_slice(), prefix_end(root).as_slice())] {
+        // The keys under `root` that sort before those of this platform, then the keys that sort after them.
+        for (key, range_end) in [
+            (root, own_prefix),
+            (own_end.as_slice(), prefix_end(root).as_slice()),
+        ] {
             deleted += self.delete_in_pages(key, range_end).await?;
         }
         if deleted > 0 {
@@ -92,12 +96,12 @@ impl Etcd {
 
     /// Compacts the history, defragments every member, and disarms the alarm.
     async fn reclaim_space(&self, full: Vec<u64>) -> Result<(), Error> {
-        let now = self.snapshot("", 1).await?.revision;
-        let history = CompactionRequest {
-            revision: now,
+        let current_revision = self.snapshot("", 1).await?.revision;
+        let compaction = CompactionRequest {
+            revision: current_revision,
             physical: true,
         };
-        match maintenance_call("compact", self.kv().compact(history)).await {
+        match maintenance_call("compact", self.kv().compact(compaction)).await {
             // Another client has done it already.
             Ok(_) | Err(Error::Call { .. }) => {}
             Err(error) => return Err(error),

@@ -170,6 +170,7 @@ impl EtcdWatch {
         };
 
         let revision = message.header.map_or(0, |header| header.revision);
+        // The server is behind a revision that this watch has seen, for example after a restore from a backup.
         let rolled_back = message.created && revision + 1 < *from;
         if message.compact_revision > 0 || rolled_back {
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! The cluster port as a client of a cluster service.
+//! Implements the `Cluster` trait, which manages pods and services, by calling a remote gRPC service.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -45,7 +45,7 @@ impl ClusterClient {
 type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
 
 /// Converts the reply to `call` from the wire's type.
-fn read<W, T>(
+fn decode_reply<W, T>(
     call: &'static str,
     reply: Reply<W>,
     convert: impl FnOnce(W) -> Result<T, String>,
@@ -54,15 +54,15 @@ fn read<W, T>(
     convert(message).map_err(|what| Error::Answer { call, what })
 }
 
-/// Like [`read`]; none if the object does not exist.
-fn read_optional<W, T>(
+/// Like [`decode_reply`]; none if the object does not exist.
+fn decode_optional_reply<W, T>(
     call: &'static str,
     reply: Reply<W>,
     convert: impl FnOnce(W) -> Result<T, String>,
 ) -> Result<Option<T>, Error> {
     match reply {
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
-        reply => read(call, reply, convert).map(Some),
+        reply => decode_reply(call, reply, convert).map(Some),
     }
 }
 
@@ -70,7 +70,7 @@ fn pods(list: PodList) -> Result<Vec<Pod>, String> {
     list.pods.into_iter().map(pod_from_wire).collect()
 }
 
-fn named(name: &str) -> NameRequest {
+fn name_request(name: &str) -> NameRequest {
     NameRequest { name: name.into() }
 }
 
@@ -84,21 +84,21 @@ impl Cluster for ClusterClient {
             config: spec.config.clone(),
         };
         let reply = self.calls.clone().create_pod(request).await;
-        read("CreatePod", reply, pod_from_wire)
+        decode_reply("CreatePod", reply, pod_from_wire)
     }
 
     async fn get_pod(&self, name: &str) -> Result<Option<Pod>, Error> {
-        let reply = self.calls.clone().get_pod(named(name)).await;
-        read_optional("GetPod", reply, pod_from_wire)
+        let reply = self.calls.clone().get_pod(name_request(name)).await;
+        decode_optional_reply("GetPod", reply, pod_from_wire)
     }
 
     async fn list_pods(&self) -> Result<Vec<Pod>, Error> {
         let reply = self.calls.clone().list_pods(ListRequest {}).await;
-        read("ListPods", reply, pods)
+        decode_reply("ListPods", reply, pods)
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), Error> {
-        let reply = self.calls.clone().delete_pod(named(name)).await;
+        let reply = self.calls.clone().delete_pod(name_request(name)).await;
         reply.map(drop).map_err(Error::call("DeletePod"))
     }
 
@@ -108,19 +108,19 @@ impl Cluster for ClusterClient {
     }
 
     async fn get_service(&self, name: &str) -> Result<Option<Service>, Error> {
-        let reply = self.calls.clone().get_service(named(name)).await;
-        read_optional("GetService", reply, service_from_wire)
+        let reply = self.calls.clone().get_service(name_request(name)).await;
+        decode_optional_reply("GetService", reply, service_from_wire)
     }
 
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
         let reply = self.calls.clone().list_services(ListRequest {}).await;
-        read("ListServices", reply, |list| {
+        decode_reply("ListServices", reply, |list| {
             list.services.into_iter().map(service_from_wire).collect()
         })
     }
 
     async fn delete_service(&self, name: &str) -> Result<(), Error> {
-        let reply = self.calls.clone().delete_service(named(name)).await;
+        let reply = self.calls.clone().delete_service(name_request(name)).await;
         reply.map(drop).map_err(Error::call("DeleteService"))
     }
 

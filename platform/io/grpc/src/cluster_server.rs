@@ -1,4 +1,4 @@
-//! Serves any cluster port as a gRPC service.
+//! Serves any implementation of the `Cluster` trait, which manages pods and services, over gRPC.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! What every worker and replica serves: its identity, its health, its streams.
+//!
+//! Experiments also inject faults through this service. The protobuf schema calls a fault a `Harm`, and Byzantine
+//! behaviour a `Lie`.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -46,17 +46,16 @@ fn owner(peer: SocketAddr, server: SocketAddr) -> Option<Uid> {
 }
 
 fn owner_in(table: &str, peer: SocketAddr, server: SocketAddr) -> Option<Uid> {
-    let ends = [peer, server];
     table.lines().find_map(|line| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let &[_, local, remote, ESTABLISHED, _, _, _, owner, ..] = fields.as_slice() else {
             return None;
         };
-        let is_match = [local, remote]
-            .iter()
-            .zip(ends)
-            .all(|(text, end)| matches_address(text, end));
-        is_match.then(|| owner.parse().ok().map(Uid::from_raw))?
+        if matches_address(local, peer) && matches_address(remote, server) {
+            owner.parse().ok().map(Uid::from_raw)
+        } else {
+            None
+        }
     })
 }
 

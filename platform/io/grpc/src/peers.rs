@@ -7,7 +7,7 @@ use tally_model::NodeId;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Packets that may wait for one peer; more are dropped, as the port allows.
+/// Packets that may wait for one peer; more are dropped, since delivery is best-effort.
 const BACKLOG: usize = 8_192;
 
 /// Where packets for one stream are put.

@@ -1,4 +1,6 @@
-//! The report's parser and scheduler service: its trigger-parsing call (section 3.2).
+//! The scheduler's gRPC service. Its only call, `TriggerParsing`, is passed on to the scheduler, which replies with its
+//! number of pending requests. The name comes from section 3.2 of the report that the platform implements (see
+//! `docs/report-map.md`).
 
 use tally_wire::services::scheduler_server::{Scheduler as SchedulerService, SchedulerServer as Wire};
 use tally_wire::services::{TriggerParsingReply, TriggerParsingRequest};

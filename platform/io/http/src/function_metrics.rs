@@ -39,6 +39,7 @@ impl FunctionMetrics {
                 self.record_call(function, task.done.since(task.dispatched), is_error);
             }
         }
+        // A call that ran out of time counts as an error that took the whole time limit.
         if let Some(function) = answer
             .output
             .as_ref()

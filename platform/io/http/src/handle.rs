@@ -1,4 +1,7 @@
 //! Connects the HTTP handlers with the gateway: handlers send calls, the gateway's driver answers them.
+//!
+//! The gateway is the state machine that accepts requests and stores their answers; its driver is the task that runs it.
+//! Each call gets an id and a one-shot channel, on which the handler waits until the driver responds to that id.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -69,6 +72,7 @@ pub(crate) struct Inner {
     events: mpsc::Sender<GatewayEvent>,
     calls: Mutex<HashMap<CallId, oneshot::Sender<Response>>>,
     next_call_id: AtomicU64,
+    /// Why calls are refused; `None` while they are accepted.
     closed: RwLock<Option<String>>,
 }
 
@@ -142,7 +146,8 @@ impl GatewayHandle {
     }
 
     pub(crate) fn deploy_token(&self) -> Option<&str> {
-        self.inner.functions.get()?.1.as_deref()
+        let (_, token) = self.inner.functions.get()?;
+        token.as_deref()
     }
 
     /// Carries out a command of the gateway, or returns it if it is for a port.

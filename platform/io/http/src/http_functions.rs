@@ -1,4 +1,7 @@
 //! `/fn/{name}/...`: passes any request to a function that is deployed for HTTP, and its certified response back.
+//!
+//! The platform's replicas run the function and sign its result; their signatures are the certificate. The time and the
+//! random seed are chosen here, once, so that every replica computes the same response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,7 +131,7 @@ fn function_name(head: &Parts) -> Result<&str, ApiError> {
 /// The headers that a function gets.
 fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
     let connection = head.headers.get_all(header::CONNECTION).iter();
-    let options: Vec<&str> = connection
+    let connection_options: Vec<&str> = connection
         .flat_map(|value| value.to_str().unwrap_or_default().split(','))
         .map(str::trim)
         .collect();
@@ -140,7 +143,9 @@ fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         let is_framing = HOP_BY_HOP_HEADERS.contains(&name)
-            || options.iter().any(|option| option.eq_ignore_ascii_case(name))
+            || connection_options
+                .iter()
+                .any(|option| option.eq_ignore_ascii_case(name))
             || matches!(name, "content-length" | "expect");
         let has_token =
             name == "authorization" && deploy_token.is_some_and(|token| access::bears_token(value, token));

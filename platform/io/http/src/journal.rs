@@ -1,4 +1,5 @@
-//! The last observations, numbered, for any number of readers at their own pace.
+//! A ring buffer of the latest observations (events that the platform's components report), numbered so that each reader
+//! can follow at its own pace.
 //!
 //! Readers have a position and no buffer, so any number of slow ones costs nothing. A reader that falls behind the oldest
 //! entry learns how many it missed.

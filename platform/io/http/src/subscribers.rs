@@ -1,4 +1,6 @@
 //! Subscribers to the answers of a tag, each with a bounded buffer of its own.
+//!
+//! A tag is a label that a client puts on its requests with the `Tally-Tag` header, to get all their answers in one stream.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -42,7 +44,7 @@ struct Backlog {
 impl Backlog {
     /// Reserves room for a body; false if there is none.
     fn try_reserve(&self, bytes: usize) -> bool {
-        let own = self.bytes.fetch_add(bytes, Ordering::AcqRel);
+        let already_buffered = self.bytes.fetch_add(bytes, Ordering::AcqRel);
         let total = self.total.fetch_add(bytes, Ordering::AcqRel);
         let limit = if total + bytes <= TOTAL_BYTES {
             BUFFER_BYTES
@@ -50,7 +52,7 @@ impl Backlog {
             GUARANTEED_BYTES
         };
         // One answer always fits, however large.
-        let fits = own == 0 || own + bytes <= limit;
+        let fits = already_buffered == 0 || already_buffered + bytes <= limit;
         if !fits {
             self.release(bytes);
         }
@@ -127,13 +129,14 @@ impl Subscribers {
 }
 
 impl Subscriber {
+    /// Buffers an answer, or counts it as lost if the buffer is full.
     fn offer(&self, json: Arc<str>) {
         let bytes = json.len();
-        let fits = self.backlog.try_reserve(bytes);
-        if fits && self.sender.try_send(json).is_err() {
+        if self.backlog.try_reserve(bytes) {
+            if self.sender.try_send(json).is_ok() {
+                return;
+            }
             self.backlog.release(bytes);
-        } else if fits {
-            return;
         }
         self.backlog.lost.fetch_add(1, Ordering::AcqRel);
     }

@@ -81,18 +81,22 @@ impl Autoscaler {
             min_replicas: Some(self.min as i32),
             max_replicas: self.max as i32,
             metrics: Some(vec![self.metric.spec()]),
-            behavior: self
-                .up_window
-                .or(self.down_window)
-                .map(|_| HorizontalPodAutoscalerBehavior {
-                    scale_up: self.up_window.map(stabilized),
-                    scale_down: self.down_window.map(stabilized),
-                }),
+            behavior: self.behavior(),
         }
+    }
+
+    fn behavior(&self) -> Option<HorizontalPodAutoscalerBehavior> {
+        if self.up_window.is_none() && self.down_window.is_none() {
+            return None;
+        }
+        Some(HorizontalPodAutoscalerBehavior {
+            scale_up: self.up_window.map(rules_with_window),
+            scale_down: self.down_window.map(rules_with_window),
+        })
     }
 }
 
-fn stabilized(window: Duration) -> HPAScalingRules {
+fn rules_with_window(window: Duration) -> HPAScalingRules {
     HPAScalingRules {
         stabilization_window_seconds: Some(i32::try_from(window.as_secs()).unwrap_or(i32::MAX)),
         ..HPAScalingRules::default()
@@ -188,7 +192,9 @@ impl AutoscalerSummary {
             .flatten()
             .map(ConditionSummary::read)
             .collect();
-        let active = conditions.iter().find(|one| one.kind == "ScalingActive");
+        let active = conditions
+            .iter()
+            .find(|condition| condition.kind == "ScalingActive");
         let scaled = status.and_then(|status| status.last_scale_time.as_ref());
         Self {
             name: live.metadata.name.clone().unwrap_or_default(),

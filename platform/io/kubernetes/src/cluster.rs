@@ -1,4 +1,7 @@
-//! The cluster port on one Kubernetes namespace: pods, services and the pod watch.
+//! Implements the cluster port (the `Cluster` trait) on one Kubernetes namespace: pods, services and the pod watch.
+//!
+//! A member is a worker or a replica, and a layer is all members that compute one operation. A warm spare is an idle pod
+//! that can replace a failed member at once.
 
 mod spares;
 

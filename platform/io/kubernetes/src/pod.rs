@@ -1,4 +1,5 @@
-//! Converts pods between the port's type and Kubernetes'.
+//! Builds the Kubernetes pods of workers and replicas (the platform's members) from a template, and converts Kubernetes pods
+//! to the simpler `Pod` of the cluster port, the `Cluster` trait.
 
 use std::collections::BTreeMap;
 
@@ -54,11 +55,11 @@ impl Template {
         for request in
             containers.filter_map(|container| container.resources.as_mut()?.requests.as_mut()?.get_mut("cpu"))
         {
-            let own = request
+            let template_millis = request
                 .0
                 .strip_suffix('m')
-                .and_then(|own| own.parse::<u32>().ok());
-            if own.is_some_and(|own| own < millis) {
+                .and_then(|digits| digits.parse::<u32>().ok());
+            if template_millis.is_some_and(|template_millis| template_millis < millis) {
                 *request = Quantity(format!("{millis}m"));
             }
         }
@@ -194,7 +195,10 @@ pub fn read_pod(pod: &KubePod, port: u16) -> Option<Pod> {
         Some("Succeeded" | "Failed") => PodPhase::Gone,
         _ => PodPhase::Starting,
     };
-    let address = status.and_then(|status| status.pod_ip.as_ref());
+    let address = match status.and_then(|status| status.pod_ip.as_ref()) {
+        Some(ip) if phase == PodPhase::Running => Some(with_port(ip, port)),
+        _ => None,
+    };
     // A pod cannot be renamed, so a former spare has the name of its member only in the port.
     let name = if pod.metadata.labels.as_ref()?.contains_key(STARTED_AS_SPARE) {
         PodSpec {
@@ -211,9 +215,7 @@ pub fn read_pod(pod: &KubePod, port: u16) -> Option<Pod> {
         node,
         incarnation,
         phase,
-        address: address
-            .filter(|_| phase == PodPhase::Running)
-            .map(|ip| with_port(ip, port)),
+        address,
         process: None,
     })
 }
@@ -328,8 +330,8 @@ mod tests {
 
     #[test]
     fn a_cpu_request_is_raised_and_never_lowered() {
-        for (own, expected) in [("10m", "25m"), ("100m", "100m"), ("1", "1")] {
-            let container = json!({ "name": "a", "resources": { "requests": { "cpu": own } } });
+        for (requested, expected) in [("10m", "25m"), ("100m", "100m"), ("1", "1")] {
+            let container = json!({ "name": "a", "resources": { "requests": { "cpu": requested } } });
             let template = Template::parse(
                 &json!({ "spec": { "containers": [container] } }).to_string(),
                 None,

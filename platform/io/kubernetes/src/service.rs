@@ -1,4 +1,4 @@
-//! Converts services between the port's type and Kubernetes'.
+//! Converts between the platform's `Service` type and Kubernetes Services.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(crate) const LOAD_BALANCER: &str = "load-balancer";
 
 /// The Kubernetes service over all workers of the operation.
 pub(crate) fn to_kube(service: &Service, port: u16, owner: Option<OwnerReference>) -> KubeService {
-    let pairs = |component: &str| {
+    let labels_for = |component: &str| {
         BTreeMap::from([
             (PART_OF.to_owned(), PLATFORM.to_owned()),
             (COMPONENT.to_owned(), component.to_owned()),
@@ -26,12 +26,12 @@ pub(crate) fn to_kube(service: &Service, port: u16, owner: Option<OwnerReference
     KubeService {
         metadata: ObjectMeta {
             name: Some(service.name.clone()),
-            labels: Some(pairs(LOAD_BALANCER)),
+            labels: Some(labels_for(LOAD_BALANCER)),
             owner_references: owner.map(|owner| vec![owner]),
             ..ObjectMeta::default()
         },
         spec: Some(ServiceSpec {
-            selector: Some(pairs("worker")),
+            selector: Some(labels_for("worker")),
             ports: Some(vec![ServicePort {
                 name: Some("grpc".to_owned()),
                 port: i32::from(port),

@@ -1,4 +1,4 @@
-//! The pod watch of the cluster port.
+//! Turns a Kubernetes pod watch into the platform's pod events.
 
 use std::pin::Pin;
 

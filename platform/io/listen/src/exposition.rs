@@ -29,7 +29,8 @@ pub fn exposition(headers: &HeaderMap, page: String) -> (&'static str, String) {
 /// The client's preference for a media type, from 0 to 1 (RFC 9110, 12.5.1): an exact match takes precedence over a wildcard.
 fn quality(accepted: &str, wanted: &str) -> f64 {
     let family = wanted.split('/').next().unwrap_or(wanted);
-    let mut best = (0, 0.0);
+    let mut best_specificity = 0;
+    let mut best_weight = 0.0;
     for range in accepted.split(',') {
         let mut parts = range.split(';').map(str::trim);
         let name = parts.next().unwrap_or_default().to_ascii_lowercase();
@@ -42,11 +43,12 @@ fn quality(accepted: &str, wanted: &str) -> f64 {
         let weight = parts.find_map(|part| part.strip_prefix("q=").or_else(|| part.strip_prefix("Q=")));
         let weight = weight.map_or(1.0, |text| text.parse().unwrap_or(0.0));
         // One type may be named several times, a version each.
-        if specificity > best.0 || (specificity == best.0 && weight > best.1) {
-            best = (specificity, weight);
+        if specificity > best_specificity || (specificity == best_specificity && weight > best_weight) {
+            best_specificity = specificity;
+            best_weight = weight;
         }
     }
-    best.1
+    best_weight
 }
 
 /// Converts a page to the older text format, which describes a counter under the name of its samples and has no end marker.

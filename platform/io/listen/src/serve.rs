@@ -215,7 +215,8 @@ async fn respond<S, B>(
 where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
 {
-    let response = if conn_state.begin(&request) {
+    let is_length_unambiguous = conn_state.begin_request(&request);
+    let response = if is_length_unambiguous {
         let Ok(response) = service.call(request).await;
         response
     } else {
@@ -233,7 +234,7 @@ struct TimedBody<B> {
 
 impl<B> Drop for TimedBody<B> {
     fn drop(&mut self) {
-        self.conn_state.end();
+        self.conn_state.end_request();
     }
 }
 

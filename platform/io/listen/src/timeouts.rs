@@ -25,11 +25,11 @@ pub(crate) struct ConnectionState {
 #[derive(Debug)]
 struct State {
     /// A request is being served: the server's turn.
-    busy: bool,
+    is_serving: bool,
     /// No request was served yet.
-    fresh: bool,
+    is_first_request: bool,
     /// When the client's turn, or the head, began.
-    since: Instant,
+    timeout_start: Instant,
     /// The raw bytes read since the client's turn began: the head of the next request.
     head: Vec<u8>,
 }
@@ -38,9 +38,9 @@ impl ConnectionState {
     /// A connection that was just accepted.
     pub(crate) fn new(limits: Limits) -> Arc<Self> {
         let state = State {
-            busy: false,
-            fresh: true,
-            since: Instant::now(),
+            is_serving: false,
+            is_first_request: true,
+            timeout_start: Instant::now(),
             head: Vec::new(),
         };
         Arc::new(Self {
@@ -56,31 +56,32 @@ impl ConnectionState {
     /// A request was read. False if its length is ambiguous: two proxies in a row would disagree where it ends, which
     /// allows request smuggling (RFC 9112, 6.3). hyper drops one of the two headers, so the head is checked as it was sent.
     /// A chunked request whose head came together with the previous request (pipelining) is refused for the same reason.
-    pub(crate) fn begin<B>(&self, request: &Request<B>) -> bool {
+    pub(crate) fn begin_request<B>(&self, request: &Request<B>) -> bool {
         let mut state = self.state();
-        state.busy = true;
+        state.is_serving = true;
         let head = std::mem::take(&mut state.head);
         let chunked = request.headers().contains_key(TRANSFER_ENCODING);
-        let sized = request.headers().contains_key(CONTENT_LENGTH);
-        !chunked || (!sized && is_unambiguous(&head, request.method().as_str()))
+        let has_content_length = request.headers().contains_key(CONTENT_LENGTH);
+        !chunked || (!has_content_length && is_unambiguous(&head, request.method().as_str()))
     }
 
     /// The response was handed over: the client's turn.
-    pub(crate) fn end(&self) {
+    pub(crate) fn end_request(&self) {
         let mut state = self.state();
-        state.busy = false;
-        state.fresh = false;
-        state.since = Instant::now();
+        state.is_serving = false;
+        state.is_first_request = false;
+        state.timeout_start = Instant::now();
         state.head.clear();
     }
 
-    fn read(&self, bytes: &[u8]) {
+    /// Keeps received bytes as part of the next request head. The first byte restarts the timeout.
+    fn record_read(&self, bytes: &[u8]) {
         let mut state = self.state();
-        if state.busy || bytes.is_empty() {
+        if state.is_serving || bytes.is_empty() {
             return;
         }
         if state.head.is_empty() {
-            state.since = Instant::now();
+            state.timeout_start = Instant::now();
         }
         let room = (2 * self.limits.headers).saturating_sub(state.head.len());
         state.head.extend_from_slice(&bytes[..bytes.len().min(room)]);
@@ -89,16 +90,16 @@ impl ConnectionState {
     /// The deadline for the client's next bytes.
     fn deadline(&self) -> Option<Instant> {
         let state = self.state();
-        if state.busy {
+        if state.is_serving {
             return None;
         }
-        let is_idle = state.head.is_empty() && !state.fresh;
+        let is_idle = state.head.is_empty() && !state.is_first_request;
         let timeout = if is_idle {
             self.limits.idle_timeout
         } else {
             self.limits.head_timeout
         };
-        Some(state.since + timeout)
+        Some(state.timeout_start + timeout)
     }
 }
 
@@ -135,7 +136,7 @@ pub(crate) struct TimeoutSocket<S> {
     conn_state: Arc<ConnectionState>,
     read_timer: Pin<Box<Sleep>>,
     write_timer: Pin<Box<Sleep>>,
-    stalled: bool,
+    is_write_stalled: bool,
 }
 
 impl<S> TimeoutSocket<S> {
@@ -147,7 +148,7 @@ impl<S> TimeoutSocket<S> {
             conn_state,
             read_timer: Box::pin(sleep_until(now)),
             write_timer: Box::pin(sleep_until(now)),
-            stalled: false,
+            is_write_stalled: false,
         }
     }
 
@@ -158,11 +159,11 @@ impl<S> TimeoutSocket<S> {
         result: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if result.is_ready() {
-            self.stalled = false;
+            self.is_write_stalled = false;
             return result;
         }
-        if !self.stalled {
-            self.stalled = true;
+        if !self.is_write_stalled {
+            self.is_write_stalled = true;
             self.write_timer
                 .as_mut()
                 .reset(Instant::now() + self.conn_state.limits.idle_timeout);
@@ -188,7 +189,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TimeoutSocket<S> {
         let before = buffer.filled().len();
         let result = Pin::new(&mut this.socket).poll_read(cx, buffer);
         // Further bytes do not extend the time for a head, so that a client that sends it byte by byte is closed.
-        this.conn_state.read(&buffer.filled()[before..]);
+        this.conn_state.record_read(&buffer.filled()[before..]);
         let Some(deadline) = this.conn_state.deadline() else {
             return result;
         };

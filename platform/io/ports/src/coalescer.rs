@@ -1,5 +1,8 @@
 //! Lets callers share one call to a remote store. A call costs both sides about as much for ten entries as for one, and Amazon
 //! bills by the call.
+//!
+//! The first caller starts a batch, and later callers add their entries to it. The batch is sent when it is full or its
+//! delay (see `Pacing`) is over, and each caller gets the results of its own entries.
 
 #[cfg(test)]
 mod tests;
@@ -13,7 +16,7 @@ use tokio::time::Instant;
 use crate::Failure;
 
 /// The time constant of the estimated rate of entries, and for how long an overlap of callers is remembered.
-const MEMORY: Duration = Duration::from_millis(500);
+const TRAFFIC_WINDOW: Duration = Duration::from_millis(500);
 /// A delay that a client notices is worthwhile only if it can be expected to collect this many entries.
 const MIN_EXPECTED_ENTRIES: f64 = 3.0;
 
@@ -67,8 +70,9 @@ struct Traffic {
 impl Traffic {
     fn record(&mut self, now: Instant, entries: usize, overlaps: bool) {
         let elapsed = now - self.last_entry.replace(now).unwrap_or(now);
-        self.rate *= (-elapsed.div_duration_f64(MEMORY)).exp();
-        self.rate += entries as f64 / MEMORY.as_secs_f64();
+        // An exponentially weighted moving average.
+        self.rate *= (-elapsed.div_duration_f64(TRAFFIC_WINDOW)).exp();
+        self.rate += entries as f64 / TRAFFIC_WINDOW.as_secs_f64();
         if overlaps {
             self.last_overlap = Some(now);
         }
@@ -76,7 +80,8 @@ impl Traffic {
 
     /// A high rate is not enough: one caller that makes call after call would wait for nobody.
     fn expects_more_within(&self, now: Instant, interval: Duration) -> bool {
-        self.last_overlap.is_some_and(|overlap| now - overlap < MEMORY)
+        self.last_overlap
+            .is_some_and(|overlap| now - overlap < TRAFFIC_WINDOW)
             && self.rate * interval.as_secs_f64() >= MIN_EXPECTED_ENTRIES
     }
 }
@@ -139,6 +144,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
         }
         match outcome.await {
             Ok(outcome) => outcome,
+            // The shared call gave no outcome (see `flush`), so these entries are retried alone.
             Err(_) => call(entries).await,
         }
     }

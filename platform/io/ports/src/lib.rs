@@ -1,7 +1,8 @@
 //! The interfaces to queues, metadata store, cluster, transport and clock, with a conformance suite that every
 //! implementation passes.
 //!
-//! Each trait states the weakest guarantee that is enough. Each world chooses one implementation.
+//! These traits are called ports. Each states the weakest guarantee that the platform needs. Each environment, such as
+//! local processes or Kubernetes, chooses one implementation.
 
 mod clock;
 mod cluster;

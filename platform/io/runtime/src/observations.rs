@@ -1,4 +1,4 @@
-//! Where observations go: one JSON line each, in a file of this host or on the standard output of a process.
+//! Writes observations (events that the platform's components report) as JSON lines, to a file or to standard output.
 
 use std::io::{Result, Write};
 use std::path::PathBuf;

@@ -16,7 +16,7 @@ use crate::Inbox;
 /// Pause before a lost watch is opened again.
 const WATCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The ports of a world.
+/// The interfaces ("ports") through which state machines reach external services.
 pub struct Ports<Q, M, C> {
     /// Queues.
     pub queue: Arc<Q>,

@@ -32,7 +32,7 @@ impl Call<'_> {
             "SendMessageBatch" => run(body, |input| messages::send_batch(self, input)).await,
             "SetQueueAttributes" => run(body, |input| queues::set(self, input)).await,
             other => Err(SqsError::new(
-                ErrorKind::NoAction,
+                ErrorKind::UnknownAction,
                 format!("The action {other} is unknown, or not offered by this server."),
             )),
         }

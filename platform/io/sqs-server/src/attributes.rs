@@ -11,13 +11,45 @@ use crate::fault::{ErrorKind, SqsError};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attributes(BTreeMap<String, String>);
 
-/// Name, minimum, maximum, default. `MaximumMessageSize` is bounded by the server.
-const NUMERIC_ATTRIBUTES: &[(&str, u64, u64, u64)] = &[
-    ("DelaySeconds", 0, 900, 0),
-    ("MaximumMessageSize", 1024, u64::MAX, u64::MAX),
-    ("MessageRetentionPeriod", 60, 1_209_600, 345_600),
-    ("ReceiveMessageWaitTimeSeconds", 0, 20, 0),
-    ("VisibilityTimeout", 0, 43_200, 30),
+struct NumericAttribute {
+    name: &'static str,
+    min: u64,
+    max: u64,
+    default: u64,
+}
+
+/// `MaximumMessageSize` is also bounded by the server's limit, which the functions below take as `max_bytes`.
+const NUMERIC_ATTRIBUTES: &[NumericAttribute] = &[
+    NumericAttribute {
+        name: "DelaySeconds",
+        min: 0,
+        max: 900,
+        default: 0,
+    },
+    NumericAttribute {
+        name: "MaximumMessageSize",
+        min: 1024,
+        max: u64::MAX,
+        default: u64::MAX,
+    },
+    NumericAttribute {
+        name: "MessageRetentionPeriod",
+        min: 60,
+        max: 1_209_600,
+        default: 345_600,
+    },
+    NumericAttribute {
+        name: "ReceiveMessageWaitTimeSeconds",
+        min: 0,
+        max: 20,
+        default: 0,
+    },
+    NumericAttribute {
+        name: "VisibilityTimeout",
+        min: 0,
+        max: 43_200,
+        default: 30,
+    },
 ];
 /// The attribute that names a dead-letter queue.
 const REDRIVE: &str = "RedrivePolicy";
@@ -37,8 +69,8 @@ impl Attributes {
     pub(crate) fn read(given: BTreeMap<String, String>, max_bytes: usize) -> Result<Self, SqsError> {
         let mut read = BTreeMap::new();
         for (name, value) in given {
-            let value = match NUMERIC_ATTRIBUTES.iter().find(|row| row.0 == name) {
-                Some(&(_, min, max, _)) => {
+            let value = match NUMERIC_ATTRIBUTES.iter().find(|row| row.name == name) {
+                Some(&NumericAttribute { min, max, .. }) => {
                     number(&name, &value, min, max.min(server_maximum(&name, max_bytes)))?
                 }
                 None if name == REDRIVE && value.is_empty() => value,
@@ -73,16 +105,16 @@ impl Attributes {
     pub(crate) fn text(&self, name: &str, max_bytes: usize) -> Option<String> {
         let set = self.0.get(name).cloned();
         set.or_else(|| {
-            let row = NUMERIC_ATTRIBUTES.iter().find(|row| row.0 == name)?;
+            let row = NUMERIC_ATTRIBUTES.iter().find(|row| row.name == name)?;
             // The default, capped by the server.
-            Some(row.3.min(server_maximum(name, max_bytes)).to_string())
+            Some(row.default.min(server_maximum(name, max_bytes)).to_string())
         })
     }
 
     /// Names of everything that has a value.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         let redrive = self.0.contains_key(REDRIVE).then_some(REDRIVE);
-        NUMERIC_ATTRIBUTES.iter().map(|row| row.0).chain(redrive)
+        NUMERIC_ATTRIBUTES.iter().map(|row| row.name).chain(redrive)
     }
 
     /// The value of a numeric attribute; 0 for any other name.
@@ -112,7 +144,7 @@ fn number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsErro
     match number.filter(|number| (min..=max).contains(number)) {
         Some(number) => Ok(number.to_string()),
         None => Err(SqsError::new(
-            ErrorKind::AttributeValue,
+            ErrorKind::InvalidAttributeValue,
             format!("Invalid value for the parameter {name}: must be between {min} and {max}."),
         )),
     }
@@ -122,7 +154,7 @@ fn number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsErro
 fn redrive(text: &str) -> Result<RedrivePolicy, SqsError> {
     let invalid = |reason: &str| {
         let message = format!("Value {text} for parameter RedrivePolicy is invalid. Reason: {reason}.");
-        SqsError::new(ErrorKind::Parameter, message)
+        SqsError::new(ErrorKind::InvalidParameter, message)
     };
     let policy: Value =
         serde_json::from_str(text).map_err(|_| invalid("Redrive policy is not a valid JSON map"))?;
@@ -144,7 +176,7 @@ fn redrive(text: &str) -> Result<RedrivePolicy, SqsError> {
 /// An attribute that this server does not keep.
 pub(crate) fn unknown(name: &str) -> SqsError {
     let message = format!("The attribute {name} is unknown, or not offered by this server.");
-    SqsError::new(ErrorKind::AttributeName, message)
+    SqsError::new(ErrorKind::InvalidAttributeName, message)
 }
 
 #[cfg(test)]

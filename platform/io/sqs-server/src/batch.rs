@@ -49,10 +49,13 @@ impl<E> Batch<E> {
             if !(1..=80).contains(&id.len()) || !id.bytes().all(is_valid_byte) {
                 let message = "A batch entry id can only contain alphanumeric characters, hyphens and underscores. \
                                It can be at most 80 letters long.";
-                return Err(SqsError::new(ErrorKind::BatchId, message));
+                return Err(SqsError::new(ErrorKind::InvalidEntryId, message));
             }
             if !ids.insert(id.clone()) {
-                return Err(SqsError::new(ErrorKind::SameIds, format!("Id {id} repeated.")));
+                return Err(SqsError::new(
+                    ErrorKind::DuplicateEntryIds,
+                    format!("Id {id} repeated."),
+                ));
             }
             checked.push((id, entry.input));
         }
@@ -109,7 +112,7 @@ impl<T> FromIterator<(String, Result<T, SqsError>)> for Results<T> {
 
 /// The output of an entry that has none.
 #[derive(Debug, Serialize)]
-pub(crate) struct Nothing {}
+pub(crate) struct EmptyResponse {}
 
 #[cfg(test)]
 mod tests {

@@ -25,23 +25,23 @@ pub(crate) fn of_attributes(attributes: &BTreeMap<String, Attribute>) -> Option<
     }
     let mut hash = Md5::new();
     for (name, attribute) in attributes {
-        part(&mut hash, name.as_bytes());
-        part(&mut hash, attribute.data_type.as_bytes());
+        hash_with_length(&mut hash, name.as_bytes());
+        hash_with_length(&mut hash, attribute.data_type.as_bytes());
         match &attribute.string_value {
             Some(text) => {
                 hash.update([TEXT]);
-                part(&mut hash, text.as_bytes());
+                hash_with_length(&mut hash, text.as_bytes());
             }
             None => {
                 hash.update([BINARY]);
-                part(&mut hash, &attribute.binary().unwrap_or_default());
+                hash_with_length(&mut hash, &attribute.binary().unwrap_or_default());
             }
         }
     }
     Some(hex(&hash.finalize()))
 }
 
-fn part(hash: &mut Md5, bytes: &[u8]) {
+fn hash_with_length(hash: &mut Md5, bytes: &[u8]) {
     hash.update((bytes.len() as u32).to_be_bytes());
     hash.update(bytes);
 }

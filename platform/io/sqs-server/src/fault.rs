@@ -11,40 +11,46 @@ pub(crate) struct SqsError {
     pub(crate) message: String,
 }
 
+/// How a kind of error appears in a response.
+struct WireForm {
+    json_type: &'static str,
+    query_code: &'static str,
+    status: u16,
+}
+
 macro_rules! kinds {
     ($($(#[$meta:meta])* $kind:ident = $shape:literal, $code:literal, $status:literal;)+) => {
         /// What is wrong.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum ErrorKind { $($(#[$meta])* $kind),+ }
         impl ErrorKind {
-            /// Name of the error in the JSON protocol, its code in the query protocol, its status.
-            fn row(self) -> (&'static str, &'static str, u16) {
-                match self { $(Self::$kind => ($shape, $code, $status)),+ }
+            fn wire_form(self) -> WireForm {
+                match self { $(Self::$kind => WireForm { json_type: $shape, query_code: $code, status: $status }),+ }
             }
         }
     };
 }
 
 kinds! {
-    NoQueue = "com.amazonaws.sqs#QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
+    QueueDoesNotExist = "com.amazonaws.sqs#QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
     NameExists = "com.amazonaws.sqs#QueueNameExists", "QueueAlreadyExists", 400;
-    Receipt = "com.amazonaws.sqs#ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400;
+    InvalidReceipt = "com.amazonaws.sqs#ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400;
     NotInflight = "com.amazonaws.sqs#MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight", 400;
-    Contents = "com.amazonaws.sqs#InvalidMessageContents", "InvalidMessageContents", 400;
-    AttributeName = "com.amazonaws.sqs#InvalidAttributeName", "InvalidAttributeName", 400;
-    AttributeValue = "com.amazonaws.sqs#InvalidAttributeValue", "InvalidAttributeValue", 400;
+    InvalidContents = "com.amazonaws.sqs#InvalidMessageContents", "InvalidMessageContents", 400;
+    InvalidAttributeName = "com.amazonaws.sqs#InvalidAttributeName", "InvalidAttributeName", 400;
+    InvalidAttributeValue = "com.amazonaws.sqs#InvalidAttributeValue", "InvalidAttributeValue", 400;
     EmptyBatch = "com.amazonaws.sqs#EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", 400;
     TooManyEntries = "com.amazonaws.sqs#TooManyEntriesInBatchRequest",
         "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", 400;
-    SameIds = "com.amazonaws.sqs#BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct", 400;
-    BatchId = "com.amazonaws.sqs#InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", 400;
-    TooLong = "com.amazonaws.sqs#BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", 400;
+    DuplicateEntryIds = "com.amazonaws.sqs#BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct", 400;
+    InvalidEntryId = "com.amazonaws.sqs#InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", 400;
+    BatchTooLong = "com.amazonaws.sqs#BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", 400;
     OverLimit = "com.amazonaws.sqs#OverLimit", "OverLimit", 403;
     Throttled = "com.amazonaws.sqs#RequestThrottled", "RequestThrottled", 400;
     Unsupported = "com.amazonaws.sqs#UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400;
-    Parameter = "com.amazon.coral.service#InvalidParameterValueException", "InvalidParameterValue", 400;
-    Missing = "com.amazon.coral.service#MissingRequiredParameterException", "MissingParameter", 400;
-    NoAction = "com.amazon.coral.service#UnknownOperationException", "InvalidAction", 400;
+    InvalidParameter = "com.amazon.coral.service#InvalidParameterValueException", "InvalidParameterValue", 400;
+    MissingParameter = "com.amazon.coral.service#MissingRequiredParameterException", "MissingParameter", 400;
+    UnknownAction = "com.amazon.coral.service#UnknownOperationException", "InvalidAction", 400;
     Malformed = "com.amazon.coral.service#SerializationException", "MalformedInput", 400;
     Internal = "com.amazonaws.sqs#InternalFailure", "InternalFailure", 500;
 }
@@ -59,17 +65,20 @@ impl SqsError {
 
     /// The queue that was asked for does not exist.
     pub(crate) fn no_queue() -> Self {
-        Self::new(ErrorKind::NoQueue, "The specified queue does not exist.")
+        Self::new(
+            ErrorKind::QueueDoesNotExist,
+            "The specified queue does not exist.",
+        )
     }
 
     /// The status of the response.
     pub(crate) fn status(&self) -> StatusCode {
-        StatusCode::from_u16(self.kind.row().2).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+        StatusCode::from_u16(self.kind.wire_form().status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
     /// The code by which command lines, batch entries and older SDKs know it.
     pub(crate) fn code(&self) -> &'static str {
-        self.kind.row().1
+        self.kind.wire_form().query_code
     }
 
     /// Whether the sender must change something.
@@ -89,14 +98,14 @@ impl SqsError {
 
     /// The body of the response.
     pub(crate) fn body(&self) -> String {
-        serde_json::json!({ "__type": self.kind.row().0, "message": self.message }).to_string()
+        serde_json::json!({ "__type": self.kind.wire_form().json_type, "message": self.message }).to_string()
     }
 }
 
 impl From<StoreError> for SqsError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::TooLarge { .. } => Self::new(ErrorKind::Parameter, error.to_string()),
+            StoreError::TooLarge { .. } => Self::new(ErrorKind::InvalidParameter, error.to_string()),
             other => {
                 tracing::error!(error = %other, "the store failed");
                 Self::new(ErrorKind::Internal, "the store failed; see the server's log")

@@ -92,7 +92,7 @@ impl App {
         let Some(action) = target(&head.headers) else {
             let message =
                 "send `X-Amz-Target: AmazonSQS.<action>` and a JSON body; the query protocol is not spoken";
-            return closing(refuse(&SqsError::new(ErrorKind::NoAction, message)));
+            return closing(refuse(&SqsError::new(ErrorKind::UnknownAction, message)));
         };
         let length = match self.length(&head.headers) {
             Ok(length) => length,

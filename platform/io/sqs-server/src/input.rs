@@ -23,7 +23,7 @@ pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
 pub(crate) fn required<T>(name: &str, value: Option<T>) -> Result<T, SqsError> {
     value.ok_or_else(|| {
         let message = format!("The request must contain the parameter {name}.");
-        SqsError::new(ErrorKind::Missing, message)
+        SqsError::new(ErrorKind::MissingParameter, message)
     })
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn check_range(name: &str, value: i64, range: RangeInclusive<i64>) ->
         let message = format!(
             "Value {value} for parameter {name} is invalid. Reason: Must be between {min} and {max}, if provided."
         );
-        Err(SqsError::new(ErrorKind::Parameter, message))
+        Err(SqsError::new(ErrorKind::InvalidParameter, message))
     }
 }
 

@@ -206,7 +206,7 @@ impl Registry {
                     "Value {} for parameter RedrivePolicy is invalid. Reason: Dead letter target does not exist.",
                     policy.target
                 );
-                Err(SqsError::new(ErrorKind::Parameter, message))
+                Err(SqsError::new(ErrorKind::InvalidParameter, message))
             }
             _ => Ok(()),
         }

@@ -119,7 +119,8 @@ impl Server {
             stop.cancel();
             stop_reason
         };
-        tokio::join!(main, health, stop_reason).2
+        let ((), (), result) = tokio::join!(main, health, stop_reason);
+        result
     }
 }
 

@@ -1,4 +1,6 @@
 //! Deleting and extending by receipt, in concurrent batches of ten; stale receipts are counted as far as SQS reports them.
+//!
+//! A receipt is stale if its message has been deleted or received again since.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +37,7 @@ impl ReceiptAction {
         Self::Extend(seconds.min(12 * 3600) as i32)
     }
 
-    fn call(self) -> &'static str {
+    fn api_name(self) -> &'static str {
         match self {
             Self::Delete => "DeleteMessageBatch",
             Self::Extend(_) => "ChangeMessageVisibilityBatch",
@@ -51,7 +53,7 @@ pub(crate) async fn apply(
     action: ReceiptAction,
 ) -> Result<usize, Error> {
     let (name, shared) = (sqs.name(queue), Arc::clone(sqs));
-    let call = move |receipts| call(Arc::clone(&shared), queue, receipts, action);
+    let call = move |receipts| apply_in_batches(Arc::clone(&shared), queue, receipts, action);
     let refused = match action {
         ReceiptAction::Delete => sqs.deletes[queue.index()].join(receipts, call).await?,
         ReceiptAction::Extend(_) => call(receipts).await?,
@@ -63,23 +65,23 @@ pub(crate) async fn apply(
     if invalid.is_empty() {
         Ok(stale.len())
     } else {
-        Err(entries_error(action.call(), name, &invalid, false))
+        Err(entries_error(action.api_name(), name, &invalid, false))
     }
 }
 
 /// Returns a failure for each receipt that SQS refused permanently.
-async fn call(
+async fn apply_in_batches(
     sqs: Arc<Inner>,
     queue: QueueName,
     receipts: Vec<Receipt>,
     action: ReceiptAction,
 ) -> Result<Vec<Option<FailedEntry>>, Error> {
     let (sqs, receipts) = (&*sqs, &receipts);
-    // Receipts have no limit of size.
+    // Receipts have no size limit: with all sizes 0, batches are split by their number of entries alone.
     in_batches(&split_batches(&vec![0; receipts.len()], 0), |range| {
         let receipts = &receipts[range];
         retry_failed(
-            action.call(),
+            action.api_name(),
             sqs.name(queue),
             receipts.len(),
             move |pending| async move {
@@ -107,7 +109,7 @@ async fn delete(
         call = call.entries(entry.build().map_err(|error| Error::Config(error.to_string()))?);
     }
     let response = call.send().await;
-    let response = response.map_err(|error| sqs.failed(ReceiptAction::Delete.call(), queue, &error))?;
+    let response = response.map_err(|error| sqs.failed(ReceiptAction::Delete.api_name(), queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
     Ok(failures(&pending, succeeded, response.failed()))
 }
@@ -132,7 +134,7 @@ async fn extend(
     }
     let response = call.send().await;
     let response =
-        response.map_err(|error| sqs.failed(ReceiptAction::Extend(seconds).call(), queue, &error))?;
+        response.map_err(|error| sqs.failed(ReceiptAction::Extend(seconds).api_name(), queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
     Ok(failures(&pending, succeeded, response.failed()))
 }

@@ -19,7 +19,8 @@ const SEND_PACING: Pacing = Pacing {
     full: MAX_ENTRIES,
     is_awaited: true,
 };
-/// A tenth of the shortest lease. If the process dies meanwhile, the messages are delivered again.
+/// Deletes wait up to a tenth of the shortest lease to share a call. If the process dies meanwhile, the messages are
+/// delivered again.
 const DELETE_PACING: Pacing = Pacing {
     interval: Duration::from_millis(100),
     full: MAX_ENTRIES,

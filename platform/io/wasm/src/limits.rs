@@ -1,4 +1,4 @@
-//! What one call may use.
+//! The resource limits of one call of a WebAssembly function (the guest). Fuel is the engine's deterministic measure of work.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ pub(crate) const FUEL: u64 = 1_000_000_000;
 pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
 /// The CPU time of a brief call.
 pub(crate) const BRIEF_TIME: Duration = Duration::from_millis(500);
-/// A call is also stopped after so many times its CPU time on the wall clock. On a crowded machine the scheduler would
-/// otherwise take its set for silent and replace it, and the call would start over for ever.
+/// A call's wall-clock limit, as a multiple of its CPU time limit. On a crowded machine the scheduler would otherwise
+/// consider the worker and its replicas unresponsive and replace them, and the call would start over for ever.
 pub(crate) const WALL_TIME_PER_CPU_TIME: u32 = 4;
 /// After so much fuel a call pauses, and its CPU time is read.
 pub(crate) const FUEL_PER_PAUSE: u64 = 1_000_000;

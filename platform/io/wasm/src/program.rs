@@ -1,4 +1,7 @@
 //! Compiles a module, and runs it in a new instance for each call.
+//!
+//! The running module is the guest. Its work is metered in fuel, about one unit per instruction. The engine's store gets the
+//! fuel in portions from a reserve: whenever a portion runs out, the guest pauses and its time limits are checked.
 
 use std::time::{Duration, Instant};
 
@@ -65,7 +68,7 @@ pub struct Completion {
 
 /// A limit that the host enforces, not the engine.
 #[derive(Debug, thiserror::Error)]
-enum Excess {
+enum LimitExceeded {
     #[error("wrote more than {} KiB to standard output", .0 >> 10)]
     Output(usize),
     #[error("ran for more than {} million instructions in its `start` section", START_SECTION_FUEL / 1_000_000)]
@@ -74,7 +77,7 @@ enum Excess {
     Time,
 }
 
-impl wasmi::errors::HostError for Excess {}
+impl wasmi::errors::HostError for LimitExceeded {}
 
 struct Guest {
     process: Process,
@@ -186,7 +189,7 @@ impl Program {
         store.set_fuel(START_SECTION_FUEL)?;
         let instance = match self.linker.instantiate_and_start(&mut *store, &self.module) {
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => {
-                return Err(Error::host(Excess::StartSection));
+                return Err(Error::host(LimitExceeded::StartSection));
             }
             instance => instance?,
         };
@@ -202,7 +205,7 @@ impl Program {
             };
             refuel(store, paused.required_fuel())?;
             if thread_cpu_time() > deadline || started.elapsed() > wall_time {
-                return Err(Error::host(Excess::Time));
+                return Err(Error::host(LimitExceeded::Time));
             }
             state = paused.resume(&mut *store, &mut [])?;
         }
@@ -211,12 +214,12 @@ impl Program {
 
 /// Gives the store its fuel until the next pause, which is at least `required`.
 fn refuel(store: &mut Store<Guest>, required: u64) -> Result<(), Error> {
-    let left = store.get_fuel()? + store.data().reserve_fuel;
-    if left < required {
+    let remaining_fuel = store.get_fuel()? + store.data().reserve_fuel;
+    if remaining_fuel < required {
         return Err(TrapCode::OutOfFuel.into());
     }
-    let portion = left.min(required.saturating_add(FUEL_PER_PAUSE));
-    store.data_mut().reserve_fuel = left - portion;
+    let portion = remaining_fuel.min(required.saturating_add(FUEL_PER_PAUSE));
+    store.data_mut().reserve_fuel = remaining_fuel - portion;
     store.set_fuel(portion)
 }
 
@@ -287,7 +290,7 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
                 import.name(),
                 signature.clone(),
                 move |caller, values, results| {
-                    results.fill(Val::I32(enter(syscall, caller, values)?));
+                    results.fill(Val::I32(run_syscall(syscall, caller, values)?));
                     Ok(())
                 },
             )
@@ -297,7 +300,7 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
 }
 
 /// Carries out a WASI call, charges its fuel, and returns its `errno`.
-fn enter(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Result<i32, Error> {
+fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Result<i32, Error> {
     let mut parameters = Parameters::default();
     for (parameter, value) in parameters.iter_mut().zip(values) {
         *parameter = value.i32().unwrap_or(0) as u32 as usize;
@@ -321,7 +324,7 @@ fn enter(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Res
         Ok(()) => Ok(0),
         Err(Stop::Errno(errno)) => Ok(errno),
         Err(Stop::Exit(status)) => Err(Error::i32_exit(status)),
-        Err(Stop::Flood(limit)) => Err(Error::host(Excess::Output(limit))),
+        Err(Stop::OutputTooLarge(limit)) => Err(Error::host(LimitExceeded::Output(limit))),
     }
 }
 
@@ -329,11 +332,11 @@ fn classify(error: &Error) -> (Failure, String) {
     if let Some(status) = error.i32_exit_status() {
         return (Failure::Exit, format!("exited with status {status}"));
     }
-    if let Some(excess) = error.downcast_ref::<Excess>() {
+    if let Some(excess) = error.downcast_ref::<LimitExceeded>() {
         let failure = match excess {
-            Excess::Output(_) => Failure::BadOutput,
-            Excess::StartSection => Failure::OutOfFuel,
-            Excess::Time => Failure::Deadline,
+            LimitExceeded::Output(_) => Failure::BadOutput,
+            LimitExceeded::StartSection => Failure::OutOfFuel,
+            LimitExceeded::Time => Failure::Deadline,
         };
         return (failure, excess.to_string());
     }

@@ -20,6 +20,15 @@ const CLOCKS: usize = 4;
 /// The most buffers or subscriptions in one call, as `IOV_MAX`.
 const MAX_ELEMENTS: usize = 1_024;
 
+const STDIN: usize = 0;
+const STDOUT: usize = 1;
+const STDERR: usize = 2;
+
+// The sizes of WASI's structures.
+const FILESTAT_BYTES: usize = 64;
+const SUBSCRIPTION_BYTES: usize = 48;
+const EVENT_BYTES: usize = 32;
+
 const BADF: Stop = Stop::Errno(8);
 const FAULT: Stop = Stop::Errno(21);
 const INVAL: Stop = Stop::Errno(28);
@@ -34,7 +43,7 @@ pub(crate) enum Stop {
     /// The guest ends with this status.
     Exit(i32),
     /// The guest is ended, because its output exceeds so many bytes.
-    Flood(usize),
+    OutputTooLarge(usize),
 }
 
 impl From<OutOfBounds> for Stop {
@@ -78,7 +87,7 @@ pub(crate) fn syscall(name: &str) -> Syscall {
         "fd_fdstat_get" => Process::fd_fdstat_get,
         "fd_filestat_get" => |process, memory, [fd, result_address, ..]| {
             process.check_open(fd)?;
-            Ok(memory.write(result_address, &[0; 64])?)
+            Ok(memory.write(result_address, &[0; FILESTAT_BYTES])?)
         },
         "fd_fdstat_set_flags" => |process, _, [fd, ..]| process.check_open(fd),
         "fd_close" => |process, _, [fd, ..]| {
@@ -205,7 +214,7 @@ impl Process {
         [fd, buffers, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
-        if fd != 0 {
+        if fd != STDIN {
             return Err(BADF);
         }
 
@@ -226,8 +235,8 @@ impl Process {
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
-            1 => (&mut self.stdout, self.max_stdout_bytes),
-            2 => (&mut self.stderr, MAX_STDERR_BYTES + MAX_VARIABLE_BYTES),
+            STDOUT => (&mut self.stdout, self.max_stdout_bytes),
+            STDERR => (&mut self.stderr, MAX_STDERR_BYTES + MAX_VARIABLE_BYTES),
             _ => return Err(BADF),
         };
 
@@ -236,8 +245,8 @@ impl Process {
             let (address, length) = memory.buffer(buffers, index)?;
             let kept = length.min(limit - stream.len());
             stream.extend_from_slice(&memory.slice(address, length)?[..kept]);
-            if fd == 1 && kept < length {
-                return Err(Stop::Flood(limit));
+            if fd == STDOUT && kept < length {
+                return Err(Stop::OutputTooLarge(limit));
             }
             written += length;
         }
@@ -255,7 +264,7 @@ impl Process {
         const POLL: u64 = 1 << 27;
         self.check_open(fd)?;
 
-        let rights = POLL | if fd == 0 { READ } else { WRITE };
+        let rights = POLL | if fd == STDIN { READ } else { WRITE };
         Ok(memory.write(
             result_address,
             [0, rights, 0].map(u64::to_le_bytes).as_flattened(),
@@ -271,27 +280,30 @@ impl Process {
         if count > MAX_ELEMENTS {
             return Err(INVAL);
         }
-        // A subscription has 48 bytes and an event 32.
         let mut events = Vec::with_capacity(count);
         for index in 0..count {
-            events.push(self.event_of(memory, input + 48 * index)?);
+            events.push(self.event_of(memory, input + SUBSCRIPTION_BYTES * index)?);
         }
 
         self.now = events.iter().map(|(due, _)| *due).min().ok_or(INVAL)?;
         events.retain(|(due, _)| *due == self.now);
         for (index, (_, event)) in events.iter().enumerate() {
-            memory.write(output + 32 * index, event)?;
+            memory.write(output + EVENT_BYTES * index, event)?;
         }
         Ok(memory.write_size(result_address, events.len())?)
     }
 
     /// When a subscription is due, and the event that reports it.
-    fn event_of(&self, memory: &mut Memory<'_>, subscription: usize) -> Result<(u64, [u8; 32]), Stop> {
+    fn event_of(
+        &self,
+        memory: &mut Memory<'_>,
+        subscription: usize,
+    ) -> Result<(u64, [u8; EVENT_BYTES]), Stop> {
         const CLOCK: u64 = 0;
         // Offsets in a subscription: user data 0, kind 8, file descriptor 16, timeout 24, flags 40.
         // Offsets in an event: user data 0, kind 10.
         let kind = memory.read(subscription + 8, 1)?;
-        let mut event = [0; 32];
+        let mut event = [0; EVENT_BYTES];
         event[..8].copy_from_slice(memory.slice(subscription, 8)?);
         event[10] = kind as u8;
 

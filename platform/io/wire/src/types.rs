@@ -1,4 +1,6 @@
 //! Converts the types inside packets to and from protobuf.
+//!
+//! A function named after a type, such as `job`, encodes it. Its counterpart `to_job` decodes it and checks its limits.
 
 use tally_consensus::{MAX_OUTCOME, max_outcome};
 use tally_expression::MAX_TEXT_BYTES;
@@ -14,13 +16,14 @@ use crate::proto;
 
 /// Most bytes of an operand; the same as for an outcome, because outcomes become operands.
 const MAX_OPERAND: usize = MAX_OUTCOME;
-/// Most bytes of a call's arguments as JSON, which takes up to six for one.
+/// Most bytes of a call's arguments as JSON, where escaping can turn one byte into six.
 const MAX_ARGUMENTS: usize = 7 * MAX_INPUT_BYTES;
 /// Bytes of an address, a key or a remark.
 const MAX_TEXT: usize = 2048;
 /// Replicas in a record.
 const MAX_MEMBERS: usize = 64;
 
+// On the wire, a state or a fault type is its index in these arrays, so their order must not change.
 const STATES: [SetState; 4] = [
     SetState::Starting,
     SetState::Ready,
@@ -183,6 +186,7 @@ pub(crate) fn to_job(job: Option<proto::Job>) -> Result<Job, Error> {
     let job = job.ok_or(Error::Missing("job"))?;
     let operation = from_index(&Operation::TASKS, job.operation, "job.operation")?;
     let max_right = match operation {
+        // A call's right operand is an HTTP request if it is a JSON object, and otherwise the call's arguments.
         Operation::Call if job.right.starts_with('{') => MAX_REQUEST_JSON_BYTES,
         Operation::Call => MAX_ARGUMENTS,
         _ => MAX_OPERAND,

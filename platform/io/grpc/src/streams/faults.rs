@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::{Shared, Streams};
 
-/// Most messages that are delayed at the same time; further ones are dropped, as the port allows.
+/// Most messages that are delayed at the same time; further ones are dropped, since delivery is best-effort.
 const MAX_DELAYED: usize = 8_192;
 /// Longest duration of a fault.
 const MAX_DURATION: Duration = Duration::from_mins(10);

@@ -1,4 +1,4 @@
-//! Sending and receiving.
+//! The actions `SendMessage`, `SendMessageBatch` and `ReceiveMessage`. An `Entry` here is a queue's record in the registry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -82,7 +82,7 @@ pub(crate) async fn send_batch(call: Call<'_>, input: Batch<Draft>) -> Result<Re
             "Batch requests cannot be longer than {} bytes. You have sent {total} bytes.",
             call.service.config.message_bytes
         );
-        return Err(SqsError::new(ErrorKind::TooLong, message));
+        return Err(SqsError::new(ErrorKind::BatchTooLong, message));
     }
     let sent = store(call, &entry, validated).await?;
     results.extend(ids.into_iter().zip(sent.into_iter().map(Ok)));
@@ -256,6 +256,7 @@ fn delete(call: Call<'_>, entry: &Entry, receipts: &[Receipt]) -> Result<(), Sqs
     Ok(())
 }
 
+/// Builds the response for one delivery, with the attributes that the client asked for.
 fn message(
     call: Call<'_>,
     entry: &Entry,
@@ -265,6 +266,7 @@ fn message(
     input: &Receive,
 ) -> Message {
     let first_receive_millis = call.service.first_receives.record(&delivery.receipt, now());
+    // A message that was sent to another queue is a dead letter, and its receives there count too.
     let sent_to = envelope.queue.map(QueueId).filter(|queue| *queue != entry.id());
     let redrive_source = sent_to.and_then(|queue| call.service.registry.redrive_source(queue, entry.id()));
     let (source, earlier_receives) = redrive_source.unzip();

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::attributes::{Attributes, unknown};
-use crate::batch::Nothing;
+use crate::batch::EmptyResponse;
 use crate::fault::{ErrorKind, SqsError};
 use crate::input::{LenientInt, check_range, required};
 use crate::registry::Entry;
@@ -13,7 +13,7 @@ use crate::service::{Call, StringMap};
 /// The maximum number of queues per list response.
 const MAX_PAGE_SIZE: i64 = 1000;
 /// Attributes that are counted or derived, beside those that are set.
-const DERIVED: &[&str] = &[
+const DERIVED_ATTRIBUTES: &[&str] = &[
     "ApproximateNumberOfMessages",
     "ApproximateNumberOfMessagesDelayed",
     "ApproximateNumberOfMessagesNotVisible",
@@ -22,6 +22,7 @@ const DERIVED: &[&str] = &[
     "QueueArn",
 ];
 
+/// The input of `CreateQueue`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Create {
@@ -34,11 +35,11 @@ pub(crate) struct Create {
 /// An answer with the URL of a queue.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Url {
+pub(crate) struct QueueUrlResponse {
     queue_url: String,
 }
 
-pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<Url, SqsError> {
+pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<QueueUrlResponse, SqsError> {
     let name = required("QueueName", input.queue_name)?;
     let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     if name.strip_suffix(".fifo").is_some() {
@@ -49,7 +50,7 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<Url, SqsErro
     }
     if !(1..=80).contains(&name.len()) || !name.bytes().all(is_valid_byte) {
         let message = "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length";
-        return Err(SqsError::new(ErrorKind::Parameter, message));
+        return Err(SqsError::new(ErrorKind::InvalidParameter, message));
     }
     if input
         .tags
@@ -67,7 +68,7 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<Url, SqsErro
         .registry
         .create(&service.store, &name, attributes_to_set, max_bytes)
         .await?;
-    Ok(Url {
+    Ok(QueueUrlResponse {
         queue_url: call.url_of(&name),
     })
 }
@@ -79,32 +80,34 @@ pub(crate) struct OfQueue {
     queue_url: Option<String>,
 }
 
-pub(crate) async fn delete(call: Call<'_>, input: OfQueue) -> Result<Nothing, SqsError> {
+pub(crate) async fn delete(call: Call<'_>, input: OfQueue) -> Result<EmptyResponse, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
     call.service.registry.delete(&call.service.store, &name).await?;
-    Ok(Nothing {})
+    Ok(EmptyResponse {})
 }
 
-pub(crate) fn purge(call: Call<'_>, input: OfQueue) -> Result<Nothing, SqsError> {
+pub(crate) fn purge(call: Call<'_>, input: OfQueue) -> Result<EmptyResponse, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     call.service.store.purge(entry.id());
-    Ok(Nothing {})
+    Ok(EmptyResponse {})
 }
 
+/// The input of `GetQueueUrl`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Named {
     queue_name: Option<String>,
 }
 
-pub(crate) fn url(call: Call<'_>, input: Named) -> Result<Url, SqsError> {
+pub(crate) fn url(call: Call<'_>, input: Named) -> Result<QueueUrlResponse, SqsError> {
     let name = required("QueueName", input.queue_name)?;
     call.service.registry.get(&name)?;
-    Ok(Url {
+    Ok(QueueUrlResponse {
         queue_url: call.url_of(&name),
     })
 }
 
+/// The input of `ListQueues`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct List {
@@ -115,14 +118,14 @@ pub(crate) struct List {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Listed {
+pub(crate) struct ListQueuesResponse {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     queue_urls: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_token: Option<String>,
 }
 
-pub(crate) fn list(call: Call<'_>, input: List) -> Result<Listed, SqsError> {
+pub(crate) fn list(call: Call<'_>, input: List) -> Result<ListQueuesResponse, SqsError> {
     let requested = input.max_results.map_or(MAX_PAGE_SIZE, |int| int.0);
     let limit = check_range("MaxResults", requested, 1..=MAX_PAGE_SIZE)? as usize;
     let prefix = input.queue_name_prefix.unwrap_or_default();
@@ -131,27 +134,28 @@ pub(crate) fn list(call: Call<'_>, input: List) -> Result<Listed, SqsError> {
     let mut names = call.service.registry.names(&prefix, after, limit + 1);
     let has_more = names.len() > limit;
     names.truncate(limit);
-    Ok(Listed {
-        next_token: names.last().filter(|_| has_more).cloned(),
+    Ok(ListQueuesResponse {
+        next_token: if has_more { names.last().cloned() } else { None },
         queue_urls: names.iter().map(|name| call.url_of(name)).collect(),
     })
 }
 
 /// The only list in the API whose name does not begin with a capital letter.
 #[derive(Debug, Serialize)]
-pub(crate) struct Sources {
+pub(crate) struct DeadLetterSourcesResponse {
     #[serde(rename = "queueUrls")]
     queue_urls: Vec<String>,
 }
 
-pub(crate) fn sources(call: Call<'_>, input: OfQueue) -> Result<Sources, SqsError> {
+pub(crate) fn sources(call: Call<'_>, input: OfQueue) -> Result<DeadLetterSourcesResponse, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
     let names = call.service.registry.sources(&call.arn_of(&name));
-    Ok(Sources {
+    Ok(DeadLetterSourcesResponse {
         queue_urls: names.iter().map(|name| call.url_of(name)).collect(),
     })
 }
 
+/// The input of `SetQueueAttributes`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Set {
@@ -159,7 +163,7 @@ pub(crate) struct Set {
     attributes: Option<StringMap>,
 }
 
-pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<Nothing, SqsError> {
+pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<EmptyResponse, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
     let attributes_to_set = required("Attributes", input.attributes)?;
     let attributes_to_set = Attributes::read(attributes_to_set, call.service.config.message_bytes)?;
@@ -167,9 +171,10 @@ pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<Nothing, SqsError>
         .registry
         .set(&call.service.store, &name, attributes_to_set)
         .await?;
-    Ok(Nothing {})
+    Ok(EmptyResponse {})
 }
 
+/// The input of `GetQueueAttributes`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Describe {
@@ -179,16 +184,20 @@ pub(crate) struct Describe {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Described {
+pub(crate) struct GetAttributesResponse {
     #[serde(skip_serializing_if = "StringMap::is_empty")]
     attributes: StringMap,
 }
 
-pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<Described, SqsError> {
+pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<GetAttributesResponse, SqsError> {
     let (name, entry) = call.queue(input.queue_url.as_deref())?;
     let requested = input.attribute_names.unwrap_or_default();
     let names: Vec<&str> = if requested.iter().any(|requested| requested == "All") {
-        DERIVED.iter().copied().chain(entry.attributes.names()).collect()
+        DERIVED_ATTRIBUTES
+            .iter()
+            .copied()
+            .chain(entry.attributes.names())
+            .collect()
     } else {
         requested.iter().map(String::as_str).collect()
     };
@@ -198,7 +207,7 @@ pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<Described, S
             attributes.insert(requested.to_owned(), value);
         }
     }
-    Ok(Described { attributes })
+    Ok(GetAttributesResponse { attributes })
 }
 
 /// The value of an attribute; `None` for one that is known and not set.

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use tally_embedded::QueueId;
 use tally_model::Receipt;
 
-use crate::batch::{Batch, Nothing, Results};
+use crate::batch::{Batch, EmptyResponse, Results};
 use crate::fault::{ErrorKind, SqsError};
 use crate::input::{LenientInt, check_range, required};
 use crate::service::Call;
@@ -26,6 +26,7 @@ pub(crate) struct Lease {
     visibility_timeout: Option<LenientInt>,
 }
 
+/// The input of an action on a single message: a queue URL and the fields of one batch entry.
 #[derive(Debug, Deserialize)]
 pub(crate) struct One<E> {
     #[serde(rename = "QueueUrl")]
@@ -34,12 +35,12 @@ pub(crate) struct One<E> {
     input: E,
 }
 
-pub(crate) fn delete_one(call: Call<'_>, input: One<Held>) -> Result<Nothing, SqsError> {
+pub(crate) fn delete_one(call: Call<'_>, input: One<Held>) -> Result<EmptyResponse, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     delete(call, entry.id(), input.input)
 }
 
-pub(crate) fn delete_batch(call: Call<'_>, input: Batch<Held>) -> Result<Results<Nothing>, SqsError> {
+pub(crate) fn delete_batch(call: Call<'_>, input: Batch<Held>) -> Result<Results<EmptyResponse>, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     let entries = input.entries()?.into_iter();
     Ok(entries
@@ -47,12 +48,12 @@ pub(crate) fn delete_batch(call: Call<'_>, input: Batch<Held>) -> Result<Results
         .collect())
 }
 
-pub(crate) fn change_one(call: Call<'_>, input: One<Lease>) -> Result<Nothing, SqsError> {
+pub(crate) fn change_one(call: Call<'_>, input: One<Lease>) -> Result<EmptyResponse, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     change(call, entry.id(), input.input)
 }
 
-pub(crate) fn change_batch(call: Call<'_>, input: Batch<Lease>) -> Result<Results<Nothing>, SqsError> {
+pub(crate) fn change_batch(call: Call<'_>, input: Batch<Lease>) -> Result<Results<EmptyResponse>, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     let entries = input.entries()?.into_iter();
     Ok(entries
@@ -61,7 +62,7 @@ pub(crate) fn change_batch(call: Call<'_>, input: Batch<Lease>) -> Result<Result
 }
 
 /// Deletes by receipt. A stale one deletes nothing and is no failure, as at Amazon.
-fn delete(call: Call<'_>, queue: QueueId, held: Held) -> Result<Nothing, SqsError> {
+fn delete(call: Call<'_>, queue: QueueId, held: Held) -> Result<EmptyResponse, SqsError> {
     let receipt = receipt(held.receipt_handle)?;
     let receipts = [receipt];
     let stale = call.service.store.delete_from(queue, &receipts)?;
@@ -69,15 +70,16 @@ fn delete(call: Call<'_>, queue: QueueId, held: Held) -> Result<Nothing, SqsErro
         call.service.first_receives.forget(&receipts[0]);
     }
     call.service.metrics.deleted(1 - stale);
-    Ok(Nothing {})
+    Ok(EmptyResponse {})
 }
 
-fn change(call: Call<'_>, queue: QueueId, lease: Lease) -> Result<Nothing, SqsError> {
+fn change(call: Call<'_>, queue: QueueId, lease: Lease) -> Result<EmptyResponse, SqsError> {
     let receipt = receipt(lease.receipt_handle)?;
     let seconds = required("VisibilityTimeout", lease.visibility_timeout)?.0;
     let lease = Duration::from_secs(check_range("VisibilityTimeout", seconds, 0..=43_200)?);
-    match call.service.store.extend_in(queue, &[receipt], lease)? {
-        0 => Ok(Nothing {}),
+    let stale_receipts = call.service.store.extend_in(queue, &[receipt], lease)?;
+    match stale_receipts {
+        0 => Ok(EmptyResponse {}),
         _ => Err(SqsError::new(
             ErrorKind::NotInflight,
             "The specified message is not in flight, or this is not its newest receipt handle.",
@@ -85,7 +87,7 @@ fn change(call: Call<'_>, queue: QueueId, lease: Lease) -> Result<Nothing, SqsEr
     }
 }
 
-/// A receipt that this server may have given out.
+/// Checks that a handle has the form of this server's receipts: three hexadecimal numbers, separated by dots.
 fn receipt(handle: Option<String>) -> Result<Receipt, SqsError> {
     let handle = required("ReceiptHandle", handle)?;
     let hexadecimal = |part: &str| u64::from_str_radix(part, 16).is_ok();
@@ -93,6 +95,6 @@ fn receipt(handle: Option<String>) -> Result<Receipt, SqsError> {
         Ok(Receipt(handle))
     } else {
         let message = format!("The input receipt handle \"{handle}\" is not a valid receipt handle.");
-        Err(SqsError::new(ErrorKind::Receipt, message))
+        Err(SqsError::new(ErrorKind::InvalidReceipt, message))
     }
 }

@@ -58,7 +58,7 @@ impl Draft {
         let body = required("MessageBody", self.message_body)?;
         if body.is_empty() {
             return Err(SqsError::new(
-                ErrorKind::Missing,
+                ErrorKind::MissingParameter,
                 "The request must contain the parameter MessageBody.",
             ));
         }
@@ -67,7 +67,7 @@ impl Draft {
                 "Invalid character {} in the message body.",
                 character.escape_unicode()
             );
-            return Err(SqsError::new(ErrorKind::Contents, message));
+            return Err(SqsError::new(ErrorKind::InvalidContents, message));
         }
 
         let attributes = self.message_attributes.unwrap_or_default();
@@ -78,7 +78,7 @@ impl Draft {
             let message = format!(
                 "One or more parameters are invalid. Reason: Message must be shorter than {max_bytes} bytes."
             );
-            return Err(SqsError::new(ErrorKind::Parameter, message));
+            return Err(SqsError::new(ErrorKind::InvalidParameter, message));
         }
 
         let delay = self
@@ -104,7 +104,7 @@ fn is_allowed(character: char) -> bool {
 }
 
 fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsError> {
-    let invalid = |message: String| Err(SqsError::new(ErrorKind::Parameter, message));
+    let invalid = |message: String| Err(SqsError::new(ErrorKind::InvalidParameter, message));
     if attributes.len() > MAX_ATTRIBUTES {
         return invalid(format!(
             "Number of message attributes [{}] exceeds the allowed maximum [{MAX_ATTRIBUTES}].",

@@ -1,4 +1,7 @@
-//! Converts messages of `pbft` to and from protobuf.
+//! Converts messages of PBFT (Practical Byzantine Fault Tolerance) to and from protobuf. The `to_` functions decode.
+//!
+//! The platform's other consensus protocol uses the names `PrePrepare`, `Commit` and `Reply` in the schema, so PBFT's messages
+//! of these names travel as `Preorder`, `PreparedVote` and `Executed`.
 
 use tally_consensus::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, MAX_MISSING_BATCHES, MAX_WINDOW, NewView, Order,
