@@ -55,7 +55,7 @@ impl LineWriter {
 /// Reads every line of `path`; a last line without a newline is a torn tail and is left out.
 ///
 /// # Errors
-/// If the file cannot be read or a whole line is not a `T`.
+/// If the file cannot be read or a whole line is longer than 16 MiB or is not a `T`.
 pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<(Vec<T>, Tail)> {
     let mut values = Vec::new();
     let tail = for_each_line(path, |value| values.push(value))?;
@@ -68,16 +68,29 @@ pub(crate) fn for_each_line<T: DeserializeOwned>(path: &Path, mut each: impl FnM
     let mut reader = BufReader::new(file);
     let mut offset = 0;
     let mut line = Vec::new();
+    let mut is_too_long = false;
     loop {
         line.clear();
         let read = std::io::Read::take(&mut reader, LINE_LIMIT)
             .read_until(b'\n', &mut line)
             .map_err(HistoryError::io("read", path))? as u64;
-        if read == 0 {
+        if read == 0 && !is_too_long {
             return Ok(Tail::Clean);
         }
         if line.last() != Some(&b'\n') {
-            return Ok(Tail::Torn { offset });
+            if read < LINE_LIMIT {
+                return Ok(Tail::Torn { offset });
+            }
+            // Only the rest of the line shows whether it is a torn tail, such as the zeros that a crash can leave.
+            is_too_long = true;
+            continue;
+        }
+        if is_too_long {
+            return Err(HistoryError::Damaged {
+                path: path.to_owned(),
+                offset,
+                what: format!("a line is longer than {} MiB", LINE_LIMIT >> 20),
+            });
         }
         each(
             serde_json::from_slice(&line).map_err(|error| HistoryError::Damaged {

@@ -226,6 +226,26 @@ fn torn_lines_are_told_from_broken_ones() {
     ));
 }
 
+#[test]
+fn a_line_beyond_the_limit_is_damage_unless_it_is_the_torn_tail() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("numbers.jsonl");
+    // Two more bytes reach the limit.
+    let padding = " ".repeat((16 << 20) - 2);
+    let read = |rest: &str| {
+        fs::write(&path, format!("1\n{padding}{rest}")).unwrap();
+        read_lines::<u32>(&path)
+    };
+    assert_eq!(read("2\n3\n").unwrap(), (vec![1, 2, 3], Tail::Clean));
+    assert!(matches!(
+        read("22\n3\n"),
+        Err(HistoryError::Damaged { offset: 2, .. })
+    ));
+    for torn in ["22", "222"] {
+        assert_eq!(read(torn).unwrap(), (vec![1], Tail::Torn { offset: 2 }));
+    }
+}
+
 /// Neither a name nor a link leads out of the run root.
 #[test]
 fn links_and_names_do_not_lead_astray() {
