@@ -229,6 +229,7 @@ impl Supervisor {
         let until = |millis| now + Duration::from_millis(millis);
         if matches!(instruction, None | Some(Instruction::Heal)) {
             self.disk.heal(now);
+            self.memory_limit = None;
         }
 
         match (instruction, self.goal) {
@@ -287,7 +288,7 @@ impl Supervisor {
                 self.memory_limit = Some((bytes, until(millis)));
                 report(&Event::Limited);
             }
-            (Some(Instruction::Heal), Goal::Run) => self.memory_limit = None,
+            (Some(Instruction::Heal), Goal::Run) => {}
             (Some(Instruction::Heal), Goal::Pause { is_reported, .. }) => {
                 self.goal = Goal::Pause {
                     until: now,
@@ -295,7 +296,6 @@ impl Supervisor {
                 }
             }
             (Some(Instruction::Heal), Goal::Down { is_reported, .. }) => {
-                self.memory_limit = None;
                 self.goal = Goal::Down {
                     until: now,
                     is_reported,

@@ -210,6 +210,33 @@ pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     programs.stop().unwrap();
 }
 
+/// The limit is set and healed while the program is paused, so it must not apply once the program runs again.
+pub(crate) fn a_memory_limit_that_is_healed_during_a_pause_kills_nothing() {
+    let folder = tempdir().unwrap();
+    let script = "mkfifo go; echo $$ > ready; read word < go; echo $word; exec sleep 1000";
+    let programs = started(script, folder.path());
+    let ready = |_: &State| Ok::<(), String>(());
+    let (store, cx) = (one("store"), Silent(|| 0, || false));
+    let injection = Injection::new("overlapping", &store, Duration::from_hours(1), &cx);
+    let mut limit = ProgramFault::new(&programs, ProcessFault::LimitMemory(1), injection, &ready);
+    let mut pause = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
+    limit.set_up().unwrap();
+    pause.set_up().unwrap();
+    pause.inject().unwrap();
+    pause.confirm_effect().unwrap();
+    limit.inject().unwrap();
+    limit.clean_up().unwrap();
+
+    // The supervisor enforces a limit right after it has copied output, before it takes the instruction to stop.
+    std::fs::write(folder.path().join("go"), "awake\n").unwrap();
+    let log = || std::fs::read_to_string(folder.path().join("logs/store.log")).unwrap();
+    injection
+        .poll(LONG, || Ok(log().contains("awake").then(String::new)))
+        .unwrap();
+    programs.stop().unwrap();
+    assert!(!log().contains("bytes, of 1"), "{}", log());
+}
+
 /// A program that fails to restart after a crash is reported with its output.
 pub(crate) fn who_does_not_come_back_is_reported() {
     let folder = tempdir().unwrap();
