@@ -134,6 +134,7 @@ pub fn run_faults(
         }
         threads.sort_by_key(|(index, _)| *index);
         let joined = threads.into_iter().map(|(_, thread)| thread.join());
+        // A fault whose thread panicked has no record. The runner passes no trial with fewer records than planned faults.
         joined.filter_map(Result::ok).collect()
     })
 }
