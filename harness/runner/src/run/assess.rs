@@ -231,6 +231,8 @@ struct Measured<'a> {
 impl Measured<'_> {
     fn expectations(&self) -> Vec<ExpectationLine> {
         let mut lines = self.evaluator.judge(self.experiment, self.plan);
+        // `stop.index` is valid for `lines` too. Only defaults are ever left out, and an experiment with defaults has
+        // no expectation that can stop a trial.
         if let Some(stop) = &self.stop
             && let Some(line) = lines.get_mut(stop.index)
             && self.evaluator.validity.counts()
