@@ -254,6 +254,7 @@ pub(super) fn merge(line: &mut ExpectationLine, judged: &ExpectationLine) {
     };
     if worse {
         line.held = judged.held;
+        line.reason = judged.reason;
         line.shown.clone_from(&judged.shown);
     }
 }
@@ -336,5 +337,24 @@ mod tests {
             merge(&mut line, &judged(order[2]));
             assert_eq!(line.held, Some(false), "{order:?}");
         }
+    }
+
+    #[test]
+    fn an_undecided_trial_gives_its_reason_to_the_run() {
+        let mut line = ExpectationLine {
+            text: "x".into(),
+            when: "always".into(),
+            held: Some(true),
+            shown: "1 ms".into(),
+            reason: tally_reports::Reason::NoData,
+        };
+        let undecided = ExpectationLine {
+            held: None,
+            shown: "cannot tell".into(),
+            reason: tally_reports::Reason::BusyMachine,
+            ..line.clone()
+        };
+        merge(&mut line, &undecided);
+        assert_eq!(line, undecided);
     }
 }
