@@ -26,6 +26,11 @@ pub(super) struct Case<'a> {
     pub(super) window: &'a WindowSummary,
 }
 
+/// Whether `occurrence` belongs to the fault `name` of the experiment file, as `crash` and `crash#2` do to `crash`.
+fn is_occurrence_of(occurrence: &str, name: &str) -> bool {
+    occurrence.split('#').next() == Some(name)
+}
+
 impl Case<'_> {
     /// Decides the expectation, allowing for faults that had no effect and for the time that the service has to
     /// recover.
@@ -121,8 +126,7 @@ impl Case<'_> {
         };
         let is_wanted = |name: &str| {
             let wanted_name = wanted_name.as_deref();
-            wanted_name
-                .is_none_or(|wanted_name| wanted_name == name || name.split('#').next() == Some(wanted_name))
+            wanted_name.is_none_or(|wanted_name| is_occurrence_of(name, wanted_name))
         };
 
         let mut planned = self.plan.faults.iter().filter(|fault| is_wanted(&fault.name));
@@ -146,7 +150,7 @@ impl Case<'_> {
             let deadline = fault.aftermath.deadline;
             deadline >= Some(load_end) && proven.copied() > deadline
         })?;
-        if matches!(&self.expectation.when, When::After(Some(name)) if *name != fault.name) {
+        if matches!(&self.expectation.when, When::After(Some(name)) if !is_occurrence_of(&fault.name, name)) {
             return None;
         }
 

@@ -378,6 +378,19 @@ fn an_outage_that_never_ends_fails_only_a_limit_that_it_has_exceeded() {
 }
 
 #[test]
+fn a_lasting_outage_counts_after_any_occurrence_of_the_named_fault() {
+    for (name, counts) in [("first", true), ("first#2", true), ("second#2", false)] {
+        let mut fault = kill(name, 3_000, 0);
+        fault.aftermath.deadline = Some(30_000 * MILLI);
+        fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+        let root = tempfile::tempdir().unwrap();
+        let that = "success_rate >= 99% && max(latency) < 1s";
+        let line = judged(&outage(root.path(), fault), that, "after:first", false);
+        assert_eq!(line.held == Some(false), counts, "{name}: {line:?}");
+    }
+}
+
+#[test]
 fn a_fault_whose_end_is_unconfirmed_explains_later_errors() {
     let ended = kill("first", 3_000, 0);
     let open = FaultRecord {
