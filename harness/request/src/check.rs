@@ -331,6 +331,16 @@ impl BoundCheck {
         expected::expects(&self.root, status, None)
     }
 
+    /// Whether the condition is false for every response with `status`, as `status == 200` is for 409.
+    pub fn rules_out(&self, status: Status) -> bool {
+        expected::rules_out(&self.root, status)
+    }
+
+    /// Whether a part of the condition excludes `status` by name, as `status != 409` and `!(status == 409)` do for 409.
+    pub fn names_as_excluded(&self, status: Status) -> bool {
+        expected::names_as_excluded(&self.root, false, status)
+    }
+
     /// Like [`Self::expects`], and also understands `status == row.status`.
     pub fn expects_for(&self, status: Status, values: &Values<'_>) -> bool {
         expected::expects(&self.root, status, Some(values))

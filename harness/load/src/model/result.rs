@@ -76,17 +76,6 @@ pub(super) fn reply(
     let parts = model.parts(call);
     let request = model.request(call);
     let status = request.try_status(response)?;
-    // Whether `applied` names this 4xx status as a refusal, as in `status != 409`.
-    let applied_excludes_status = || {
-        let applied = &model.spec.operations[model.index(call)].applied;
-        let (Some(applied), Status::Http(code @ 400..500)) = (applied, status) else {
-            return false;
-        };
-        applied
-            .text()
-            .replace(' ', "")
-            .contains(&format!("status!={code}"))
-    };
 
     match parts[0].function {
         _ if done.cause == Some(tally_history::Cause::Check) => Ok(None),
@@ -98,7 +87,9 @@ pub(super) fn reply(
             Ok(Some(Reply::default()))
         }
         // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
-        function if !function.declined_by.is_empty() && applied_excludes_status() => {
+        function
+            if !function.declined_by.is_empty() && is_named_refusal(model, call, n, response, status) =>
+        {
             Ok(Some(Reply::default()))
         }
         _ if !done.is_acknowledged() => Ok(None),
@@ -114,6 +105,24 @@ pub(super) fn reply(
             })?
             .map(Some),
     }
+}
+
+/// Whether `applied` names this 4xx status as a refusal, as in `status != 409`, and is false for the response.
+fn is_named_refusal(model: &ModelLoad<'_>, call: &Call, n: u32, response: &Response, status: Status) -> bool {
+    let Some(applied) = &model.extractors[model.index(call)].applied else {
+        return false;
+    };
+    if !matches!(status, Status::Http(400..500)) || !applied.names_as_excluded(status) {
+        return false;
+    }
+    // If the status alone decides, the body need not be readable.
+    if applied.rules_out(status) {
+        return true;
+    }
+    let outcome = model.request(call).decode(response, Duration::ZERO, |view| {
+        model.with_values(call, n, |values| applied.judge(view, values))
+    });
+    matches!(outcome, Ok(CheckOutcome::Gone(_) | CheckOutcome::Failed(_)))
 }
 
 fn single_reply(

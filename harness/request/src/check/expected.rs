@@ -1,4 +1,5 @@
 //! Which statuses a condition names as expected. Only such a status can make an error response count as a success.
+//! A condition can also name a status to exclude it, as `status != 409` does.
 
 use std::time::Duration;
 
@@ -22,6 +23,29 @@ enum Stance {
 /// Whether the condition `root` asks for `status`. Without `values`, a comparison with a per-request value asks for none.
 pub(super) fn expects(root: &Node<Bound>, status: Status, values: Option<&Values<'_>>) -> bool {
     stance(root, false, status, values) == Stance::Names
+}
+
+/// Whether the condition `root` is false for every response with `status`.
+pub(super) fn rules_out(root: &Node<Bound>, status: Status) -> bool {
+    stance(root, false, status, None) == Stance::Excludes
+}
+
+/// Whether a part of `node` says that the status differs from `status`. `negated` is set below an odd number of `!`.
+pub(super) fn names_as_excluded(node: &Node<Bound>, negated: bool, status: Status) -> bool {
+    match node {
+        Node::Not(inner) => names_as_excluded(inner, !negated, status),
+        Node::And(left, right) | Node::Or(left, right) => {
+            names_as_excluded(left, negated, status) || names_as_excluded(right, negated, status)
+        }
+        Node::Compare { operator, .. } => {
+            let is_inequality = matches!(
+                (operator, negated),
+                (Operator::Unequal, false) | (Operator::Equal, true)
+            );
+            is_inequality && stance(node, negated, status, None) == Stance::Excludes
+        }
+        _ => false,
+    }
 }
 
 /// What `node` says about `status`. `negated` is set below an odd number of `!`.

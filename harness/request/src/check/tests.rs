@@ -428,3 +428,22 @@ fn paths_reach_into_json_that_a_command_returns_as_a_string() {
         CheckOutcome::Passed
     );
 }
+
+#[test]
+fn an_excluded_status_is_found_by_meaning_and_not_by_spelling() {
+    for (text, is_named, is_ruled_out) in [
+        ("status != 409", true, true),
+        ("409 != status", true, true),
+        ("!(status == 400 || status == 409)", true, true),
+        ("json('$.ok') && status != 409", true, true),
+        ("status != 409 || body == 'done'", true, false),
+        ("status == 200", false, true),
+        ("status != 400", false, false),
+        ("!(status != 409)", false, false),
+        ("body contains 'status != 409'", false, false),
+    ] {
+        let check = Check::parse(text).unwrap().bind(&scope()).unwrap();
+        assert_eq!(check.names_as_excluded(Status::Http(409)), is_named, "{text}");
+        assert_eq!(check.rules_out(Status::Http(409)), is_ruled_out, "{text}");
+    }
+}
