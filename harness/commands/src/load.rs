@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tally_config::{DEFAULT_EXPECTATION, Url};
+use tally_config::{DEFAULT_EXPECTATION, Metric, MetricRef, Url, parse_condition};
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
@@ -211,10 +211,7 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     });
 
     // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
-    let bounds_errors = args
-        .expect
-        .iter()
-        .any(|that| that.contains("success_rate") || that.contains("error_rate"));
+    let bounds_errors = args.expect.iter().any(|that| names_success_or_error_rate(that));
     let mut expected = args.expect.clone();
     if !bounds_errors {
         expected.push(DEFAULT_EXPECTATION.to_owned());
@@ -264,6 +261,15 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     }
 
     render_file(keys)
+}
+
+/// False for an invalid condition, which is reported when the experiment is read.
+fn names_success_or_error_rate(that: &str) -> bool {
+    let Ok(condition) = parse_condition(that, &tally_runner::registry().format.metrics()) else {
+        return false;
+    };
+    let mut metrics = condition.metrics().into_iter().flat_map(MetricRef::metrics);
+    metrics.any(|metric| matches!(metric, Metric::SuccessRate | Metric::ErrorRate))
 }
 
 /// The `[[program]]` of the words after `--`.
@@ -539,6 +545,8 @@ mod tests {
         for (that, usual) in [
             ("max(latency) < 1s", true),
             ("success_rate > 50%", false),
+            ("max(latency) < 1s && 50% > error_rate", false),
+            ("login_error_rate < 50%", true),
             ("error_rate < 50%", false),
         ] {
             let text = written(&["http://127.0.0.1:8080/", "--expect", that]).unwrap();
