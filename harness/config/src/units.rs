@@ -38,6 +38,12 @@ pub fn format_duration(duration: Duration) -> String {
     format_seconds(duration.as_secs_f64())
 }
 
+/// The number of seconds without rounding, for a remedy whose value the user will copy: `200`, `0.25`.
+pub(crate) fn exact_seconds(duration: Duration) -> String {
+    let text = format!("{}.{:09}", duration.as_secs(), duration.subsec_nanos());
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
 /// Formats a percentage with two decimals, or more if it would otherwise round to 0 or 100 %.
 pub(crate) fn format_percent(value: f64) -> String {
     let with_digits = |digits: usize| {

@@ -14,7 +14,7 @@ use crate::code::TOO_FEW_REQUESTS;
 use crate::diagnose::{Diagnostics, Place};
 use crate::keys::Reader;
 use crate::plan::{MAX_OPEN_SERVICE, MAX_REQUESTS};
-use crate::units::format_duration;
+use crate::units::{exact_seconds, format_duration};
 use crate::{Experiment, Format, Function};
 
 /// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
@@ -87,7 +87,8 @@ fn check_bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
         let Pattern::Burst { at, length, .. } = load.pattern else {
             continue;
         };
-        let [begin, phase, remaining] = [at, measure, measure.saturating_sub(at)].map(format_duration);
+        let [begin, phase] = [at, measure].map(format_duration);
+        let remaining = exact_seconds(measure.saturating_sub(at));
         if at >= measure {
             let message = format!("the burst begins {begin} into a measure phase of {phase}");
             table
@@ -99,7 +100,7 @@ fn check_bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
             table
                 .invalid("for", "F0604", message, diagnostics)
                 .label("cut off")
-                .help(format!("at most {remaining} are left after `at`"));
+                .help(format!("at most {remaining} s are left after `at`"));
         }
     }
 }
@@ -122,8 +123,8 @@ fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
                 .invalid("stages", "F0604", message, diagnostics)
                 .label("cut off")
                 .help(format!(
-                    "write `measure = \"{}\"` in `phases`",
-                    format_duration(needed)
+                    "write `measure = \"{}s\"` in `phases`",
+                    exact_seconds(needed)
                 ));
         }
     }
@@ -214,6 +215,28 @@ fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut 
                     .label("too few requests")
                     .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or use a lower percentile"));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Format, parse};
+
+    #[test]
+    fn the_advised_measure_phase_fits_the_stages() {
+        for length in ["90s", "200s", "100.4s", "10.000000001s"] {
+            let file = |measure: &str| {
+                format!(
+                    "version = 1\nname = 'a'\nphases = {{ warmup = '0s', {measure} }}\n\
+                     target.url = 'http://127.0.0.1:1'\n\
+                     [[load]]\nname = 'a'\nrequest = 'GET /'\nstages = [{{ for = '{length}', users = 1 }}]"
+                )
+            };
+            let problems = parse(&file("measure = '10s'"), &Format::default()).unwrap_err();
+            let advice = problems[0].help.as_ref().unwrap().split('`').nth(1).unwrap();
+            assert_eq!(advice, format!("measure = \"{length}\""));
+            parse(&file(advice), &Format::default()).unwrap();
         }
     }
 }

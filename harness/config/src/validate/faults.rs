@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::diagnose::Diagnostics;
 use crate::keys::Reader;
-use crate::units::format_duration;
+use crate::units::{exact_seconds, format_duration};
 use crate::{Experiment, Fault, FaultTarget};
 
 /// The most occurrences of one fault in a trial.
@@ -43,8 +43,8 @@ pub(super) fn check(
                 .invalid("at", "F0602", message, diagnostics)
                 .label("their effects could not be told apart")
                 .help(format!(
-                    "begin at {} or later, or give each {key} of its own",
-                    format_duration(end)
+                    "begin at {} s or later, or give each {key} of its own",
+                    exact_seconds(end)
                 ));
         }
     }
@@ -54,7 +54,8 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
     let name = &fault.name;
     let measure = experiment.phases.measure;
     let max_length = experiment.safety.max_fault;
-    let [at, phase, remaining] = [fault.at, measure, measure.saturating_sub(fault.at)].map(format_duration);
+    let [at, phase] = [fault.at, measure].map(format_duration);
+    let remaining = exact_seconds(measure.saturating_sub(fault.at));
     if fault.at >= measure {
         table
             .invalid(
@@ -77,10 +78,10 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
             .help(match fault.selector.successor_within {
                 Some(_) => {
                     format!(
-                        "at most {remaining} are left after `at`, for `successor_within` and `for` together"
+                        "at most {remaining} s are left after `at`, for `successor_within` and `for` together"
                     )
                 }
-                None => format!("at most {remaining} are left after `at`"),
+                None => format!("at most {remaining} s are left after `at`"),
             });
     }
 
