@@ -162,26 +162,49 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
             first if TARGET_KEYS.contains(&first) => format!("target.{key}"),
             _ => key,
         };
-        (key, to_toml_value(&leaf.node).to_string())
+        Some((key, to_toml_value(&leaf.node, diagnostics)?.to_string()))
     };
-    leaves(entries).into_iter().map(change).collect()
+    leaves(entries).into_iter().filter_map(change).collect()
 }
 
-/// Converts a node to a TOML value without source positions.
-fn to_toml_value(node: &Node) -> toml::Value {
-    match &node.value {
+/// Converts a node to a TOML value without source positions. A date is reported, because no key takes one.
+fn to_toml_value(node: &Node, diagnostics: &mut Diagnostics) -> Option<toml::Value> {
+    Some(match &node.value {
         Value::Text { text, .. } | Value::Beyond(text) => toml::Value::String(text.clone()),
         Value::Integer(number) => toml::Value::Integer(*number),
         Value::Float(number) => toml::Value::Float(*number),
         Value::Boolean(flag) => toml::Value::Boolean(*flag),
-        // No key takes a date; that error is reported when the arm is read.
-        Value::Datetime => toml::Value::String("a date".to_owned()),
-        Value::Array(items) => toml::Value::Array(items.iter().map(to_toml_value).collect()),
+        Value::Datetime => return node.wrong_type("put it in quotes to use it as text", diagnostics),
+        Value::Array(items) => {
+            let items = items.iter().map(|item| to_toml_value(item, diagnostics));
+            toml::Value::Array(items.collect::<Option<_>>()?)
+        }
         Value::Table(entries) => {
             let entries = entries
                 .iter()
-                .map(|entry| (entry.key.clone(), to_toml_value(&entry.node)));
-            toml::Value::Table(entries.collect())
+                .map(|entry| Some((entry.key.clone(), to_toml_value(&entry.node, diagnostics)?)));
+            toml::Value::Table(entries.collect::<Option<_>>()?)
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Format, parse};
+
+    #[test]
+    fn a_date_in_an_arm_needs_quotes() {
+        let file = |value: &str| {
+            format!(
+                "version = 1\nname = 'a'\ntrials = 10\nphases = {{ warmup = '0s', measure = '10s' }}\n\
+                 target.url = 'http://127.0.0.1:1'\n[[load]]\nname = 'a'\nrequest = 'GET /'\nusers = 1\n\
+                 [compare]\narms.old = {{}}\narms.new.target.headers.X-Version = {value}"
+            )
+        };
+        parse(&file("'2024-01-01'"), &Format::default()).unwrap();
+        for value in ["2024-01-01", "[2024-01-01]", "[{ day = 2024-01-01 }]"] {
+            let problems = parse(&file(value), &Format::default()).unwrap_err();
+            assert_eq!(problems[0].message, "this is a date", "{value}");
         }
     }
 }
