@@ -563,3 +563,18 @@ proptest! {
         prop_assert!(har(&text).is_err());
     }
 }
+
+#[test]
+fn the_default_scheme_applies_to_urls_without_one() {
+    let imported = read("curl a.example http://b.example --proto-default HTTPS --next c.example").unwrap();
+    assert_eq!(
+        shown(&imported),
+        [
+            "GET https://a.example/",
+            "GET http://b.example/",
+            "GET http://c.example/"
+        ]
+    );
+    assert!(read("curl --proto-default ftp a.example").is_err());
+    assert!(read("curl --proto-default $SCHEME a.example").is_err());
+}

@@ -18,6 +18,8 @@ const FORM_MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 #[derive(Default)]
 pub(super) struct Call {
     pub(super) urls: Vec<Word>,
+    /// The value of `--proto-default`.
+    pub(super) default_scheme: Option<String>,
     pub(super) method: Option<Word>,
     /// Whether `--head` was given.
     pub(super) head: bool,
@@ -180,7 +182,8 @@ impl Call {
         } else {
             unglobbed(word)?
         };
-        let mut url = parts(&url).map_err(|problem| match problem {
+        let default_scheme = self.default_scheme.as_deref().unwrap_or("http");
+        let mut url = parts(&url, default_scheme).map_err(|problem| match problem {
             UrlProblem::Scheme => word.error("only http and https are spoken here", "leave this command out"),
             UrlProblem::Host => {
                 let help = "write it out: `http://127.0.0.1:8080/`";

@@ -195,6 +195,12 @@ impl CommandReader<'_> {
         let text = value.text.clone();
         match meaning {
             Meaning::Url => call.urls.push(value),
+            Meaning::DefaultScheme => {
+                let Some(scheme) = text.plain() else {
+                    return Err(value.error("this scheme is a variable", "write `http` or `https`"));
+                };
+                call.default_scheme = Some(scheme.to_owned());
+            }
             Meaning::Method => call.method = Some(value),
             Meaning::Head => call.head = true,
             Meaning::Get => call.data_in_query = true,

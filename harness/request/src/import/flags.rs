@@ -6,6 +6,8 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
     Url,
+    /// The scheme of URLs that have none.
+    DefaultScheme,
     Method,
     Head,
     /// Sends the data in the query instead of the body.
@@ -101,6 +103,7 @@ const AUTHENTICATION_HELP: &str = "only a password that is sent with the request
 
 const FLAGS: &[Flag] = &[
     with_value("url", Url),
+    with_value("proto-default", DefaultScheme),
     with_value("request", Method).short('X'),
     switch("head", Head).short('I'),
     switch("get", Get).short('G'),
@@ -182,7 +185,6 @@ const FLAGS: &[Flag] = &[
     switch("tlsv1.3", Ignored),
     switch("ssl-no-revoke", Ignored),
     switch("styled-output", Ignored),
-    with_value("proto-default", Ignored),
     switch("tr-encoding", Ignored),
     with_value("form", Unsupported(FORM_HELP)).short('F'),
     with_value("form-string", Unsupported(FORM_HELP)),

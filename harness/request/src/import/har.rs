@@ -266,7 +266,7 @@ fn import_entry(
     secrets: &mut Secrets,
 ) -> Result<Recorded, &'static str> {
     let sent = &entry.request;
-    let url = parts(&sent.url.as_str().into()).map_err(|_| "not over http")?;
+    let url = parts(&sent.url.as_str().into(), "http").map_err(|_| "not over http")?;
     match entry.status() {
         Some(..=0) => return Err("without a response"),
         Some(101) => return Err("a change to another protocol"),

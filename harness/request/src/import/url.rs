@@ -24,15 +24,15 @@ pub(super) enum UrlProblem {
     Host,
 }
 
-/// Takes a URL apart; without a scheme it is http, as for curl.
-pub(super) fn parts(url: &Text) -> Result<Parts, UrlProblem> {
+/// Takes a URL apart. `default_scheme` applies if it has no scheme.
+pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProblem> {
     let start = url.start();
     let (scheme, host_start) = match start.find("://").filter(|at| !start[..*at].contains(['/', '?'])) {
         Some(scheme_end) => (start[..scheme_end].to_ascii_lowercase(), scheme_end + 3),
         None if start.starts_with("data:") || start.starts_with("blob:") || start.starts_with("about:") => {
             return Err(UrlProblem::Scheme);
         }
-        None => ("http".to_owned(), 0),
+        None => (default_scheme.to_ascii_lowercase(), 0),
     };
     if !matches!(scheme.as_str(), "http" | "https") {
         return Err(UrlProblem::Scheme);
