@@ -51,6 +51,14 @@ pub(crate) struct Agent {
     child: tokio::sync::Mutex<Child>,
 }
 
+/// Why a call has no result.
+enum CallError {
+    /// Only this call's stream was reset; the agent can still be reached.
+    Reset,
+    /// The agent replied with this error, or is lost for this reason.
+    Failed(String),
+}
+
 /// Sends one call. The outer error is a failure of the connection; the inner one is the agent's reply.
 async fn exchange<T: DeserializeOwned>(
     sender: &SendRequest<Bytes>,
@@ -125,27 +133,29 @@ impl Agent {
         }
     }
 
-    /// Sends a call with a timeout. An empty error means that only this stream was reset. Any other failure of the connection
-    /// marks the agent as lost.
-    async fn send<T: DeserializeOwned>(&self, call: &Call) -> Result<(T, Tunnel), String> {
+    /// Sends a call with a timeout. A failure of the connection marks the agent as lost.
+    async fn send<T: DeserializeOwned>(&self, call: &Call) -> Result<(T, Tunnel), CallError> {
         let why = match timeout(SILENCE_TIMEOUT, exchange(&self.sender, call)).await {
-            Ok(Ok((reply, tunnel))) => return Ok((reply?, tunnel)),
-            // The server reset the connection as soon as it had accepted it.
+            Ok(Ok((reply, tunnel))) => return Ok((reply.map_err(CallError::Failed)?, tunnel)),
             Ok(Err(error)) if error.downcast_ref().is_some_and(h2::Error::is_reset) => {
-                return Err(String::new());
+                return Err(CallError::Reset);
             }
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no reply within {SILENCE_TIMEOUT:?}"),
         };
         self.connection.abort();
-        Err(self
+        let why = self
             .lost
-            .get_or_init(|| format!("the connection to the node agent broke: {why}"))
-            .clone())
+            .get_or_init(|| format!("the connection to the node agent broke: {why}"));
+        Err(CallError::Failed(why.clone()))
     }
 
     pub(crate) fn call<T: DeserializeOwned>(&self, call: &Call) -> Result<T, String> {
-        Ok(self.runtime.block_on(self.send(call))?.0)
+        match self.runtime.block_on(self.send(call)) {
+            Ok((reply, _)) => Ok(reply),
+            Err(CallError::Reset) => Err("the node agent ended the call without a reply".to_owned()),
+            Err(CallError::Failed(why)) => Err(why),
+        }
     }
 
     /// Opens a TCP connection to `to` through the agent. Returns `None` if the server does not accept it.
@@ -156,8 +166,9 @@ impl Agent {
     ) -> Result<Option<Tunnel>, String> {
         match self.send::<bool>(&Call::Dial { sandbox, to }).await {
             Ok((is_accepted, tunnel)) => Ok(is_accepted.then_some(tunnel)),
-            Err(why) if why.is_empty() => Ok(None),
-            Err(why) => Err(why),
+            // The server reset the connection as soon as it had accepted it.
+            Err(CallError::Reset) => Ok(None),
+            Err(CallError::Failed(why)) => Err(why),
         }
     }
 
@@ -167,5 +178,42 @@ impl Agent {
         let _ends_by_itself = self
             .runtime
             .block_on(async { timeout(SILENCE_TIMEOUT, self.child.lock().await.wait()).await });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The client of an agent in memory that resets every call.
+    async fn resetting_agent() -> Agent {
+        let (client, server) = tokio::io::duplex(4_096);
+        tokio::spawn(async move {
+            let mut server = h2::server::handshake(server).await.unwrap();
+            while let Some(Ok((_request, mut response))) = server.accept().await {
+                response.send_reset(h2::Reason::CANCEL);
+            }
+        });
+        let (sender, connection) = h2::client::handshake(client).await.unwrap();
+        Agent {
+            api_server: None,
+            lost: OnceLock::new(),
+            round_trips: Mutex::default(),
+            sender,
+            runtime: Handle::current(),
+            connection: tokio::spawn(connection).abort_handle(),
+            child: tokio::process::Command::new("true").spawn().unwrap().into(),
+        }
+    }
+
+    #[test]
+    fn a_reset_refuses_a_dial_and_fails_other_calls_with_a_message() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let agent = runtime.block_on(resetting_agent());
+        let dialed = runtime.block_on(agent.dial(None, SocketAddr::from(([127, 0, 0, 1], 1))));
+        assert!(matches!(dialed, Ok(None)));
+        let error = agent.call::<Option<String>>(&Call::Ping).unwrap_err();
+        assert_eq!(error, "the node agent ended the call without a reply");
+        assert_eq!(agent.lost.get(), None);
     }
 }
