@@ -201,30 +201,9 @@ fn with_response(
     let status = classified
         .clone()
         .unwrap_or_else(|_| request.protocol.status(response));
-    // A success needs no check that expects it, and asking the checks costs more than applying them.
-    let is_expected = !status.is_success()
-        && status != BODY_ERROR
-        && load
-            .checks
-            .iter()
-            .any(|(_, check)| check.expects_for(status, values));
-
-    let timing = Timing {
-        sent: sent.sent_ns,
-        first_byte: Some(sent.first_byte_ns),
-        done: Some(sent.last_byte_ns),
-        gave_up: None,
-    };
-    let mut done = Completion::new(Outcome::Ok, Some(status), timing);
+    let is_expected = is_expected_status(load, status, values);
     let is_error = status.is_error();
-    if status == BODY_ERROR {
-        done.code = Some(status.to_string());
-    } else if is_error {
-        done.code = request.protocol.error(response).0;
-    }
-    if load.read_value().is_some() && status.is_gone() {
-        done.observed = Some(Observed::Absent);
-    }
+    let mut done = unchecked_completion(load, request, sent, response, status);
 
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
@@ -275,7 +254,63 @@ fn with_response(
     }
     done.checks = judge_each_check(load, response, request, sent, values, &objection);
 
-    let (cause, mut reason) = match objection {
+    let passes_untimed = || examine(Duration::ZERO).is_ok();
+    let mut reason = record_cause(&mut done, load, status, objection, passes_untimed);
+    let (_, message) = request.protocol.error(response);
+    if !message.is_empty() {
+        reason = format!("{reason}: {}", transcript::excerpt(&message));
+    }
+    done.reason = Some(reason);
+    (done, String::new())
+}
+
+/// Whether `status` is no success, but a check of the load asks for it.
+fn is_expected_status(load: &BoundLoad, status: Status, values: &Values<'_>) -> bool {
+    // A success needs no check that expects it, and asking the checks costs more than applying them.
+    !status.is_success()
+        && status != BODY_ERROR
+        && load
+            .checks
+            .iter()
+            .any(|(_, check)| check.expects_for(status, values))
+}
+
+/// A completion with the times and with what the status says. Its outcome is `Ok` until there is an objection.
+fn unchecked_completion(
+    load: &BoundLoad,
+    request: &PreparedRequest,
+    sent: &Sent,
+    response: &Response,
+    status: Status,
+) -> Completion {
+    let timing = Timing {
+        sent: sent.sent_ns,
+        first_byte: Some(sent.first_byte_ns),
+        done: Some(sent.last_byte_ns),
+        gave_up: None,
+    };
+    let mut done = Completion::new(Outcome::Ok, Some(status), timing);
+    if status == BODY_ERROR {
+        done.code = Some(status.to_string());
+    } else if status.is_error() {
+        done.code = request.protocol.error(response).0;
+    }
+    if load.read_value().is_some() && status.is_gone() {
+        done.observed = Some(Observed::Absent);
+    }
+    done
+}
+
+/// Records the cause of `objection` in `done`, and returns the reason in words. `passes_untimed` says whether the
+/// response passes its checks with a duration of zero.
+fn record_cause(
+    done: &mut Completion,
+    load: &BoundLoad,
+    status: Status,
+    objection: Objection,
+    passes_untimed: impl Fn() -> bool,
+) -> String {
+    let (cause, reason) = match objection {
         // A correct Redis Cluster says this to a client that does not know all its nodes.
         Objection::Status | Objection::Check { .. } if status.is_cluster_redirect() => (
             Cause::Undecided,
@@ -284,26 +319,20 @@ fn with_response(
             ),
         ),
         Objection::Status => (Cause::Status, format!("the status is {status}")),
-        Objection::Check { why, .. } if is_error && examine(Duration::ZERO).is_err() => {
+        Objection::Check { why, .. } if status.is_error() && !passes_untimed() => {
             (Cause::Status, format!("the status is {status}, and {why}"))
         }
         Objection::Check { name, why } => {
             let is_user_check = load.checks.iter().any(|(check_name, _)| *check_name == name);
             // If the same response passes with a duration of zero, only its latency failed the check.
-            done.too_slow = is_user_check && examine(Duration::ZERO).is_ok();
+            done.too_slow = is_user_check && passes_untimed();
             done.failed_check = Some(name);
             (Cause::Check, why)
         }
         Objection::Undecided(why) => (Cause::Undecided, why),
     };
-
-    let (_, message) = request.protocol.error(response);
-    if !message.is_empty() {
-        reason = format!("{reason}: {}", transcript::excerpt(&message));
-    }
     done.cause = Some(cause);
-    done.reason = Some(reason);
-    (done, String::new())
+    reason
 }
 
 /// The result of each check for an unsuccessful response: passed, failed, or `None` if it does not apply or cannot be

@@ -265,15 +265,14 @@ pub(crate) fn found(
             outcome::mismatch(check, exchange, &steps.values(&change.version.session), *found)
         }));
     }
-    let (mut found, mut why) = judge(
-        steps,
-        &item,
-        &changes,
-        own_index,
-        &results,
-        &mismatches,
-        &check.observed(),
-    );
+    let evidence = Evidence {
+        scenario,
+        item: &item,
+        changes: &changes,
+        results: &results,
+        mismatches: &mismatches,
+    };
+    let (mut found, mut why) = evidence.judge(own_index, &check.observed());
     if !read.is_searching {
         learn_from_read(&item, &changes, &results, &mut check.observed());
         if matches!(found, Found::Gone | Found::Changed)
@@ -299,7 +298,6 @@ pub(crate) fn found(
         return Some((Found::Unknown, why.to_owned()));
     }
 
-    // A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid session.
     let status = exchange
         .response
         .as_ref()
@@ -307,35 +305,9 @@ pub(crate) fn found(
     let is_denied = found == Found::Unknown
         && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
 
-    let mut table = scenario.items.lock();
-    let reader = table.readers.entry(item.user).or_default();
-    if !is_denied && !is_absent(&results) {
-        reader.has_seen_item |= found != Found::Unknown;
-        return Some((found, why));
-    }
-    if reader.has_tried_login && reader.session.is_none() {
-        reader.needs_login = true;
-        return Some((Found::Unknown, "its user could not log in again".to_owned()));
-    }
-
-    let may_be_hidden = reader.is_aged && !is_denied;
-    reader.needs_login |= may_be_hidden;
-    let is_trusted = match found {
-        // The session may have expired during a pause, so the user logs in before the read counts.
-        _ if may_be_hidden => false,
-        // The write passes because its item is absent, which an expired session could also cause.
-        Found::Kept => reader.is_reviewed,
-        _ => reader.has_tried_login,
-    };
-    reader.needs_review |= !is_trusted;
-    reader.needs_login |= is_denied || (found != Found::Kept && reader.session.is_none());
-    Some(if is_trusted || is_denied {
-        (found, why)
-    } else {
-        (
-            Found::Unknown,
-            "the item is absent, but its user's session may have expired".to_owned(),
-        )
+    Some(match evidence.review_session(found, is_denied) {
+        Some(doubt) => (Found::Unknown, doubt.to_owned()),
+        None => (found, why),
     })
 }
 
@@ -388,106 +360,179 @@ fn learn_from_read(
     }
 }
 
-/// Decides whether the reply shows a state that is allowed after the write `changes[own_index]`, and if not, why.
-///
-/// `results` has the result of the check with the values of each of `changes`. If the check fails with all of them,
-/// `mismatches` says how; otherwise it is empty.
-fn judge(
-    steps: Steps<'_>,
-    item: &Item,
-    changes: &[RelevantChange<'_>],
-    own_index: usize,
-    results: &[(Found, String)],
-    mismatches: &[Mismatch],
-    observed: &Observations,
-) -> (Found, String) {
-    let scenario = steps.scenario;
-    let name = |index: usize| &scenario.spec.steps[changes[index].version.step].name;
-    let first_with = |wanted: Found| results.iter().position(|(found, _)| *found == wanted);
+/// One reply, checked against every relevant version of its item.
+struct Evidence<'a> {
+    scenario: &'a BoundScenario,
+    item: &'a Item,
+    changes: &'a [RelevantChange<'a>],
+    /// The result of the check with the values of each of `changes`.
+    results: &'a [(Found, String)],
+    /// How the check fails with each of `changes`; empty unless it fails with all of them.
+    mismatches: &'a [Mismatch],
+}
 
-    // A step without an `effect` is not read back itself, so the read-back of the write before it covers it.
-    let undeclared = changes[own_index + 1..]
-        .iter()
-        .take_while(|change| change.version.effect.is_none());
-    let covered = &changes[..=own_index + undeclared.count()];
-    // The change that the reply must show, unless it shows a later or a delayed one.
-    let required = covered.iter().rposition(|change| change.is_certain).unwrap_or(0);
+impl Evidence<'_> {
+    /// Decides whether the reply shows a state that is allowed after the write `changes[own_index]`, and if not, why.
+    fn judge(&self, own_index: usize, observed: &Observations) -> (Found, String) {
+        let required = self.required_change(own_index);
+        if self.shows_allowed_version(required, observed) || self.ended_unfinished(required, observed) {
+            return (Found::Kept, String::new());
+        }
+        if let Some(index) = self
+            .first_with(Found::Unknown)
+            .or_else(|| self.first_with(Found::Doubled))
+        {
+            return self.results[index].clone();
+        }
+        self.explain_miss(required, observed)
+    }
 
-    // A write that timed out may have been applied after the delete.
-    let has_late_write = changes
-        .iter()
-        .any(|change| change.effect == Effect::Write && change.version.may_be_late);
-    let steps_taken = steps_of(item);
-    let has_reappeared_after = |last: usize| {
+    /// The index of the first change with whose values the check has the result `wanted`.
+    fn first_with(&self, wanted: Found) -> Option<usize> {
+        self.results.iter().position(|(found, _)| *found == wanted)
+    }
+
+    /// The index of the change that the reply must show, unless it shows a later or a delayed one.
+    fn required_change(&self, own_index: usize) -> usize {
+        // A step without an `effect` is not read back itself, so the read-back of the write before it covers it.
+        let undeclared = self.changes[own_index + 1..]
+            .iter()
+            .take_while(|change| change.version.effect.is_none());
+        let covered = &self.changes[..=own_index + undeclared.count()];
+        covered.iter().rposition(|change| change.is_certain).unwrap_or(0)
+    }
+
+    /// Whether the item is back, although the steps up to its version `last` removed it.
+    fn has_reappeared_after(&self, last: usize, observed: &Observations) -> bool {
+        // A write that timed out may have been applied after the delete.
+        let has_late_write = self
+            .changes
+            .iter()
+            .any(|change| change.effect == Effect::Write && change.version.may_be_late);
+        let steps_taken = steps_of(self.item);
         !has_late_write
-            && mismatches
+            && self
+                .mismatches
                 .iter()
                 .any(|reply| observed.has_returned(&steps_taken[..=last], reply))
-    };
+    }
 
-    let mut allowed = (changes.iter().enumerate())
-        .filter(|(index, change)| *index >= required || change.version.may_be_late);
-    let shows_allowed_version = allowed.any(|(index, change)| match change.effect {
-        Effect::Write => results[index].0 == Found::Kept,
-        Effect::Delete => {
-            (is_absent(results) && !has_reappeared_after(change.index))
-                || scenario.items.is_reused(item, change.version.span.0)
-        }
-    });
-    // An iteration may have ended on its way to the state that the check wants.
-    let ended_unfinished = || {
-        let ends = (changes[required].index..steps_taken.len()).filter(|last| !has_reappeared_after(*last));
+    /// Whether the reply shows the change `required`, a later one, or an earlier one that may have been delayed.
+    fn shows_allowed_version(&self, required: usize, observed: &Observations) -> bool {
+        let mut allowed = self
+            .changes
+            .iter()
+            .enumerate()
+            .filter(|(index, change)| *index >= required || change.version.may_be_late);
+        allowed.any(|(index, change)| match change.effect {
+            Effect::Write => self.results[index].0 == Found::Kept,
+            Effect::Delete => {
+                (is_absent(self.results) && !self.has_reappeared_after(change.index, observed))
+                    || self.scenario.items.is_reused(self.item, change.version.span.0)
+            }
+        })
+    }
+
+    /// Whether the iteration may have ended on its way to the state that the check wants.
+    fn ended_unfinished(&self, required: usize, observed: &Observations) -> bool {
+        let steps_taken = steps_of(self.item);
+        let ends = (self.changes[required].index..steps_taken.len())
+            .filter(|last| !self.has_reappeared_after(*last, observed));
         let mut states = ends.filter_map(|last| observed.state_after(&steps_taken[..=last]));
-        is_absent(results) && states.any(|state| state == Found::Gone || state == mismatches[required].state)
-    };
-    if shows_allowed_version || ended_unfinished() {
-        return (Found::Kept, String::new());
+        is_absent(self.results)
+            && states.any(|state| state == Found::Gone || state == self.mismatches[required].state)
     }
 
-    if let Some(index) = first_with(Found::Unknown).or_else(|| first_with(Found::Doubled)) {
-        return results[index].clone();
+    /// Says what the reply shows instead of the change `required`.
+    fn explain_miss(&self, required: usize, observed: &Observations) -> (Found, String) {
+        let Self {
+            scenario,
+            changes,
+            results,
+            mismatches,
+            ..
+        } = *self;
+        let name = |index: usize| &scenario.spec.steps[changes[index].version.step].name;
+        // The values of a step without an `effect` go into later writes, although the service may always ignore them.
+        let is_ignored = |index: &usize| {
+            let step = changes[*index].version.step;
+            !changes[*index].is_certain
+                && results[*index].0.is_miss()
+                && observed.changes.get(&step) == Some(&Change::Unchanged)
+                && observed.sees(step) != Some(true)
+        };
+        match (self.first_with(Found::Kept), changes[required].effect) {
+            (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => (
+                Found::Unknown,
+                format!(
+                    "the check wants the values of the step `{}`, which was never seen to change an item",
+                    name(index)
+                ),
+            ),
+            (kept, Effect::Delete)
+                if kept.is_some() || self.has_reappeared_after(changes[required].index, observed) =>
+            {
+                (
+                    Found::Gone,
+                    format!(
+                        "the item is still there, although the step `{}` deleted it",
+                        name(required)
+                    ),
+                )
+            }
+            (Some(older), Effect::Write) => (
+                Found::Gone,
+                format!(
+                    "the item is as the step `{}` left it, without the later `{}`: {}",
+                    name(older),
+                    name(required),
+                    results[required].1
+                ),
+            ),
+            (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
+                Found::Gone,
+                format!(
+                    "the item is as it was before the step `{}`: {}",
+                    name(required),
+                    results[required].1
+                ),
+            ),
+            _ => results[required].clone(),
+        }
     }
-    // The values of a step without an `effect` go into later writes, although the service may always ignore them.
-    let is_ignored = |index: &usize| {
-        let step = changes[*index].version.step;
-        !changes[*index].is_certain
-            && results[*index].0.is_miss()
-            && observed.changes.get(&step) == Some(&Change::Unchanged)
-            && observed.sees(step) != Some(true)
-    };
-    match (first_with(Found::Kept), changes[required].effect) {
-        (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => (
-            Found::Unknown,
-            format!(
-                "the check wants the values of the step `{}`, which was never seen to change an item",
-                name(index)
-            ),
-        ),
-        (kept, Effect::Delete) if kept.is_some() || has_reappeared_after(changes[required].index) => (
-            Found::Gone,
-            format!(
-                "the item is still there, although the step `{}` deleted it",
-                name(required)
-            ),
-        ),
-        (Some(older), Effect::Write) => (
-            Found::Gone,
-            format!(
-                "the item is as the step `{}` left it, without the later `{}`: {}",
-                name(older),
-                name(required),
-                results[required].1
-            ),
-        ),
-        (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
-            Found::Gone,
-            format!(
-                "the item is as it was before the step `{}`: {}",
-                name(required),
-                results[required].1
-            ),
-        ),
-        _ => results[required].clone(),
+
+    /// Updates the login state of the item's user, and returns why the result `found` does not count, if it does not.
+    ///
+    /// A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid
+    /// session.
+    fn review_session(&self, found: Found, is_denied: bool) -> Option<&'static str> {
+        let mut table = self.scenario.items.lock();
+        let reader = table.readers.entry(self.item.user).or_default();
+        if !is_denied && !is_absent(self.results) {
+            reader.has_seen_item |= found != Found::Unknown;
+            return None;
+        }
+        if reader.has_tried_login && reader.session.is_none() {
+            reader.needs_login = true;
+            return Some("its user could not log in again");
+        }
+
+        let may_be_hidden = reader.is_aged && !is_denied;
+        reader.needs_login |= may_be_hidden;
+        let is_trusted = match found {
+            // The session may have expired during a pause, so the user logs in before the read counts.
+            _ if may_be_hidden => false,
+            // The write passes because its item is absent, which an expired session could also cause.
+            Found::Kept => reader.is_reviewed,
+            _ => reader.has_tried_login,
+        };
+        reader.needs_review |= !is_trusted;
+        reader.needs_login |= is_denied || (found != Found::Kept && reader.session.is_none());
+        if is_trusted || is_denied {
+            None
+        } else {
+            Some("the item is absent, but its user's session may have expired")
+        }
     }
 }
 
