@@ -8,7 +8,7 @@ use std::sync::{Mutex, OnceLock};
 
 use tally_config::{Experiment, Plan, Register, RequestSpec, Service, Url};
 use tally_core::{DiskFault, Moment, Primitive};
-use tally_request::{Draws, Name, ParseError, Request, Scope, Template, Within};
+use tally_request::{BoundCheck, Draws, Name, ParseError, Request, Scope, Template, Within};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
@@ -145,11 +145,6 @@ impl BoundLoad {
             let bound = PreparedRequest::new(request, service, &scope, authority);
             bound.map_err(|error| flawed(&place("the request"), error))
         });
-        let checks = service.checks_of(&load.name, false).map(|check| {
-            let bound = check.that.bind(&scope);
-            let bound = bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error));
-            Ok((check.name.clone(), bound?))
-        });
 
         let capture = spec
             .capture
@@ -162,20 +157,8 @@ impl BoundLoad {
             captures: capture.is_some(),
             ..scope.clone()
         };
-        let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
-            let varies = |name: &Name| {
-                matches!(
-                    name,
-                    Name::Id | Name::Number | Name::Captured | Name::Row(_) | Name::Variable(_)
-                )
-            };
-            let bound = ReadBackCheck::bind(check, service, plan, &read_back_scope, authority, &varies)
-                .transpose()?;
-            Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
-        });
-
         let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
-        let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
+        let mut read_backs = bind_read_backs(&load.name, service, plan, &read_back_scope, authority)?;
         for check in &mut read_backs {
             check
                 .request
@@ -194,22 +177,10 @@ impl BoundLoad {
         for check in &read_backs {
             check_grpc_fields(&check.name, &check.that, check.request.bound.call().into_iter())?;
         }
-        let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
-        for (name, check) in &checks {
-            check_grpc_fields(
-                name,
-                check,
-                requests.iter().filter_map(|request| request.bound.call()),
-            )?;
-        }
+        let checks = bind_checks(&load.name, service, &scope, &requests)?;
 
         Ok(Self {
-            has_users: spec.think.is_some()
-                || spec.model.is_some()
-                || !spec.connect.is_shared()
-                || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
-                || matches!(load.pattern, Pattern::Users { .. })
-                || reads_clock(&templates, service),
+            has_users: requests_need_users(load, spec, &templates, service),
             requests,
             lines: templates.iter().map(Request::line).collect(),
             checks,
@@ -230,6 +201,67 @@ impl BoundLoad {
             ..Self::default()
         })
     }
+}
+
+/// Binds the checks for the responses to `requests`, each with its name.
+fn bind_checks(
+    load: &str,
+    service: &Service,
+    scope: &Scope,
+    requests: &[PreparedRequest],
+) -> Result<Vec<(String, BoundCheck)>, TrialError> {
+    let mut checks = Vec::new();
+    for check in service.checks_of(load, false) {
+        let place = format!("the check `{}` of the load `{load}`", check.name);
+        let bound = check.that.bind(scope).map_err(|error| flawed(&place, error))?;
+        checks.push((check.name.clone(), bound));
+    }
+    for (name, check) in &checks {
+        check_grpc_fields(
+            name,
+            check,
+            requests.iter().filter_map(|request| request.bound.call()),
+        )?;
+    }
+    Ok(checks)
+}
+
+/// Binds the checks that read the writes of a load without a scenario back.
+fn bind_read_backs(
+    load: &str,
+    service: &Service,
+    plan: &Plan,
+    scope: &Scope,
+    authority: &str,
+) -> Result<Vec<ReadBackCheck>, TrialError> {
+    let varies = |name: &Name| {
+        matches!(
+            name,
+            Name::Id | Name::Number | Name::Captured | Name::Row(_) | Name::Variable(_)
+        )
+    };
+    let mut read_backs = Vec::new();
+    for check in service.checks_of(load, true) {
+        let bound = ReadBackCheck::bind(check, service, plan, scope, authority, &varies);
+        let place = format!("the check `{}` of the load `{load}`", check.name);
+        read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
+    }
+    Ok(read_backs)
+}
+
+/// Whether the content, times or connections of a load's requests cannot be prepared ahead.
+fn requests_need_users(
+    load: &tally_config::Load,
+    spec: &RequestSpec,
+    templates: &[Request],
+    service: &Service,
+) -> bool {
+    spec.think.is_some()
+        || spec.model.is_some()
+        || !spec.connect.is_shared()
+        || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
+        || matches!(load.pattern, Pattern::Users { .. })
+        || reads_clock(templates, service)
 }
 
 fn bind_register(register: &Register, scope: &Scope) -> Result<BoundRegister, ParseError> {

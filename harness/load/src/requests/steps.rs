@@ -63,15 +63,14 @@ impl BoundStep {
         let full_name = format!("{name}.{}", step.name);
 
         let mut request = requests[index].clone();
-        let target_headers = service.headers.iter().filter(|_| origin.is_none());
-        if step.stream.is_some()
-            && !target_headers
-                .chain(&request.headers)
-                .any(|(name, _)| name.eq_ignore_ascii_case("accept"))
-        {
-            request
-                .headers
-                .push(("Accept".to_owned(), Template::literal("text/event-stream")));
+        if step.stream.is_some() {
+            // The target's headers are not sent to another origin.
+            let inherits_accept = origin.is_none() && has_accept(&service.headers);
+            if !inherits_accept && !has_accept(&request.headers) {
+                request
+                    .headers
+                    .push(("Accept".to_owned(), Template::literal("text/event-stream")));
+            }
         }
         let mut foreign = None;
         if request.path.starts_with_captured() {
@@ -133,6 +132,12 @@ impl BoundStep {
     pub(crate) fn line(&self) -> &str {
         &self.load.lines[0]
     }
+}
+
+fn has_accept(headers: &[(String, Template)]) -> bool {
+    headers
+        .iter()
+        .any(|(name, _)| name.eq_ignore_ascii_case("accept"))
 }
 
 /// Prepares `request` for a captured URL that leads to another server. Removes the headers that hold credentials, and
@@ -245,22 +250,7 @@ pub(super) fn bind(
         }
     }
 
-    let index_of = |name: &Name| {
-        scope
-            .variables
-            .iter()
-            .position(|known| name.as_variable() == Some(known.as_str()))
-    };
-    let is_per_iteration = |name: &Name| match name {
-        Name::Id | Name::Number => true,
-        // With a login, rows belong to users.
-        Name::Row(_) => spec.login.is_empty(),
-        _ => index_of(name).is_some_and(|index| {
-            let [_, iteration, user_iteration] = scenario.counters;
-            !scenario.lasting.contains(&index) || [iteration, user_iteration].contains(&Some(index))
-        }),
-    };
-
+    let is_per_iteration = |name: &Name| scenario.is_per_iteration(name);
     let mut read_backs = Vec::new();
     for mut check in service.checks_of(name, true).cloned() {
         if let Some(after) = &mut check.after {
@@ -296,7 +286,107 @@ fn read_back_variables(load: &str, service: &Service, scope: &Scope) -> (Vec<usi
     (key, compared)
 }
 
+/// Binds every step of the load `name`, and notes what its read-backs need from each.
+fn bind_steps(
+    name: &str,
+    spec: &Scenario,
+    requests: &[Request],
+    service: &Service,
+    scope: &Scope,
+    authority: &str,
+) -> Result<Vec<BoundStep>, TrialError> {
+    let (key, compared) = read_back_variables(name, service, scope);
+
+    let mut steps = Vec::new();
+    let urls = origins::urls(service, scope)?;
+    for (index, step) in spec.steps.iter().enumerate() {
+        let full_name = format!("{name}.{}", step.name);
+        let url = step
+            .origin
+            .as_ref()
+            .map(|origin| origins::url(origin, scope))
+            .transpose()?;
+        let origin = urls
+            .iter()
+            .enumerate()
+            .find(|(_, known)| Some(*known) == url.as_ref());
+        let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
+        let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
+        bound.needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
+            || bound
+                .captures
+                .iter()
+                .any(|(variable, _)| compared.contains(variable));
+        bound.sets_compared = step
+            .variables()
+            .any(|name| compared.contains(&variable(name, scope)));
+        let conditions = bound.load.checks.iter().map(|(_, check)| check);
+        for condition in conditions.chain(bound.captures.iter().map(|(_, from)| from)) {
+            check_grpc_fields(&full_name, condition, bound.request().bound.call().into_iter())?;
+        }
+        steps.push(bound);
+    }
+    Ok(steps)
+}
+
+/// The variables that the steps with an `effect` capture from their responses.
+fn captured_by_writes(spec: &Scenario, steps: &[BoundStep]) -> Vec<usize> {
+    let writes = steps
+        .iter()
+        .zip(&spec.steps)
+        .filter(|(_, step)| step.effect.is_some());
+    writes
+        .flat_map(|(step, _)| &step.captures)
+        .map(|(variable, _)| *variable)
+        .collect()
+}
+
+/// The variables that outlast an iteration: those of the setup and the login, and the counters.
+fn lasting_variables(spec: &Scenario, scope: &Scope) -> Vec<usize> {
+    let [setup, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
+    setup
+        .iter()
+        .chain(&login)
+        .chain(&spec.counters)
+        .map(|name| variable(name, scope))
+        .collect()
+}
+
+/// The variables of the login. One that the iteration also sets counts only if a step of the login sets it.
+fn login_variables(spec: &Scenario, scope: &Scope) -> Vec<usize> {
+    let [_, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
+    let set_by_login_steps: Vec<&String> = spec.steps[spec.login.clone()]
+        .iter()
+        .flat_map(Step::variables)
+        .collect();
+    let set_by_iteration = spec.variables_of(&spec.flow);
+    login
+        .iter()
+        .filter(|name| set_by_login_steps.contains(name) || !set_by_iteration.contains(name))
+        .map(|name| variable(name, scope))
+        .collect()
+}
+
 impl BoundScenario {
+    /// Whether the value of `name` can differ between two iterations of one user.
+    fn is_per_iteration(&self, name: &Name) -> bool {
+        match name {
+            Name::Id | Name::Number => true,
+            // With a login, rows belong to users.
+            Name::Row(_) => self.spec.login.is_empty(),
+            _ => {
+                let index = self
+                    .names
+                    .iter()
+                    .position(|known| name.as_variable() == Some(known.as_str()));
+                let [_, iteration, user_iteration] = self.counters;
+                index.is_some_and(|index| {
+                    !self.lasting.contains(&index) || [iteration, user_iteration].contains(&Some(index))
+                })
+            }
+        }
+    }
+
     fn bind(
         name: &str,
         spec: &Scenario,
@@ -305,48 +395,11 @@ impl BoundScenario {
         scope: &Scope,
         authority: &str,
     ) -> Result<Self, TrialError> {
-        let (mut key, compared) = read_back_variables(name, service, scope);
-
-        let mut steps = Vec::new();
-        let urls = origins::urls(service, scope)?;
-        for (index, step) in spec.steps.iter().enumerate() {
-            let full_name = format!("{name}.{}", step.name);
-            let url = step
-                .origin
-                .as_ref()
-                .map(|origin| origins::url(origin, scope))
-                .transpose()?;
-            let origin = urls
-                .iter()
-                .enumerate()
-                .find(|(_, known)| Some(*known) == url.as_ref());
-            let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
-            let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
-            bound.needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
-                || bound
-                    .captures
-                    .iter()
-                    .any(|(variable, _)| compared.contains(variable));
-            bound.sets_compared = step
-                .variables()
-                .any(|name| compared.contains(&variable(name, scope)));
-            let conditions = bound.load.checks.iter().map(|(_, check)| check);
-            for condition in conditions.chain(bound.captures.iter().map(|(_, from)| from)) {
-                check_grpc_fields(&full_name, condition, bound.request().bound.call().into_iter())?;
-            }
-            steps.push(bound);
-        }
-
+        let steps = bind_steps(name, spec, requests, service, scope, authority)?;
         let definition = serde_json::json!([spec, searchable(requests), service.headers, service.checks]);
         let secrets = secret_variables(spec, requests, &definition, scope);
-        let writes = steps
-            .iter()
-            .zip(&spec.steps)
-            .filter(|(_, step)| step.effect.is_some());
-        let assigned: Vec<usize> = writes
-            .flat_map(|(step, _)| &step.captures)
-            .map(|(variable, _)| *variable)
-            .collect();
+        let (mut key, _) = read_back_variables(name, service, scope);
+        let assigned = captured_by_writes(spec, &steps);
         key.retain(|variable| assigned.contains(variable));
 
         let set = assignments(&spec.set, scope)
@@ -355,18 +408,7 @@ impl BoundScenario {
         let mut program = Program::compile(spec, requests, scope)
             .map_err(|error| flawed(&format!("the steps of the load `{name}`"), error))?;
 
-        let [setup, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
-        let lasting: Vec<usize> = setup
-            .iter()
-            .chain(&login)
-            .chain(&spec.counters)
-            .map(|name| variable(name, scope))
-            .collect();
-        let set_by_login_steps: Vec<&String> = spec.steps[spec.login.clone()]
-            .iter()
-            .flat_map(Step::variables)
-            .collect();
-        let set_by_iteration = spec.variables_of(&spec.flow);
+        let lasting = lasting_variables(spec, scope);
         program.tested.retain(|variable| !lasting.contains(variable));
 
         let following = requests
@@ -383,11 +425,7 @@ impl BoundScenario {
             set,
             program,
             lasting,
-            login_variables: login
-                .iter()
-                .filter(|name| set_by_login_steps.contains(name) || !set_by_iteration.contains(name))
-                .map(|name| variable(name, scope))
-                .collect(),
+            login_variables: login_variables(spec, scope),
             counters: COUNTERS.map(|name| {
                 spec.counters
                     .iter()
