@@ -1,4 +1,4 @@
-//! A pattern and a length become due times in integer nanoseconds.
+//! Computes when each request of a load pattern is due, in integer nanoseconds.
 //!
 //! The pattern is cut into *pieces*: time intervals with one arrival process each.
 
@@ -19,8 +19,10 @@ pub struct Arrivals {
     emitted_in_piece: u64,
     /// The last due time of a random piece.
     last_due: u64,
-    /// For an interval with a fixed number of requests: the sum of the gaps so far, and of all.
-    gaps: (u128, u128),
+    /// For a piece with a fixed number of requests: the sum of the gaps drawn so far.
+    gaps_so_far: u128,
+    /// The sum of all gaps of that piece.
+    gaps_total: u128,
     rng: Stream,
 }
 
@@ -33,7 +35,8 @@ impl Arrivals {
             piece_index: 0,
             emitted_in_piece: 0,
             last_due: 0,
-            gaps: (0, 0),
+            gaps_so_far: 0,
+            gaps_total: 0,
             rng,
         }
     }
@@ -47,11 +50,12 @@ impl Arrivals {
         if self.emitted_in_piece == 0 {
             let mut ahead = self.rng.clone();
             let all = (0..=count).map(|_| u128::from(ahead.exponential())).sum::<u128>();
-            // One more, so that the last is due before the end.
-            self.gaps = (0, all + 1);
+            self.gaps_so_far = 0;
+            // Adding 1 keeps the last request before the end.
+            self.gaps_total = all + 1;
         }
-        self.gaps.0 += u128::from(self.rng.exponential());
-        let offset = u128::from(end.saturating_sub(start)) * self.gaps.0 / self.gaps.1;
+        self.gaps_so_far += u128::from(self.rng.exponential());
+        let offset = u128::from(end.saturating_sub(start)) * self.gaps_so_far / self.gaps_total;
         (self.emitted_in_piece < u64::from(count)).then(|| start.saturating_add(offset as u64))
     }
 }

@@ -20,6 +20,8 @@ pub use synthetic::{SYNTHETIC_SEED, synthetic};
 
 /// Maximum problems reported per file.
 const MAX_DIAGNOSTICS: usize = 20;
+/// How many functions the error for an unknown function lists.
+const MAX_EXAMPLE_NAMES: usize = 10;
 
 /// The most functions that are kept apart. A day of the published trace has tens of thousands.
 pub const MAX_SEPARATE_FUNCTIONS: usize = 500;
@@ -105,29 +107,32 @@ pub fn read_trace(
     }
 }
 
-/// Chooses rows by their function.
-struct Choice<'n> {
+/// Selects the rows of the function that the user named, or all rows if none was named.
+struct FunctionFilter<'n> {
     wanted: Option<&'n str>,
     /// Applications that have a function with the chosen name.
     apps: BTreeSet<String>,
     /// The first functions of the file, listed in the error for an unknown function.
-    first: Vec<String>,
+    example_names: Vec<String>,
     found: bool,
 }
 
-impl<'n> Choice<'n> {
+impl<'n> FunctionFilter<'n> {
     const fn new(wanted: Option<&'n str>) -> Self {
         Self {
             wanted,
             apps: BTreeSet::new(),
-            first: Vec::new(),
+            example_names: Vec::new(),
             found: false,
         }
     }
 
-    fn takes(&mut self, app: &str, function: &str) -> bool {
-        if self.first.len() < 10 && !self.first.iter().any(|name| name == function) {
-            self.first.push(function.to_owned());
+    /// Whether a row of this function is selected. Also collects names for error messages.
+    fn selects(&mut self, app: &str, function: &str) -> bool {
+        if self.example_names.len() < MAX_EXAMPLE_NAMES
+            && !self.example_names.iter().any(|name| name == function)
+        {
+            self.example_names.push(function.to_owned());
         }
         let by_name = self.wanted.is_some_and(|wanted| wanted == function);
         if by_name && !self.apps.contains(app) {
@@ -139,18 +144,21 @@ impl<'n> Choice<'n> {
                 .and_then(|rest| rest.strip_suffix('/'))
                 == Some(app)
         };
-        let takes = by_name || self.wanted.is_none_or(matches_qualified);
-        self.found |= takes;
-        takes
+        let is_selected = by_name || self.wanted.is_none_or(matches_qualified);
+        self.found |= is_selected;
+        is_selected
     }
 
-    /// Whether anything was chosen.
+    /// Fails if no row was selected.
     fn check(&self) -> Result<(), TableError> {
         match self.wanted {
             _ if self.found => Ok(()),
             Some(wanted) => Err(TableError::new(
                 format!("there is no function `{}`", wanted.escape_debug()),
-                format!("the first functions in the file are {}", self.first.join(", ")),
+                format!(
+                    "the first functions in the file are {}",
+                    self.example_names.join(", ")
+                ),
             )),
             None => Err(TableError::new(
                 "the file has no functions",

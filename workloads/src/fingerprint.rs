@@ -1,4 +1,4 @@
-//! One short text that is equal exactly when two workloads are.
+//! A short hash of a workload, which shows whether two runs sent the same requests on the same schedule.
 
 /// How many requests of a workload its fingerprint covers in the golden files.
 pub const FINGERPRINTED: usize = 1_000;
@@ -36,8 +36,10 @@ impl Fingerprint {
         }
     }
 
-    /// The same for a value that is too large to hold. `write` is called twice, and must write the same both times.
+    /// Like [`Self::add_fact`], for a value too large to hold in memory. `write` is called twice, and must write the
+    /// same bytes both times.
     pub fn add_written_fact(&mut self, name: &str, write: impl Fn(&mut dyn std::io::Write)) {
+        // The length precedes the value, so a first pass only counts the bytes.
         let mut counted = blake3::Hasher::new();
         write(&mut counted);
 

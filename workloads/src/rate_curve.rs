@@ -1,10 +1,12 @@
 //! The rate curve of a load pattern: time intervals with one arrival process each.
+//!
+//! Times are nanoseconds since the start of the warm-up.
 
 use std::time::Duration;
 
 use tally_base::nanos;
 
-use crate::stage::lines;
+use crate::stage::{Line, lines};
 use crate::{Pattern, Rate, Stream};
 
 /// The two phases in which requests are sent.
@@ -41,6 +43,8 @@ pub(crate) enum Piece {
 
 /// The number of intervals that a hill is cut into.
 const HILL_INTERVALS: u64 = 128;
+/// Converts requests per nanosecond into the unit of [`Rate`], millionths of a request per second.
+const MICRO_RATE_SCALE: u128 = 1_000_000_000_000_000;
 
 /// The intervals of `pattern` over `span`, in order; `mmpp` draws its changes from `stream`.
 pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<Piece> {
@@ -86,11 +90,11 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
         } => mmpp(end, [(base, calm), (peak, storm)], stream),
         Pattern::Trace { ref counts, bucket } => trace(warmup, end, counts, nanos(bucket)),
         Pattern::Stages { ref stages } => {
-            let slope = |(start, stop, from, to)| Piece::Slope {
-                start,
-                end: end.min(stop),
-                from,
-                to,
+            let slope = |line: Line<Rate>| Piece::Slope {
+                start: line.start,
+                end: end.min(line.end),
+                from: line.from,
+                to: line.to,
             };
             lines(stages).map(slope).collect()
         }
@@ -98,7 +102,8 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
     }
 }
 
-/// `4x(1-x)` of the way from `base` to `peak` in the middle of each of [`HILL_INTERVALS`] intervals.
+/// Approximates a parabola from `base` to `peak` and back by [`HILL_INTERVALS`] steps. A step whose middle is at
+/// fraction `x` of the measure phase has the rate `base + 4x(1-x) * (peak - base)`.
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
     let length = u128::from(end.saturating_sub(warmup));
     let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL_INTERVALS)) as u64;
@@ -129,6 +134,7 @@ fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
         .collect()
 }
 
+/// A square wave: the first rate during the warm-up, then each rate in turn for half a period.
 fn square(warmup: u64, end: u64, rates: [Rate; 2], period: Duration) -> Vec<Piece> {
     let half = (nanos(period) / 2).max(1);
     let mut pieces = vec![Piece::Random {
@@ -153,7 +159,8 @@ fn square(warmup: u64, end: u64, rates: [Rate; 2], period: Duration) -> Vec<Piec
     pieces
 }
 
-/// Exponential stays in two states in turn.
+/// A Markov-modulated Poisson process. It alternates between two states, each given as its rate and the mean of its
+/// exponentially distributed duration.
 fn mmpp(end: u64, states: [(Rate, Duration); 2], stream: &mut Stream) -> Vec<Piece> {
     let mut pieces = Vec::new();
     let mut start = 0;
@@ -162,6 +169,7 @@ fn mmpp(end: u64, states: [(Rate, Duration); 2], stream: &mut Stream) -> Vec<Pie
             break;
         }
         let (rate, mean) = states[turn % 2];
+        // The shift drops the variate's 32 fractional bits.
         let stay = (u128::from(nanos(mean)) * u128::from(stream.exponential())) >> 32;
         let stay = u64::try_from(stay).unwrap_or(u64::MAX).max(1);
         let stop = start.saturating_add(stay).min(end);
@@ -175,9 +183,10 @@ fn mmpp(end: u64, states: [(Rate, Duration); 2], stream: &mut Stream) -> Vec<Pie
     pieces
 }
 
+/// Replays recorded counts, one per `bucket` nanoseconds. The warm-up runs at the first bucket's rate.
 fn trace(warmup: u64, end: u64, counts: &[u32], bucket: u64) -> Vec<Piece> {
     let rate = |count: u32| {
-        let micro = u128::from(count) * 1_000_000_000_000_000 / u128::from(bucket.max(1));
+        let micro = u128::from(count) * MICRO_RATE_SCALE / u128::from(bucket.max(1));
         Rate::from_micro(u64::try_from(micro).unwrap_or(u64::MAX))
     };
     let first = counts.first().copied().unwrap_or_default();
@@ -215,7 +224,7 @@ impl Pattern {
             | Self::Mmpp { base, peak, .. } => base.max(peak),
             Self::Trace { ref counts, bucket } => {
                 let max_count = counts.iter().copied().max().map_or(0, u128::from);
-                let micro = max_count * 1_000_000_000_000_000 / bucket.as_nanos().max(1);
+                let micro = max_count * MICRO_RATE_SCALE / bucket.as_nanos().max(1);
                 Rate::from_micro(u64::try_from(micro).unwrap_or(u64::MAX))
             }
             Self::Stages { ref stages } => stages.iter().map(|stage| stage.target).max().unwrap_or_default(),
@@ -283,7 +292,7 @@ impl Pattern {
                     .saturating_add(within(first, warmup.as_nanos()))
             }
             Self::Stages { ref stages } => {
-                let areas = lines(stages).map(|(start, end, from, to)| {
+                let areas = lines(stages).map(|Line { start, end, from, to }| {
                     let length = Duration::from_nanos(end.min(nanos(total)).saturating_sub(start));
                     Rate::from_micro(u64::midpoint(from.micro(), to.micro())).requests_in(length)
                 });

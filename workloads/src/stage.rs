@@ -14,24 +14,33 @@ pub struct Stage<T> {
     pub target: T,
 }
 
-/// Each stage as a straight line: its start and end in nanoseconds, then its values at those two times. A last line holds
-/// the final target for ever.
-pub(crate) fn lines<T: Copy + Default>(stages: &[Stage<T>]) -> impl Iterator<Item = (u64, u64, T, T)> {
+/// A stage as a straight line, from the value `from` at `start` to the value `to` at `end`. Times are in nanoseconds.
+pub(crate) struct Line<T> {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) from: T,
+    pub(crate) to: T,
+}
+
+/// The line of each stage, and a last line that holds the final target for ever.
+pub(crate) fn lines<T: Copy + Default>(stages: &[Stage<T>]) -> impl Iterator<Item = Line<T>> {
     let hold = stages.last().map(|last| (u64::MAX, last.target));
-    let all = stages
+    let lengths_and_targets = stages
         .iter()
         .map(|stage| (nanos(stage.length), stage.target))
         .chain(hold);
-    all.scan((0_u64, T::default()), |last, (length, to)| {
-        let (start, from) = *last;
-        *last = (start.saturating_add(length), to);
-        Some((start, last.0, from, to))
+    lengths_and_targets.scan((0_u64, T::default()), |previous_end, (length, to)| {
+        let (start, from) = *previous_end;
+        let end = start.saturating_add(length);
+        *previous_end = (end, to);
+        Some(Line { start, end, from, to })
     })
 }
 
 /// The first time from `at` on at which user number `user`, counted from 0, is active: that is while the line is above `user`.
 pub fn next_active(stages: &[Stage<u32>], user: u32, at: u64) -> Option<u64> {
-    lines(stages).find_map(|(start, end, from, to)| {
+    lines(stages).find_map(|Line { start, end, from, to }| {
+        // When the line passes `user`. Computed only if it does, because a level line would divide by zero.
         let crossing = || {
             start
                 + (u128::from(end - start) * u128::from(from.abs_diff(user)) / u128::from(from.abs_diff(to)))

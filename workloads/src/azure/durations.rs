@@ -1,4 +1,4 @@
-//! Execution times of functions: one row each, in milliseconds.
+//! Reads the table of execution times of an Azure Functions trace of 2019: a row for each function, in milliseconds.
 
 use std::collections::BTreeMap;
 
@@ -16,28 +16,30 @@ pub(super) struct Durations {
 }
 
 /// Execution times by function, and by application where both tables name it.
-pub(super) struct Known {
+pub(super) struct DurationTable {
     by_name: BTreeMap<String, Durations>,
     with_app: bool,
 }
 
-impl Known {
+impl DurationTable {
     /// Reads the whole table. A row without an average, or with one below 0 as some published ones have, says nothing of its function.
     pub(super) fn read(
         table: Option<Table>,
         with_app: bool,
         problems: &mut Vec<TableError>,
     ) -> Result<Self, TableError> {
-        let mut known = Self {
+        let mut durations = Self {
             by_name: BTreeMap::new(),
             with_app,
         };
-        let Some(mut table) = table else { return Ok(known) };
+        let Some(mut table) = table else {
+            return Ok(durations);
+        };
 
         let function = table.column("HashFunction")?;
         let average = table.column("Average")?;
         let app = table.optional("HashApp")?;
-        known.with_app &= app.is_some();
+        durations.with_app &= app.is_some();
         let quartiles = (
             table.optional("percentile_Average_25")?,
             table.optional("percentile_Average_75")?,
@@ -55,8 +57,8 @@ impl Known {
                 Ok(average) if average >= 0.0 => {
                     let variation = variation(record, quartiles);
                     let app = app.map(|app| record.text(app)).transpose()?.unwrap_or_default();
-                    let key = known.key(&app, &name);
-                    known.by_name.insert(key, Durations { average, variation });
+                    let key = durations.key(&app, &name);
+                    durations.by_name.insert(key, Durations { average, variation });
                 }
                 Ok(_) => {}
                 Err(problem) => problems.push(problem),
@@ -70,7 +72,7 @@ impl Known {
             let message = "the file has a header but no execution times";
             return Err(TableError::new(message, "is this the whole file?").of(table.file()));
         }
-        Ok(known)
+        Ok(durations)
     }
 
     fn key(&self, app: &str, function: &str) -> String {
@@ -81,7 +83,7 @@ impl Known {
         }
     }
 
-    pub(super) fn of(&self, app: &str, function: &str) -> Option<Durations> {
+    pub(super) fn get(&self, app: &str, function: &str) -> Option<Durations> {
         self.by_name.get(&self.key(app, function)).copied()
     }
 }

@@ -1,14 +1,15 @@
-//! The form of 2021: a row for each invocation.
+//! Reads an Azure Functions trace in the format of 2021, which has a row for each invocation.
 
 use std::collections::BTreeMap;
 
 use tally_tables::{Table, TableError};
 
 use super::{
-    Choice, MAX_DIAGNOSTICS, MAX_SEPARATE_FUNCTIONS, Recorded, RecordedFunction, TracePart, qualified_name,
+    FunctionFilter, MAX_DIAGNOSTICS, MAX_SEPARATE_FUNCTIONS, Recorded, RecordedFunction, TracePart,
+    qualified_name,
 };
 
-/// Reads the table and counts what is wanted by the minute in which it began.
+/// Counts the invocations that `part` selects, by the minute in which each began.
 pub(super) fn read(
     table: &mut Table,
     durations: Option<&Table>,
@@ -25,7 +26,7 @@ pub(super) fn read(
     let end = table.column("end_timestamp")?;
     let duration = table.column("duration")?;
 
-    let mut choice = Choice::new(part.function);
+    let mut filter = FunctionFilter::new(part.function);
     let mut recorded = Recorded::default();
     let mut all = Invocations::default();
     let mut by_function = BTreeMap::<String, Invocations>::new();
@@ -46,7 +47,7 @@ pub(super) fn read(
         let minute = ((end - duration.max(0.0)).max(0.0) / 60.0) as usize;
         last_minute = last_minute.max(minute);
         let (app, function) = (record.text(app)?, record.text(function)?);
-        if !choice.takes(&app, &function) {
+        if !filter.selects(&app, &function) {
             continue;
         }
 
@@ -57,6 +58,7 @@ pub(super) fn read(
             .filter(|index| *index < part.minutes)
         {
             all.add(index, duration);
+            // One function beyond the limit is kept, which tells the caller that there are too many.
             if by_function.len() <= MAX_SEPARATE_FUNCTIONS {
                 by_function
                     .entry(qualified_name(&app, &function))
@@ -67,10 +69,12 @@ pub(super) fn read(
     }
 
     if problems.is_empty() {
-        choice.check().map_err(|problem| problem.of(table.file()))?;
+        filter.check().map_err(|problem| problem.of(table.file()))?;
     }
-    if let (Some(wanted), true) = (part.function, choice.apps.len() > 1) {
-        let apps: Vec<String> = choice
+    if let Some(wanted) = part.function
+        && filter.apps.len() > 1
+    {
+        let apps: Vec<String> = filter
             .apps
             .iter()
             .take(3)
@@ -78,7 +82,7 @@ pub(super) fn read(
             .collect();
         let message = format!(
             "{} applications have a function `{}`",
-            choice.apps.len(),
+            filter.apps.len(),
             wanted.escape_debug()
         );
         return Err(TableError::new(
@@ -114,7 +118,7 @@ pub(super) fn read(
 struct Invocations {
     /// For each minute, up to the last that has any.
     counts: Vec<u64>,
-    times: Times,
+    times: RunningStatistics,
 }
 
 impl Invocations {
@@ -131,18 +135,18 @@ impl Invocations {
 
 /// Mean and variance of numbers that are seen once (Welford, 1962).
 #[derive(Default)]
-struct Times {
+struct RunningStatistics {
     count: f64,
     mean: f64,
-    squares: f64,
+    squared_deviations: f64,
 }
 
-impl Times {
+impl RunningStatistics {
     fn add(&mut self, value: f64) {
         self.count += 1.0;
         let deviation = value - self.mean;
         self.mean += deviation / self.count;
-        self.squares += deviation * (value - self.mean);
+        self.squared_deviations += deviation * (value - self.mean);
     }
 
     fn mean(&self) -> Option<f64> {
@@ -151,6 +155,7 @@ impl Times {
 
     /// The squared coefficient of variation.
     fn variation(&self) -> Option<f64> {
-        (self.count > 1.0 && self.mean > 0.0).then(|| self.squares / self.count / (self.mean * self.mean))
+        (self.count > 1.0 && self.mean > 0.0)
+            .then(|| self.squared_deviations / self.count / (self.mean * self.mean))
     }
 }

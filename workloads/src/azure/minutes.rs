@@ -1,16 +1,19 @@
-//! The form of 2019: a row for each function, a column for each minute.
+//! Reads an Azure Functions trace in the format of 2019: a row for each function, and a column for each minute.
+//!
+//! The file may have been edited in a spreadsheet, so notes and rows or columns of totals are recognised and skipped.
 
 use tally_tables::{Record, Table, TableError};
 
-use super::durations::Known;
+use super::durations::DurationTable;
 use super::{
-    Choice, MAX_DIAGNOSTICS, MAX_SEPARATE_FUNCTIONS, Recorded, RecordedFunction, TracePart, qualified_name,
+    FunctionFilter, MAX_DIAGNOSTICS, MAX_SEPARATE_FUNCTIONS, Recorded, RecordedFunction, TracePart,
+    qualified_name,
 };
 
 /// Names of the columns that are not minutes.
 const LABEL_COLUMNS: [&str; 4] = ["HashOwner", "HashApp", "HashFunction", "Trigger"];
 
-/// Reads the table and sums up what is wanted.
+/// Adds up, minute by minute, the invocations that `part` selects.
 pub(super) fn read(
     table: &mut Table,
     durations: Option<Table>,
@@ -25,9 +28,9 @@ pub(super) fn read(
         labels.extend(table.optional(name)?);
     }
     let strays = stray_columns(&minutes, &labels, table.headers().len());
-    let known = Known::read(durations, app.is_some(), problems)?;
+    let duration_table = DurationTable::read(durations, app.is_some(), problems)?;
 
-    let mut choice = Choice::new(part.function);
+    let mut filter = FunctionFilter::new(part.function);
     let end = part.from.saturating_add(part.minutes).min(minutes.len());
     let mut recorded = Recorded {
         counts: vec![0; end.saturating_sub(part.from)],
@@ -38,7 +41,6 @@ pub(super) fn read(
     let mut column_sums = vec![0_u64; minutes.len()];
     let mut counts = Vec::with_capacity(minutes.len());
 
-    // A totals row lacks names that all functions have, and either equals their sum or is labelled as a total.
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
             break;
@@ -59,9 +61,11 @@ pub(super) fn read(
             }
         }
 
+        // Skip a row of totals. It lacks a label that all functions so far have, and either equals their sum or is
+        // labelled as a total.
         let is_filled = |column: &usize| !record.text(*column).is_ok_and(|text| text.is_empty());
-        let is_named = labels.iter().all(is_filled);
-        if !is_named && (counts == column_sums || says_total(record, &labels)) {
+        let has_all_labels = labels.iter().all(is_filled);
+        if !has_all_labels && (counts == column_sums || is_labelled_total(record, &labels)) {
             continue;
         }
         if name.is_empty() {
@@ -70,6 +74,7 @@ pub(super) fn read(
             continue;
         }
 
+        // An extra column may hold the row's total. Any other count in it could be a minute that would be lost.
         let total: u64 = counts.iter().fold(0, |sum, count| sum.saturating_add(*count));
         let is_stray = |column: &&usize| record.count(**column).is_ok_and(|count| count != total);
         if let Some(column) = strays.iter().find(is_stray) {
@@ -81,18 +86,19 @@ pub(super) fn read(
             ));
         }
 
+        // A label that one function leaves empty cannot tell functions from totals.
         labels.retain(is_filled);
         for (sum, count) in column_sums.iter_mut().zip(&counts) {
             *sum = sum.saturating_add(*count);
         }
 
         let app = app.map(|app| record.text(app)).transpose()?.unwrap_or_default();
-        if !choice.takes(&app, &name) {
+        if !filter.selects(&app, &name) {
             continue;
         }
         add_counts(&mut recorded, &counts, part.from);
 
-        let durations = known.of(&app, &name);
+        let durations = duration_table.get(&app, &name);
         if let Some(durations) = durations {
             let invocations: f64 = counts.iter().map(|count| *count as f64).sum();
             total_ms += durations.average * invocations;
@@ -107,13 +113,14 @@ pub(super) fn read(
                 variation: durations.and_then(|durations| durations.variation),
             });
         }
+        // The variation is reported only for a single function; a second entry shows that there are several.
         if variations.len() < 2 {
             variations.push(durations.and_then(|durations| durations.variation));
         }
     }
 
     if problems.is_empty() {
-        choice.check().map_err(|problem| problem.of(table.file()))?;
+        filter.check().map_err(|problem| problem.of(table.file()))?;
     }
     recorded.mean = (timed_invocations > 0.0).then(|| total_ms / timed_invocations);
     recorded.variation = if let [only] = variations.as_slice() {
@@ -146,7 +153,7 @@ fn stray_columns(minutes: &[usize], labels: &[usize], columns: usize) -> Vec<usi
 }
 
 /// Whether a row is named by nothing but a word for totals.
-fn says_total(record: Record<'_>, labels: &[usize]) -> bool {
+fn is_labelled_total(record: Record<'_>, labels: &[usize]) -> bool {
     let cells = labels.iter().filter_map(|column| record.text(*column).ok());
     let named: Vec<String> = cells
         .filter(|text| !text.is_empty())

@@ -1,4 +1,5 @@
-//! Generated files in the format of 2019: a few functions that behave as the paper describes.
+//! Generates a trace in the Azure Functions format of 2019, with a few functions that behave as described by Shahrad
+//! et al., "Serverless in the Wild".
 
 use std::fmt::Write as _;
 
@@ -26,36 +27,66 @@ struct LoadProfile {
     /// Minutes between the starts of bursts, on average; 0 for none.
     burst_interval: u64,
     /// Median execution time in microseconds.
-    median: u64,
+    median_micros: u64,
 }
 
 /// Steady by day and night, diurnal, a timer, bursts of minutes, rare, and a queue with a long tail.
 const LOAD_PROFILES: [LoadProfile; 6] = [
-    profile("steady", "http", [900, 1_100], [0, 0], 12_000),
-    profile("diurnal", "http", [200, 2_400], [0, 0], 18_000),
-    profile("timer", "timer", [0, 0], [600, 15], 9_000),
-    profile("bursty", "event", [150, 300], [3_000, 90], 20_000),
-    profile("rare", "http", [1, 4], [0, 0], 45_000),
-    profile("queue", "queue", [400, 700], [1_800, 200], 15_000),
-];
-
-const fn profile(
-    name: &'static str,
-    trigger: &'static str,
-    [night, noon]: [u64; 2],
-    [burst, burst_interval]: [u64; 2],
-    median: u64,
-) -> LoadProfile {
     LoadProfile {
-        name,
-        trigger,
-        night,
-        noon,
-        burst,
-        burst_interval,
-        median,
-    }
-}
+        name: "steady",
+        trigger: "http",
+        night: 900,
+        noon: 1_100,
+        burst: 0,
+        burst_interval: 0,
+        median_micros: 12_000,
+    },
+    LoadProfile {
+        name: "diurnal",
+        trigger: "http",
+        night: 200,
+        noon: 2_400,
+        burst: 0,
+        burst_interval: 0,
+        median_micros: 18_000,
+    },
+    LoadProfile {
+        name: "timer",
+        trigger: "timer",
+        night: 0,
+        noon: 0,
+        burst: 600,
+        burst_interval: 15,
+        median_micros: 9_000,
+    },
+    LoadProfile {
+        name: "bursty",
+        trigger: "event",
+        night: 150,
+        noon: 300,
+        burst: 3_000,
+        burst_interval: 90,
+        median_micros: 20_000,
+    },
+    LoadProfile {
+        name: "rare",
+        trigger: "http",
+        night: 1,
+        noon: 4,
+        burst: 0,
+        burst_interval: 0,
+        median_micros: 45_000,
+    },
+    LoadProfile {
+        name: "queue",
+        trigger: "queue",
+        night: 400,
+        noon: 700,
+        burst: 1_800,
+        burst_interval: 200,
+        median_micros: 15_000,
+    },
+];
 
 /// The texts of an invocation file and of a duration file; equal seeds give equal texts.
 pub fn synthetic(seed: u64) -> (String, String) {
@@ -75,9 +106,10 @@ pub fn synthetic(seed: u64) -> (String, String) {
         let _ = writeln!(invocations, "{labels},{},{}", profile.trigger, texts.join(","));
         // Multiples of the median, in thousandths: a log-normal law with sigma 0.8 has about these.
         let values =
-            [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500].map(|part| profile.median * part / 1_000);
+            [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500].map(|part| profile.median_micros * part / 1_000);
         let values = values.map(|micros| format!("{}.{:03}", micros / 1_000, micros % 1_000));
-        let average = profile.median * 1_377 / 1_000;
+        // The mean of that distribution is exp(0.8^2 / 2) = 1.377 times its median.
+        let average = profile.median_micros * 1_377 / 1_000;
         let _ = writeln!(
             durations,
             "{labels},{}.{:03},{total},{},{},{}",
@@ -94,18 +126,19 @@ pub fn synthetic(seed: u64) -> (String, String) {
 /// A parabola over the day, with noise, and bursts of five to twenty minutes.
 fn counts(profile: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
     let day = MINUTES_PER_DAY;
-    let mut burst_left = 0;
+    let mut burst_minutes_left = 0;
     let minute = |minute: u64| {
         let height = 4 * minute * (day - minute);
         let mean = profile.night + (profile.noon - profile.night) * height / (day * day);
         // A tenth up or down.
         let noisy = mean * 9 / 10 + stream.below(mean / 5 + 1);
-        if burst_left == 0 && profile.burst_interval > 0 && stream.below(profile.burst_interval) == 0 {
-            burst_left = 5 + stream.below(16);
+        if burst_minutes_left == 0 && profile.burst_interval > 0 && stream.below(profile.burst_interval) == 0
+        {
+            burst_minutes_left = 5 + stream.below(16);
         }
-        let bursts = burst_left > 0;
-        burst_left -= u64::from(bursts);
-        noisy + u64::from(bursts) * profile.burst
+        let is_in_burst = burst_minutes_left > 0;
+        burst_minutes_left -= u64::from(is_in_burst);
+        noisy + u64::from(is_in_burst) * profile.burst
     };
     (0..day).map(minute).collect()
 }

@@ -1,7 +1,8 @@
-//! What the operator of a cluster can see and do. Blocking calls, for the harness's threads.
+//! The harness's connection to a Kubernetes cluster that runs the platform. All calls block. "Operator" means whoever
+//! administers the cluster, not a Kubernetes controller.
 //!
-//! A background thread watches the platform's pods and follows their logs from the moment it connects. So calls are
-//! answered from events, and the log of a pod outlives it.
+//! A background thread watches the platform's pods and follows their logs. Queries are answered from what it has
+//! collected, so the *observations* (events that a pod logs as JSON) outlive their pod.
 
 mod live;
 
@@ -36,11 +37,13 @@ type PodKey = (String, String);
 /// One run of a container: its pod's uid and its number of restarts.
 type ContainerRun = (String, u32);
 
+/// What the watches have collected so far.
 #[derive(Debug, Default)]
 pub(crate) struct View {
     pods: BTreeMap<PodKey, PodSummary>,
     /// Whether the first list of pods has arrived.
     listed: bool,
+    /// The containers whose logs are or were being read.
     followed: BTreeSet<ContainerRun>,
     pub(crate) observations: Vec<Observation>,
     pub(crate) autoscalers: BTreeMap<String, AutoscalerSummary>,

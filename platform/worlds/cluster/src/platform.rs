@@ -1,4 +1,6 @@
-//! A platform on a cluster: configured, started and stopped by an operator. Its objects come from deploy/.
+//! Starts and stops the platform on a Kubernetes cluster to which the manifests in deploy/ were applied.
+//!
+//! *Roles* are the Deployments of the control plane. *Members* are the pods of workers and replicas.
 
 mod deployments;
 
@@ -81,7 +83,7 @@ impl Platform {
             Some(address) => address,
             None => gateway_address(&operator.nodes()?)?,
         };
-        halt(&operator)?;
+        stop_all_pods(&operator)?;
 
         let cluster = format!("{:032x}", rand::random::<u128>());
         configure(&operator, &options.platform, &cluster)?;
@@ -145,7 +147,7 @@ impl Platform {
     /// # Errors
     /// If pods are not deleted in time.
     pub fn stop(self) -> Result<(), Error> {
-        halt(&self.operator)
+        stop_all_pods(&self.operator)
     }
 }
 
@@ -154,7 +156,7 @@ fn scale_roles(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
     operator.call(async |api| api.scale(SYSTEM, &roles, pods).await)
 }
 
-fn halt(operator: &Operator) -> Result<(), Error> {
+fn stop_all_pods(operator: &Operator) -> Result<(), Error> {
     let (roles, members) = (
         format!("{},{COMPONENT} in ({ROLES})", platform_selector()),
         format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector()),
@@ -201,6 +203,7 @@ fn delete_members(operator: &Operator, members: &str) -> Result<(), Error> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Remaining {
     Nothing,
+    /// Pods that were created after the deletion, and need another round.
     CreatedSince,
 }
 

@@ -14,7 +14,7 @@ use tally_model::Timing;
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A backup leaves the view after an eighth of this timeout.
+/// A replica asks for a new leader after an eighth of this timeout.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 const TASK_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -24,32 +24,32 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
     let defaults = Timing::default();
     let mut adjusted = timing;
     let mut changed = Vec::new();
-    let mut set = |name, value: &mut Duration, default, wanted| {
+    let mut replace_default = |name, value: &mut Duration, default, wanted| {
         if *value == default && *value != wanted {
             *value = wanted;
             changed.push((name, wanted));
         }
     };
 
-    set(
+    replace_default(
         "probe_interval",
         &mut adjusted.probe_interval,
         defaults.probe_interval,
         PROBE_INTERVAL,
     );
-    set(
+    replace_default(
         "probe_timeout",
         &mut adjusted.probe_timeout,
         defaults.probe_timeout,
         PROBE_TIMEOUT,
     );
-    set(
+    replace_default(
         "quorum_timeout",
         &mut adjusted.quorum_timeout,
         defaults.quorum_timeout,
         QUORUM_TIMEOUT,
     );
-    set(
+    replace_default(
         "task_timeout",
         &mut adjusted.task_timeout,
         defaults.task_timeout,
@@ -58,7 +58,7 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
 
     // The current value stands in for the default, so that even a configured start timeout is raised.
     let start = adjusted.start_timeout;
-    set(
+    replace_default(
         "start_timeout",
         &mut adjusted.start_timeout,
         start,

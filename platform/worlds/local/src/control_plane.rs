@@ -211,6 +211,7 @@ async fn open_store(
 
     let mut refusal = match open() {
         Ok(store) => return Ok(store),
+        // With port 0, no client knows the address yet, so there is nobody to tell.
         Err(StoreError::Io { detail, .. }) if config.http.port() != 0 => detail,
         Err(error) => return Err(failed(error)),
     };
@@ -228,6 +229,7 @@ async fn open_store(
     ));
 
     let store = loop {
+        // A closed gateway refuses requests with this message.
         handle.close(store_error_message(&refusal));
         // There is no event for the recovery of a disk, so poll.
         tokio::time::sleep(REOPEN_INTERVAL).await;

@@ -1,4 +1,8 @@
-//! An operator's calls to a supervisor; blocking, for the harness's threads.
+//! A blocking client for the supervisor, the process that runs a local platform: injects faults, reads the status and
+//! shuts it down.
+//!
+//! A *pod* is a child process of the supervisor. A *harm* is a fault that a worker or replica applies to its own
+//! messages.
 
 use std::net::SocketAddr;
 use std::time::Duration;

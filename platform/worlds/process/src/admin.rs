@@ -1,4 +1,5 @@
-//! Runs the admin, with probes over the gRPC health service.
+//! Runs the admin: the role that probes workers and replicas through the gRPC health service, and reports their
+//! faults.
 
 use tally_grpc::{Health, Probe};
 use tally_roles::admin::{Admin, Command, Event};

@@ -11,8 +11,8 @@ use tally_supervisor::Script;
 
 use crate::{RoleContext, World};
 
-/// How long an evaluation of a layer may wait for the user's program. Other roles run on the same threads; a later answer is
-/// used in the next evaluation.
+/// How long a scaling decision may wait for the user's policy program. It is short because other roles run on the
+/// same threads; a late answer is used in the next decision.
 const PROGRAM_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// The user's program, whose path was resolved when the settings were made.
@@ -39,6 +39,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
     let role_context = context.clone();
     let own_inbox = sender.clone();
     let execute = move |command| match command {
+        // Without task queues, the depth is what the scheduler last reported.
         Command::Port(PortCommand::Depth {
             queue: queue @ QueueName::Layer(layer),
         }) if !role_context.platform.queues_tasks() => {

@@ -1,8 +1,10 @@
-//! Runs a member's calls outside its state machine, which must go on answering probes and votes.
+//! Runs *calls* (invocations of users' WebAssembly functions) on a worker or a replica. They run outside its state
+//! machine, which must go on answering probes and votes.
 //!
-//! A worker tells its replicas of a call when it starts it, and proposes it when it has finished. So all members run it
-//! at the same time, and the protocols' timeouts need to cover only the difference between them. A replica's machine gets
-//! a message once all calls in it have this replica's own results; to the protocol that is a delay of the network.
+//! A worker announces a call to its replicas when it starts, and proposes it for a vote when it has finished. So all
+//! of them run the call at the same time, and the protocol's timeouts need to cover only the difference in speed. A
+//! replica holds back each protocol message until it has its own result for every call in it; to the protocol, that
+//! looks like a network delay.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,7 +29,7 @@ const MAX_RESULT_BYTES: usize = 24 << 20;
 /// A result of up to this size needs no trimming of the cache, because [`MAX_RESULTS`] of them fit.
 const SMALL_RESULT_BYTES: usize = MAX_RESULT_BYTES / MAX_RESULTS;
 /// Packets of one sender that wait for results. Further ones are lost, as the transport allows.
-const MAX_HELD: usize = 128;
+const MAX_HELD_PACKETS: usize = 128;
 
 /// The result of one call. All who ask for it while it runs wait for the same execution.
 type ResultCell = Arc<OnceCell<Execution>>;
@@ -43,8 +45,9 @@ impl Results {
     /// Forgets the oldest ones beyond [`MAX_RESULT_BYTES`].
     fn trim_to_bytes(&mut self) {
         let mut bytes = 0;
+        // Add up the sizes from the newest result backwards, until one no longer fits.
         let last_excess = self.order.iter().rposition(|job| {
-            bytes += result_bytes(job, self.by_job.get(job).and_then(|slot| slot.get()));
+            bytes += result_bytes(job, self.by_job.get(job).and_then(|cell| cell.get()));
             bytes > MAX_RESULT_BYTES
         });
         for job in self.order.drain(..last_excess.map_or(0, |position| position + 1)) {
@@ -90,8 +93,8 @@ impl Calls {
 
     /// Runs a call, unless it ran recently. None if this member cannot, which says nothing about the function.
     pub(crate) async fn run(&self, job: &Job) -> Option<Execution> {
-        let slot = self.slot(job);
-        let execution = slot.get_or_try_init(|| async { self.execute(job).await.ok_or(()) });
+        let cell = self.result_cell(job);
+        let execution = cell.get_or_try_init(|| async { self.execute(job).await.ok_or(()) });
         let execution = execution.await.ok();
         if result_bytes(job, execution) > SMALL_RESULT_BYTES {
             self.results
@@ -114,10 +117,11 @@ impl Calls {
 
         match packet {
             Packet::Module(chunk) if from == NodeId::Control => self.modules.receive(chunk),
+            // The worker announces a call: run it now, so that the result is cached when the proposal arrives.
             Packet::Assign(task)
                 if is_replica && task.job.runs_module() && matches!(from, NodeId::Worker(_)) =>
             {
-                let permit = self.hold(from)?;
+                let permit = self.acquire_hold_permit(from)?;
                 tokio::spawn(async move {
                     calls.run(&task.job).await;
                     drop(permit);
@@ -127,7 +131,7 @@ impl Calls {
                 if self.add_known_results(&mut message) {
                     return Some(Packet::Set(message));
                 }
-                let permit = self.hold(from)?;
+                let permit = self.acquire_hold_permit(from)?;
                 tokio::spawn(async move {
                     if let Some(message) = calls.with_results(message).await {
                         deliver(Packet::Set(message));
@@ -147,7 +151,7 @@ impl Calls {
             if !item.job.runs_module() {
                 continue;
             }
-            let execution = results.by_job.get(&item.job).and_then(|slot| slot.get());
+            let execution = results.by_job.get(&item.job).and_then(|cell| cell.get());
             item.result = execution.and_then(certifiable_outcome);
             if item.result.is_none() {
                 return false;
@@ -167,24 +171,25 @@ impl Calls {
 
     /// A permit for one more packet to wait for results; none if the sender is of another set or has used all its
     /// permits.
-    fn hold(&self, from: NodeId) -> Option<OwnedSemaphorePermit> {
+    fn acquire_hold_permit(&self, from: NodeId) -> Option<OwnedSemaphorePermit> {
         if from.set() != self.me.set() {
             return None;
         }
-        let mut held = self
+        let mut semaphores = self
             .permits_by_sender
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let room = held
+        let sender_permits = semaphores
             .entry(from)
-            .or_insert_with(|| Arc::new(Semaphore::new(MAX_HELD)));
-        Arc::clone(room).try_acquire_owned().ok()
+            .or_insert_with(|| Arc::new(Semaphore::new(MAX_HELD_PACKETS)));
+        Arc::clone(sender_permits).try_acquire_owned().ok()
     }
 
-    fn slot(&self, job: &Job) -> ResultCell {
+    /// The cache entry for a job's result. A new entry evicts the oldest if the cache is full.
+    fn result_cell(&self, job: &Job) -> ResultCell {
         let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(slot) = results.by_job.get(job) {
-            return Arc::clone(slot);
+        if let Some(cell) = results.by_job.get(job) {
+            return Arc::clone(cell);
         }
 
         if results.order.len() == MAX_RESULTS

@@ -1,4 +1,5 @@
-//! The depths of the layers, as the scheduler last told them.
+//! How many tasks wait or are in flight (the *depth*) in each pool of workers (*layer*), as the scheduler last
+//! reported.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,7 +10,7 @@ use tally_model::{ByLayer, Depth, Layer};
 pub struct LayerDepths(Mutex<ByLayer<Depth>>);
 
 impl LayerDepths {
-    /// Zero until the scheduler has told one.
+    /// The depth of a layer; zero until the scheduler has reported it.
     pub fn get(&self, layer: Layer) -> Depth {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)[layer]
     }

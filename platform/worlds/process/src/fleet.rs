@@ -1,4 +1,4 @@
-//! Runs the cluster service, and asks new pods for their identity.
+//! Runs the fleet, also called the cluster service: the role that starts, replaces and drains workers and replicas.
 
 use std::time::Duration;
 
@@ -53,6 +53,7 @@ pub fn start<W: World>(
     context.drive(machine, Vec::new(), receiver, execute);
 }
 
+/// Asks a new pod for its identity, with retries, and sends its public key or the failure to `inbox`.
 async fn describe(probe: Probe, inbox: Inbox<Event>, node: NodeId, incarnation: u32, address: String) {
     let mut result = Err(());
     for _ in 0..DESCRIBE_ATTEMPTS {

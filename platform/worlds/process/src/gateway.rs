@@ -1,4 +1,4 @@
-//! Runs the gateway between the HTTP server and the ports.
+//! Runs the gateway's state machine, and connects it to the HTTP server, the queues and the store.
 
 use std::sync::Arc;
 
@@ -26,13 +26,17 @@ pub fn start<W: World>(
 
     let (large_sender, large_receiver) = mpsc::channel(MAX_WAITING);
     let store = Arc::clone(&context.ports.metadata);
-    let keeping = large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES);
-    context
-        .tasks
-        .spawn(context.shutdown.clone().run_until_cancelled_owned(keeping));
+    let discard_old_answers = large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES);
+    context.tasks.spawn(
+        context
+            .shutdown
+            .clone()
+            .run_until_cancelled_owned(discard_old_answers),
+    );
 
     let (sender, receiver) = inbox();
     let mut machine = Gateway::of_platform(&context.platform);
+    // Store and queue share a database, so one write can accept a request.
     if context.ports.joint.is_some() {
         machine.enable_atomic_writes();
     }

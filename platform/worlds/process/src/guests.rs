@@ -18,19 +18,20 @@ pub(crate) struct Module {
     /// Limits how many calls of this module run at a time.
     call_permits: Semaphore,
     /// Its share of the member's memory, which is free again once neither the cache nor a call has the module.
-    _room: OwnedSemaphorePermit,
+    _memory_permit: OwnedSemaphorePermit,
 }
 
 impl Module {
-    pub(crate) fn compile(module: &[u8], room: OwnedSemaphorePermit) -> Result<Arc<Self>, String> {
+    pub(crate) fn compile(module: &[u8], memory_permit: OwnedSemaphorePermit) -> Result<Arc<Self>, String> {
         Ok(Arc::new(Self {
             program: Program::compile(module).map_err(|error| error.to_string())?,
             call_permits: Semaphore::new(CALLS_PER_MODULE),
-            _room: room,
+            _memory_permit: memory_permit,
         }))
     }
 }
 
+/// The limits on concurrent calls in one worker or replica.
 pub(crate) struct Guests {
     /// Limits how many calls run at a time, across all modules.
     running_permits: Semaphore,
@@ -56,14 +57,15 @@ impl Guests {
         // Calls have no effects, so one that turns out slow can start over with a running permit.
         if self.running_permits.available_permits() == 0 {
             let _overtaking = self.overtaking_permit.acquire().await;
-            if let Some(execution) = on_thread(module, call.clone(), Program::call_briefly).await {
+            if let Some(execution) = run_on_blocking_thread(module, call.clone(), Program::call_briefly).await
+            {
                 return Some(execution);
             }
         }
 
         let _running = self.running_permits.acquire().await;
         let cpu_time = self.cpu_time;
-        on_thread(module, call, move |program, call| {
+        run_on_blocking_thread(module, call, move |program, call| {
             call_to_end(program, call, cpu_time)
         })
         .await
@@ -77,7 +79,7 @@ fn call_to_end(program: &Program, call: &Call, cpu_time: Duration) -> Option<Com
         .ok()
 }
 
-async fn on_thread(
+async fn run_on_blocking_thread(
     module: &Arc<Module>,
     call: Call,
     run: impl FnOnce(&Program, &Call) -> Option<Completion> + Send + 'static,
@@ -113,8 +115,8 @@ mod tests {
             .running_permits
             .try_acquire_many(CALLS_PER_MEMBER as u32)
             .unwrap();
-        let room = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-        let module = Module::compile(ECHO_MODULE, room).unwrap();
+        let memory_permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let module = Module::compile(ECHO_MODULE, memory_permit).unwrap();
         let call = Call {
             name: "echo".to_owned(),
             version: version_of(ECHO_MODULE),

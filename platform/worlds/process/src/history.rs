@@ -1,5 +1,7 @@
-//! Every version of every set record, for auditors. It is durable, here in a file or under keys of the metadata store,
-//! because certificates name the epoch of a record and outlive the process that saw it.
+//! Keeps the versions of every *set record*: the members of a replica group, with their keys.
+//!
+//! A signed result (a *certificate*) can be verified only with the version (*epoch*) under which it was signed,
+//! possibly after a restart. So the history is kept in a file, unless the metadata store keeps it.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};

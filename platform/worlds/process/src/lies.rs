@@ -1,4 +1,6 @@
 //! Forwards an experiment's Byzantine faults to a replica, and stores the replica's reports about them.
+//!
+//! Such a fault is called a *lie* in the replica, and a *harm* in the gRPC API.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A member's modules: fetched from the scheduler, checked against their digest, compiled and cached.
+//! The WebAssembly modules of a worker or replica: fetched from the scheduler in chunks, checked against their
+//! digest, compiled and cached.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,7 +24,7 @@ const MAX_RESIDENT_BYTES: usize = 2 * (MAX_MODULE_BYTES + CHUNK_BYTES);
 /// meanwhile.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 /// Modules that are fetched and compiled at a time.
-const MAX_LOADS: usize = 2;
+const MAX_CONCURRENT_LOADS: usize = 2;
 /// After this time a chunk is requested again, because the transport may have lost it.
 const CHUNK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Requests for one chunk before the call goes back to the scheduler.
@@ -48,8 +49,8 @@ impl Modules {
         Self {
             transport: Box::new(transport),
             cache: Mutex::default(),
-            chunks: broadcast::Sender::new(MAX_LOADS * CHUNK_ATTEMPTS),
-            load_permits: Semaphore::new(MAX_LOADS),
+            chunks: broadcast::Sender::new(MAX_CONCURRENT_LOADS * CHUNK_ATTEMPTS),
+            load_permits: Semaphore::new(MAX_CONCURRENT_LOADS),
             free_bytes: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
         }
     }
@@ -61,43 +62,44 @@ impl Modules {
 
     /// The module; none if it cannot be had now.
     pub(crate) async fn get(&self, version: Version) -> Option<Arc<Module>> {
-        let slot = self.slot(version);
-        if let Some(module) = slot.get() {
+        let cell = self.cache_entry(version);
+        if let Some(module) = cell.get() {
             return Some(Arc::clone(module));
         }
 
-        let loaded = slot.get_or_try_init(|| self.load(version)).await;
+        let loaded = cell.get_or_try_init(|| self.load(version)).await;
         loaded
             .inspect_err(|problem| tracing::warn!(%version, problem, "a module was not loaded"))
             .ok()
             .cloned()
     }
 
-    fn slot(&self, version: Version) -> ModuleCell {
+    /// Finds or creates the entry of a version, and marks it as the most recently used.
+    fn cache_entry(&self, version: Version) -> ModuleCell {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let position = cache.iter().position(|(cached, _)| *cached == version);
-        let slot = position
+        let cell = position
             .and_then(|position| cache.remove(position))
-            .map(|(_, slot)| slot)
+            .map(|(_, cell)| cell)
             .unwrap_or_default();
-        cache.push_front((version, Arc::clone(&slot)));
+        cache.push_front((version, Arc::clone(&cell)));
         cache.truncate(MAX_CACHED);
-        slot
+        cell
     }
 
     /// Reserves `bytes` of memory. Evicts the least recently used modules as needed, and waits for the calls that still
     /// use them.
-    async fn make_room(&self, bytes: usize) -> OwnedSemaphorePermit {
+    async fn reserve_memory(&self, bytes: usize) -> OwnedSemaphorePermit {
         loop {
-            if let Ok(room) = Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes as u32) {
-                return room;
+            if let Ok(permit) = Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes as u32) {
+                return permit;
             }
             if self.evict_oldest() {
                 continue;
             }
-            let room = Arc::clone(&self.free_bytes).acquire_many_owned(bytes as u32);
-            if let Ok(Ok(room)) = tokio::time::timeout(EVICTION_INTERVAL, room).await {
-                return room;
+            let permit = Arc::clone(&self.free_bytes).acquire_many_owned(bytes as u32);
+            if let Ok(Ok(permit)) = tokio::time::timeout(EVICTION_INTERVAL, permit).await {
+                return permit;
             }
         }
     }
@@ -105,7 +107,7 @@ impl Modules {
     /// Returns false if the cache has no compiled module.
     fn evict_oldest(&self) -> bool {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        let oldest = cache.iter().rposition(|(_, slot)| slot.initialized());
+        let oldest = cache.iter().rposition(|(_, cell)| cell.initialized());
         oldest.and_then(|position| cache.remove(position)).is_some()
     }
 
@@ -114,7 +116,7 @@ impl Modules {
         let mut module = Vec::new();
         for index in 0..=MAX_MODULE_BYTES / CHUNK_BYTES {
             let chunk = self
-                .fetch(version, index as u32)
+                .fetch_chunk(version, index as u32)
                 .await
                 .ok_or("the scheduler did not send it")?;
             module.extend_from_slice(&chunk);
@@ -123,17 +125,17 @@ impl Modules {
             }
         }
 
-        let room = self.make_room(module.len().min(MAX_RESIDENT_BYTES)).await;
+        let permit = self.reserve_memory(module.len().min(MAX_RESIDENT_BYTES)).await;
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
                 return Err("it has another digest".to_owned());
             }
-            Module::compile(&module, room)
+            Module::compile(&module, permit)
         });
         compiled.await.map_err(|error| error.to_string())?
     }
 
-    async fn fetch(&self, version: Version, index: u32) -> Option<Vec<u8>> {
+    async fn fetch_chunk(&self, version: Version, index: u32) -> Option<Vec<u8>> {
         let mut chunks = self.chunks.subscribe();
         let request = Packet::Module(ModuleChunk {
             version,

@@ -1,4 +1,8 @@
-//! A worker or a replica as a process: its machine, its streams, its health.
+//! Runs a *node* (a worker or a replica) as a process: drives its state machine, connects that to the gRPC streams of
+//! its peers, and serves health checks.
+//!
+//! Experiments can make a node misbehave: a *corrupt* node computes wrong results, and a *lie* is a Byzantine fault
+//! of a replica.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -26,7 +26,7 @@ use tokio::sync::Mutex;
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of all stored modules.
 const MAX_STORED_BYTES: usize = 256 << 20;
-/// The most names, and the most modules.
+/// The limit on the number of functions, and also on the number of modules.
 const MAX_ENTRIES: usize = 4_096;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,7 +42,8 @@ struct StoredModule {
 pub(crate) struct StoredRegistry<M> {
     store: Arc<M>,
     clock: SystemClock,
-    /// How long a module without a name is kept at least, for the requests that were accepted with it.
+    /// How long a module is kept at least after no function refers to it, because accepted requests may still need
+    /// it.
     retention: Duration,
     max_bytes: usize,
     /// Lets only one deployment, rollback or removal run at a time.

@@ -1,4 +1,6 @@
 //! The data of the status page: updated by the watch on sets and by reading queue depths when somebody asks.
+//!
+//! A *set* is a worker with its replicas, and a *layer* is a pool of sets with their tasks.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -17,7 +19,7 @@ use crate::history::History;
 use crate::{RoleContext, World};
 use tally_supervisor::own_resident_bytes;
 
-/// Queue depths of this age are read again for the next reader.
+/// Cached queue depths older than this are read again when the status is requested.
 const MAX_DEPTH_AGE: Duration = Duration::from_millis(50);
 /// If the queues take longer, a reader gets the previous depths.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);

@@ -1,4 +1,4 @@
-//! Checks all messages and decisions against the invariants.
+//! Passes the events of a simulated run to every invariant, keeps the first violation, and counts coverage.
 
 use tally_model::{Instant, NodeId, Observation, PlatformConfig, SetId, SetRecord};
 use tally_roles::packet::Packet;

@@ -1,5 +1,7 @@
-//! Clients: they send requests when due, repeat them under the same key when a connection fails, and receive answers on a
-//! stream.
+//! Simulated clients. They send each request when it is due, and retry it with the same idempotency key if the
+//! connection fails. `responses.rs` handles what comes back.
+//!
+//! A *call* is one HTTP exchange with the gateway, so a request may take several. `n` is the number of a request.
 
 use std::time::Duration;
 
@@ -75,10 +77,10 @@ impl World {
         match event {
             ClientEvent::Due => self.on_request_due(),
             ClientEvent::Thought(group) => self.on_think_time_elapsed(group),
-            ClientEvent::Retry(n) => self.attempt(n),
+            ClientEvent::Retry(n) => self.send_attempt(n),
             ClientEvent::Reset(call, reached) => self.on_connection_reset(call, reached),
             ClientEvent::Answer(answer) => self.on_answer(answer, true),
-            ClientEvent::Reread => self.reread(),
+            ClientEvent::Reread => self.poll_for_answers(),
             ClientEvent::Resolve => self.start_draining(),
         }
     }
@@ -102,7 +104,7 @@ impl World {
         }
         match self.clients.groups[group].requests.next() {
             Some(scheduled) => self.start_request(scheduled, Some(group)),
-            None => self.clients.ran_dry = true,
+            None => self.clients.requests_exhausted = true,
         }
     }
 
@@ -130,13 +132,13 @@ impl World {
             reached: false,
         };
         self.clients.open.insert(scheduled.n, open);
-        self.attempt(scheduled.n);
+        self.send_attempt(scheduled.n);
     }
 
     /// Sends or retries a request. A retry is identical in every byte that the platform compares.
-    pub(crate) fn attempt(&mut self, n: u64) {
+    pub(crate) fn send_attempt(&mut self, n: u64) {
         let entropy = self.entropy();
-        let call = self.clients.call(n, CallPurpose::Submit);
+        let call = self.clients.register_call(n, CallPurpose::Submit);
         let Some(open) = self.clients.open.get_mut(&n) else {
             return;
         };
@@ -151,10 +153,11 @@ impl World {
             functions: Default::default(),
             http: None,
         };
-        self.client_call(n, GatewayEvent::Submit(submission));
+        self.call_gateway(n, GatewayEvent::Submit(submission));
     }
 
-    pub(crate) fn client_call(&mut self, n: u64, event: GatewayEvent) {
+    /// Sends a call about request `n` to the gateway.
+    pub(crate) fn call_gateway(&mut self, n: u64, event: GatewayEvent) {
         let at = self.now + self.costs.client_hop;
         self.event_queue
             .push(at, WorldEvent::ClientCall(ClientCall { n, event }));
@@ -181,8 +184,9 @@ impl World {
     }
 
     /// Connections to a control plane that died break; those to a paused one time out.
-    pub(crate) fn break_connections(&mut self, gone: bool) {
-        let after = if gone {
+    pub(crate) fn break_connections(&mut self) {
+        let has_died = !self.control.up;
+        let after = if has_died {
             self.costs.client_hop
         } else {
             ATTEMPT_TIMEOUT
@@ -191,11 +195,14 @@ impl World {
         for call in calls {
             self.schedule_client_event(after, ClientEvent::Reset(call, true));
         }
-        if gone && !std::mem::replace(&mut self.clients.rereading, true) {
+        // The stream of answers broke too, so clients poll from now on.
+        if has_died && !std::mem::replace(&mut self.clients.is_polling, true) {
             self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
         }
     }
 
+    /// Retries a failed submission with backoff, or gives up. `reached` is true if the call may have reached the
+    /// platform.
     pub(crate) fn on_connection_reset(&mut self, call: CallId, reached: bool) {
         let Some((n, purpose)) = self.clients.calls.remove(&call) else {
             return;
@@ -217,6 +224,7 @@ impl World {
             self.schedule_client_event(backoff / 2 + Duration::from_nanos(jitter), ClientEvent::Retry(n));
             return;
         }
+        // A request that may have been accepted stays open, and is sent again when the run drains.
         if open.reached {
             request.missing = Some(Missing::Unknown);
         } else {

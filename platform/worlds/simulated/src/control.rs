@@ -1,4 +1,5 @@
-//! The control plane's process, which has five roles.
+//! The simulated control plane: one process with the state machines of gateway, scheduler, fleet, admin and
+//! autoscaler. Each of these *roles* takes events and returns commands, which the simulation carries out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,14 +21,27 @@ pub(crate) enum RoleCommand {
     Observe(Observation),
     Respond(CallId, Response),
     Publish(std::sync::Arc<tally_model::AnswerMessage>),
+    /// Sets the address of a node, or removes it.
     Route(NodeId, Option<String>),
     Send(NodeId, Packet),
+    /// Tells the autoscaler how many tasks were added to a layer.
     Enqueued(Layer, u64),
     Depth(Layer, tally_model::Depth),
-    Probe(NodeId, u32, String, Duration),
-    Describe(NodeId, u32, String),
+    /// Checks the health of a pod.
+    Probe {
+        node: NodeId,
+        incarnation: u32,
+        address: String,
+        timeout: Duration,
+    },
+    /// Asks a new pod for its identity.
+    Describe {
+        node: NodeId,
+        incarnation: u32,
+        address: String,
+    },
     /// A command that has no effect in a simulation.
-    Nothing,
+    Ignored,
 }
 
 impl From<GatewayCommand> for RoleCommand {
@@ -37,7 +51,7 @@ impl From<GatewayCommand> for RoleCommand {
             GatewayCommand::Respond { call, response } => Self::Respond(call, response),
             GatewayCommand::Publish { answer } => Self::Publish(answer),
             GatewayCommand::Observe(observation) => Self::Observe(observation),
-            GatewayCommand::Gauge(_) => Self::Nothing,
+            GatewayCommand::Gauge(_) => Self::Ignored,
         }
     }
 }
@@ -50,7 +64,7 @@ impl From<scheduler::Command> for RoleCommand {
             scheduler::Command::Send { to, packet } => Self::Send(to, packet),
             scheduler::Command::Enqueued { layer, count } => Self::Enqueued(layer, count),
             scheduler::Command::Depth { layer, depth } => Self::Depth(layer, depth),
-            scheduler::Command::Triggered { .. } => Self::Nothing,
+            scheduler::Command::Triggered { .. } => Self::Ignored,
             scheduler::Command::Observe(observation) => Self::Observe(observation),
         }
     }
@@ -64,7 +78,11 @@ impl From<fleet::Command> for RoleCommand {
                 node,
                 incarnation,
                 address,
-            } => Self::Describe(node, incarnation, address),
+            } => Self::Describe {
+                node,
+                incarnation,
+                address,
+            },
             fleet::Command::Observe(observation) => Self::Observe(observation),
         }
     }
@@ -79,7 +97,12 @@ impl From<admin::Command> for RoleCommand {
                 incarnation,
                 address,
                 timeout,
-            } => Self::Probe(node, incarnation, address, timeout),
+            } => Self::Probe {
+                node,
+                incarnation,
+                address,
+                timeout,
+            },
             admin::Command::Observe(observation) => Self::Observe(observation),
         }
     }
@@ -124,7 +147,7 @@ pub(crate) struct Control {
     /// How far its clock is ahead of the world's: the wall clock's offset at its start, plus jumps since.
     pub(crate) clock_offset: Duration,
     /// How far ahead the wall clock was when it started.
-    wall: Duration,
+    wall_offset: Duration,
     /// When it last read its clock.
     last_clock_read: Instant,
     /// Events that came while it was paused.
@@ -135,6 +158,7 @@ pub(crate) struct Control {
     pub(crate) pods_watched: bool,
     pub(crate) pods_notify_scheduled: bool,
     pub(crate) routes: BTreeMap<NodeId, Route>,
+    /// The serial number of the newest route.
     pub(crate) serial: u64,
     /// The request number of each client call in flight.
     pub(crate) calls: BTreeMap<CallId, u64>,
@@ -143,6 +167,7 @@ pub(crate) struct Control {
     fleet: fleet::Fleet,
     admin: admin::Admin,
     autoscaler: autoscaler::Autoscaler,
+    // The command buffer of each role, kept to reuse its memory.
     gateway_out: Vec<GatewayCommand>,
     scheduler_out: Vec<scheduler::Command>,
     fleet_out: Vec<fleet::Command>,
@@ -154,7 +179,7 @@ impl Control {
     /// The `generation`-th process, which starts with the given offset of the wall clock.
     pub(crate) fn new(
         generation: Generation,
-        wall: Duration,
+        wall_offset: Duration,
         config: &PlatformConfig,
         cluster: [u8; 16],
         shadows: &[Scaler],
@@ -164,8 +189,8 @@ impl Control {
             generation,
             up: true,
             paused: false,
-            clock_offset: wall,
-            wall,
+            clock_offset: wall_offset,
+            wall_offset,
             last_clock_read: Instant::ZERO,
             held: Vec::new(),
             armed: [None; Role::ALL.len()],
@@ -188,7 +213,8 @@ impl Control {
         }
     }
 
-    /// Collects the scheduler's initial commands. Requests enter with one write if store and queue are `joint`.
+    /// Collects the scheduler's initial commands. `joint` means that store and queue share a database, so the gateway
+    /// can accept a request with one atomic write.
     pub(crate) fn start(&mut self, now: Instant, joint: bool, commands: &mut Vec<RoleCommand>) {
         if joint {
             self.gateway.enable_atomic_writes();
@@ -207,7 +233,7 @@ impl Control {
     /// The wall time of its last clock read, excluding jumps of its own clock. If the wall clock is now behind this, it
     /// was set back.
     pub(crate) fn last_wall_time(&self) -> Instant {
-        self.last_clock_read + self.wall
+        self.last_clock_read + self.wall_offset
     }
 
     /// Hands an event to its role.

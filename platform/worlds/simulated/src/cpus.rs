@@ -13,6 +13,10 @@ const UNITS_PER_NANO: u64 = 1_024;
 /// The weight of a normal thread over a light one: roles request 100 millicores and workers 10 (deploy/base).
 const NORMAL_THREAD_WEIGHT: u128 = 10;
 
+/// The indices of the two classes of threads.
+const NORMAL: usize = 0;
+const LIGHT: usize = 1;
+
 /// The job queue of a thread.
 #[derive(Debug)]
 struct JobQueue<J> {
@@ -31,9 +35,10 @@ pub(crate) struct Cpus<T, J> {
     virtual_time: [u64; 2],
     /// The CPU time of all threads until `now`.
     used: Duration,
+    /// Whether a thread is light, which means that it has a tenth of the normal weight.
     light: fn(T) -> bool,
     queues: BTreeMap<T, JobQueue<J>>,
-    /// The ends of all first jobs.
+    /// For each class, when the running job of each thread ends, earliest first.
     ends: [BTreeSet<(u64, T)>; 2],
     /// Threads that spin until a point in time, however little CPU time they get.
     spinning: BTreeSet<T>,
@@ -59,9 +64,9 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
         Self { light, ..self }
     }
 
-    /// The index into `virtual_time` and `ends`: 0 for a normal thread, 1 for a light one.
+    /// The index of the thread's class in `virtual_time` and `ends`.
     fn class(&self, thread: T) -> usize {
-        usize::from((self.light)(thread))
+        if (self.light)(thread) { LIGHT } else { NORMAL }
     }
 
     /// The part of a CPU that a thread of each class gets, as a fraction.
@@ -88,15 +93,15 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
 
     /// The CPU time of all threads so far.
     pub(crate) fn used(&self, now: Instant) -> Duration {
-        let threads = self.ends[0].len() + self.ends[1].len() + self.spinning.len();
+        let threads = self.ends[NORMAL].len() + self.ends[LIGHT].len() + self.spinning.len();
         self.used + now.since(self.now) * self.count.min(threads as u32)
     }
 
     fn advance_to(&mut self, now: Instant) {
         self.used = self.used(now);
         let passed = u128::from(nanos(now.since(self.now))) * u128::from(UNITS_PER_NANO);
-        for (class, (part, whole)) in self.shares().into_iter().enumerate() {
-            self.virtual_time[class] += (passed * part / whole) as u64;
+        for (class, (numerator, denominator)) in self.shares().into_iter().enumerate() {
+            self.virtual_time[class] += (passed * numerator / denominator) as u64;
         }
         self.now = now;
     }
@@ -156,10 +161,10 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
             self.shares()
                 .into_iter()
                 .enumerate()
-                .filter_map(|(class, (part, whole))| {
+                .filter_map(|(class, (numerator, denominator))| {
                     let (end, _) = self.ends[class].first()?;
-                    let left = u128::from(end.saturating_sub(self.virtual_time[class])) * whole;
-                    Some(left.div_ceil(part * u128::from(UNITS_PER_NANO)))
+                    let left = u128::from(end.saturating_sub(self.virtual_time[class])) * denominator;
+                    Some(left.div_ceil(numerator * u128::from(UNITS_PER_NANO)))
                 });
         Some(self.now + Duration::from_nanos(nanos_left_by_class.min()? as u64))
     }

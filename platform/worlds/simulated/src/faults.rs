@@ -86,7 +86,7 @@ impl World {
         }
         self.control.up = false;
         self.control.paused = false;
-        self.break_connections(true);
+        self.break_connections();
         let held = std::mem::take(&mut self.control.held);
         for event in held {
             match event {
@@ -112,7 +112,7 @@ impl World {
     }
 
     /// Starts the next control plane on the same files.
-    pub(crate) fn control_up(&mut self, previous: Generation) {
+    pub(crate) fn restart_control(&mut self, previous: Generation) {
         if self.control.up || previous != self.control.generation {
             return;
         }
@@ -137,7 +137,7 @@ impl World {
     pub fn pause_control(&mut self) {
         if self.control.up && !self.control.paused {
             self.control.paused = true;
-            self.break_connections(false);
+            self.break_connections();
         }
     }
 

@@ -26,12 +26,12 @@ pub struct Sent<'a> {
 /// The result of a check; the error describes the violation.
 pub type CheckResult = Result<(), String>;
 
-/// Something that must hold at all times. One per file, each with its source.
+/// A property that must hold throughout a run. Each has a file in `invariants/`.
 pub trait Invariant: std::fmt::Debug + Send {
     /// A short name, for reports and commands.
     fn name(&self) -> &'static str;
 
-    /// The source that requires it.
+    /// The paper or document that requires the property.
     fn source(&self) -> &'static str;
 
     /// An honest pod, or the control plane, sends a packet.

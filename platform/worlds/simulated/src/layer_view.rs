@@ -1,4 +1,4 @@
-//! What users of a world, and its invariants, see of a layer.
+//! A snapshot of a *layer*: a pool of worker sets, with the tasks that wait for them.
 
 use tally_model::Layer;
 

@@ -1,5 +1,8 @@
 //! Byzantine members. `tally_roles::lies` decides what they send, as it does for real processes. The caller must ensure
 //! that at most f members of a set are faulty.
+//!
+//! A *lie* is one kind of misbehaviour, such as a wrong result or a forged signature. A *set* is a worker with its
+//! replicas, and f is the number of faulty replicas that it tolerates.
 
 use tally_model::{NodeId, Operation};
 use tally_roles::lies::{Count, Liar, Lie, Peers, SentPacket};
@@ -72,7 +75,7 @@ impl World {
         if let Some(record) = self.records.get(&set).cloned() {
             let event = PodEvent::Packet(NodeId::Control, Packet::Configure(record));
             let mut discarded_output = Vec::new();
-            twin.step(now, event, &mut self.pod_out, &mut discarded_output);
+            twin.step(now, event, &mut self.pod_buffers, &mut discarded_output);
         }
         Some(twin)
     }
@@ -131,7 +134,9 @@ impl World {
     /// A member of another set, selected by `random_bits`, if there is one.
     fn non_member(&self, set: usize, random_bits: u64) -> Option<NodeId> {
         let sets = self.set_pods.len();
-        let other = (set + 1 + random_bits as usize % sets.saturating_sub(1).max(1)) % sets;
+        let other_sets = sets.saturating_sub(1).max(1);
+        // This comes back to `set` only if there is no other set.
+        let other = (set + 1 + random_bits as usize % other_sets) % sets;
         let member = self.set_pods[other].all().nth((random_bits >> 32) as usize % 4)?;
         (other != set).then(|| self.pods[member.0 as usize].node)
     }
@@ -140,7 +145,7 @@ impl World {
     pub(crate) fn tamper(&mut self, pod: PodIndex, packet: &mut Packet) {
         let byzantine = self.pods[pod.0 as usize].liar.as_deref();
         let tampers = byzantine.is_some_and(|byzantine| byzantine.liar.lie() == Lie::Tamper);
-        if let (true, Packet::Assign(task)) = (tampers, packet) {
+        if tampers && let Packet::Assign(task) = packet {
             match task.job.operation {
                 // Its left operand names the function.
                 Operation::Call => task.job.right = r#"["666"]"#.to_owned(),

@@ -47,6 +47,7 @@ impl World {
         } = self;
         let mut draw = || rand::Rng::next_u64(rng);
         let mut copies = vec![Duration::ZERO];
+        // The message passes the sender's faults on its way out, then the receiver's on its way in.
         for (pod, inward, other) in [(sender, false, to), (receiver, true, from)] {
             let Some(faults) = pod.and_then(|pod| network_faults.get_mut(&pod)) else {
                 continue;

@@ -16,6 +16,7 @@ use crate::world_event::WorldEvent;
 pub(crate) enum PodCommand {
     Send(NodeId, Packet),
     Observe(Observation),
+    /// Burns CPU for this long, as the work of a task.
     Spin(TaskId, Duration),
 }
 
@@ -209,7 +210,8 @@ pub(crate) struct PodState {
 }
 
 impl PodState {
-    /// Its set, if this pod's lifetime counts as the set's: the worker's does, or else the first replica's.
+    /// The set whose lifetime is measured by this pod's, if any. One pod represents each set in the usage figures:
+    /// the worker, or the first replica if the protocol has no worker.
     pub(crate) const fn represented_set(&self, config: &PlatformConfig) -> Option<SetId> {
         match self.node {
             NodeId::Worker(set) => Some(set),
@@ -284,7 +286,7 @@ impl SetPods {
     }
 
     /// The newest pod with this node id.
-    pub(crate) fn of(&self, node: NodeId) -> Option<tally_substrate::PodIndex> {
+    pub(crate) fn pod_of(&self, node: NodeId) -> Option<tally_substrate::PodIndex> {
         match node {
             NodeId::Worker(_) => self.worker,
             NodeId::Replica(_, index) => self.replicas.get(usize::from(index)).copied().flatten(),
@@ -293,7 +295,7 @@ impl SetPods {
     }
 
     /// Makes `pod` the current pod of `node`.
-    pub(crate) fn fill(&mut self, node: NodeId, pod: tally_substrate::PodIndex) {
+    pub(crate) fn set_pod(&mut self, node: NodeId, pod: tally_substrate::PodIndex) {
         match node {
             NodeId::Worker(_) => self.worker = Some(pod),
             NodeId::Replica(_, index) => {
@@ -312,5 +314,6 @@ impl SetPods {
 #[derive(Debug)]
 pub(crate) struct ByzantineState {
     pub(crate) liar: Liar,
+    /// A second state machine with the same identity, which lets the pod tell different peers different things.
     pub(crate) twin: Option<PodMachine>,
 }

@@ -1,5 +1,7 @@
-//! Faults that a swarm injects: queues that deliver twice, late or not at all, calls that fail, links that hold messages
-//! back, clocks that jump.
+//! Faults for randomised testing: queues that deliver twice, late or not at all, calls that fail, links that hold
+//! messages back, and clocks that jump.
+//!
+//! A *port* is the control plane's interface to an external service: the queues, the store or the cluster.
 
 use std::time::Duration;
 
@@ -10,6 +12,16 @@ use crate::coverage::Sometimes;
 use crate::state::PortFaults;
 use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
+
+/// How a call to a port ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CallOutcome {
+    Succeeds,
+    /// The caller gets an error. As after a real timeout, the call may still have taken effect.
+    Fails {
+        takes_effect: bool,
+    },
+}
 
 impl World {
     /// Holds back all messages from and to a node, or releases them.
@@ -68,6 +80,7 @@ impl World {
         self.wall
     }
 
+    /// Counts an event towards coverage, if invariants are checked.
     pub(crate) fn hit(&mut self, what: Sometimes) {
         if let Some(checker) = &mut self.checker {
             checker.coverage.hit(what);
@@ -99,18 +112,20 @@ impl World {
     }
 
     /// Draws whether a call takes effect, and whether it returns an error.
-    pub(crate) fn draw_call_outcome(&mut self) -> (bool, bool) {
+    pub(crate) fn draw_call_outcome(&mut self) -> CallOutcome {
         if !self.chance(self.port_faults.failure) {
-            return (true, false);
+            return CallOutcome::Succeeds;
         }
         self.hit(Sometimes::PortTrouble);
-        (self.random_u64() & 1 == 0, true)
+        CallOutcome::Fails {
+            takes_effect: self.coin_flip(),
+        }
     }
 
-    /// Returns an error to the caller; the command is still applied if `effective`.
-    pub(crate) fn fail_port_command(&mut self, role: Role, command: PortCommand, effective: bool) {
+    /// Returns an error to the caller; the command is still applied if `takes_effect`.
+    pub(crate) fn fail_port_command(&mut self, role: Role, command: PortCommand, takes_effect: bool) {
         let event = failure_event(&command);
-        if effective {
+        if takes_effect {
             match command {
                 PortCommand::Send { queue, bodies, .. } => self.send_to_queue(None, queue, bodies),
                 PortCommand::PutAndSend { entry, .. } => self.put_and_send(None, entry),

@@ -1,4 +1,5 @@
-//! Commands to queues, store and cluster: when they take effect, and their responses.
+//! Simulates the *ports*: the control plane's interfaces to queues, store and cluster. Decides when each command
+//! takes effect, applies it, and sends the response to the role that issued it.
 
 use tally_model::{PodPhase, Precondition, Put, QueueName, SetRecord};
 use tally_roles::gateway::GatewayEvent;
@@ -8,6 +9,7 @@ use tally_roles::{admin, autoscaler, fleet, scheduler};
 use crate::control::StoreWatch;
 use crate::coverage::Sometimes;
 use crate::pods::PodState;
+use crate::port_faults::CallOutcome;
 use crate::world::World;
 use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 
@@ -33,7 +35,8 @@ impl World {
             && key.starts_with(fleet::SETS_PREFIX)
             && let Ok(record) = serde_json::from_str::<SetRecord>(value)
         {
-            // Auditors must know an epoch before anybody can act in it.
+            // Certificates are verified against the history, so it must have the record before any member can act on
+            // it.
             self.history.push(record);
         }
         self.event_queue
@@ -42,14 +45,14 @@ impl World {
 
     /// Carries out a port command.
     pub(crate) fn execute_port_command(&mut self, role: Role, command: PortCommand) {
-        let (effective, fails) = match command {
+        let outcome = match command {
             PortCommand::Watch { .. } | PortCommand::WatchPods | PortCommand::CreateService(_) => {
-                (true, false)
+                CallOutcome::Succeeds
             }
             _ => self.draw_call_outcome(),
         };
-        if fails {
-            self.fail_port_command(role, command, effective);
+        if let CallOutcome::Fails { takes_effect } = outcome {
+            self.fail_port_command(role, command, takes_effect);
             return;
         }
         match command {
@@ -83,11 +86,12 @@ impl World {
                 | PortCommand::CreatePod(_)
                 | PortCommand::DeletePod(_)
         );
-        if is_write && self.random_u64() & 1 == 0 {
+        if is_write && self.coin_flip() {
             self.apply_port_command(command);
         }
     }
 
+    /// Applies a command now, and returns its response if it has an immediate one.
     pub(crate) fn apply_port_command(&mut self, command: PortCommand) -> Option<PortEvent> {
         let now = self.now;
         Some(match command {
@@ -137,9 +141,9 @@ impl World {
                 PortEvent::PutDone(token, Ok(put))
             }
             PortCommand::DeleteKey { token, key, when } => {
-                let held = self.store.delete(&key, when);
+                let precondition_held = self.store.delete(&key, when);
                 self.key_changed(&key);
-                PortEvent::KeyDeleted(token, Ok(held))
+                PortEvent::KeyDeleted(token, Ok(precondition_held))
             }
             PortCommand::CreatePod(spec) => {
                 let name = spec.name();
@@ -242,10 +246,12 @@ impl World {
             if self.set_pods.len() <= set {
                 self.set_pods.resize_with(set + 1, Default::default);
             }
-            self.set_pods[set].fill(spec.node, index);
+            self.set_pods[set].set_pod(spec.node, index);
             self.pods
                 .push(PodState::new(spec.node, spec.incarnation, set, self.now));
-            if spec.incarnation == 0 || !self.claim_spare(index) {
+            // Only the replacement of an earlier member may use a warm spare.
+            let runs_on_spare = spec.incarnation > 0 && self.claim_spare(index);
+            if !runs_on_spare {
                 self.start_pod(index);
             }
             self.pods_changed();

@@ -1,4 +1,5 @@
-//! Roles that wait for messages of a queue, and when they get them.
+//! Long polling of the simulated queues. A role that finds its queue empty becomes a *waiter* until a message is
+//! visible or its poll times out.
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use crate::world::World;
 use crate::world_event::{Role, WakeTarget, WorldEvent};
 
 impl World {
+    /// Gives a role up to `limit` messages. If there are none, the role waits for up to `wait`.
     pub(crate) fn receive(&mut self, role: Role, queue: QueueName, limit: usize, wait: Duration) {
         let deliveries = self.queues.receive(self.now, queue, limit);
         if deliveries.is_empty() && !wait.is_zero() {
@@ -84,6 +86,7 @@ impl World {
         self.arm_queue(queue);
     }
 
+    /// If the queue has waiters, schedules a wake-up for the next end of a long poll or of a message's lease.
     pub(crate) fn arm_queue(&mut self, queue: QueueName) {
         // A paused process is served when it resumes. Until then, its expired long poll would be due again and again.
         if self.control.paused {

@@ -1,4 +1,7 @@
 //! What clients receive: responses, streamed answers, and answers that they poll for after a loss.
+//!
+//! A *response* ends one HTTP call, and may only say that the request is accepted. An *answer* is the request's final
+//! result. A *sighting* is a later look at an answer, which must not have changed. `n` is the number of a request.
 
 use std::sync::Arc;
 
@@ -63,8 +66,10 @@ impl World {
         }
     }
 
+    /// Handles an answer. `delivered` is false if the client polled for it.
     pub(crate) fn on_answer(&mut self, answer: Arc<AnswerMessage>, delivered: bool) {
         let Some(&n) = self.clients.by_id.get(&answer.id) else {
+            // The answer may have overtaken the response that tells the client its id.
             let early = self.clients.early.entry(answer.id).or_default();
             early.push((self.now, answer));
             return;
@@ -109,7 +114,7 @@ impl World {
     }
 
     /// Polls for the answers of all accepted requests that have none.
-    pub(crate) fn reread(&mut self) {
+    pub(crate) fn poll_for_answers(&mut self) {
         let unanswered: Vec<(u64, RequestId)> = self
             .clients
             .open
@@ -117,11 +122,11 @@ impl World {
             .filter_map(|(&n, open)| Some((n, open.request.id?)))
             .collect();
         for (n, id) in unanswered {
-            let call = self.clients.call(n, CallPurpose::Reread);
-            self.client_call(n, GatewayEvent::Lookup { call, id });
+            let call = self.clients.register_call(n, CallPurpose::Reread);
+            self.call_gateway(n, GatewayEvent::Lookup { call, id });
         }
         if self.clients.draining {
-            self.resolve_unknown();
+            self.resend_unconfirmed();
         }
         self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
     }
@@ -129,13 +134,14 @@ impl World {
     /// Repeats requests whose acceptance is unknown, under their own keys. Accepted before or not, each counts once.
     pub(crate) fn start_draining(&mut self) {
         self.clients.draining = true;
-        self.resolve_unknown();
-        if !std::mem::replace(&mut self.clients.rereading, true) {
+        self.resend_unconfirmed();
+        if !std::mem::replace(&mut self.clients.is_polling, true) {
             self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
         }
     }
 
-    pub(crate) fn resolve_unknown(&mut self) {
+    /// Sends again each request whose acceptance is unknown: it got no definite response, or a 503.
+    pub(crate) fn resend_unconfirmed(&mut self) {
         let unknown: Vec<u64> = self
             .clients
             .open
@@ -146,15 +152,15 @@ impl World {
             .map(|(&n, _)| n)
             .collect();
         for n in unknown {
-            self.attempt(n);
+            self.send_attempt(n);
         }
     }
 
     /// Reads some answers again; the results are recorded as [`Sighting`]s.
     pub fn read_again(&mut self, requests: impl IntoIterator<Item = (u64, RequestId)>) {
         for (n, id) in requests {
-            let call = self.clients.call(n, CallPurpose::Sample);
-            self.client_call(n, GatewayEvent::Lookup { call, id });
+            let call = self.clients.register_call(n, CallPurpose::Sample);
+            self.call_gateway(n, GatewayEvent::Lookup { call, id });
         }
     }
 

@@ -11,7 +11,7 @@ use crate::state::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{WakeTarget, WorldEvent};
 
-/// The steps of a start. Pods that start together take turns, step by step.
+/// The CPU work of a pod's start is split into this many steps, so that concurrent starts interleave.
 const STEPS_PER_START: u32 = 8;
 
 impl World {
@@ -62,19 +62,20 @@ impl World {
         self.arm_cpus();
     }
 
-    /// Gives the next of `left` steps to all threads that start pods, unless the pod is gone.
-    fn continue_start(&mut self, pod: PodIndex, left: u32) {
+    /// Gives the next of `steps_left` steps to all threads that start pods, unless the pod is gone.
+    fn continue_start(&mut self, pod: PodIndex, steps_left: u32) {
         let Some(host) = self.host.as_mut().filter(|host| host.starting.contains(&pod)) else {
             return;
         };
         let starters = host.costs.starters.max(1);
         let cpu_time = host.costs.pod_start / (starters * STEPS_PER_START);
         for number in 0..starters {
-            // All have equal work and equal shares, so they end together.
+            // All threads have equal work and equal shares, so they finish together. Only the first reports the step
+            // as done.
             let job = if number == 0 {
-                Job::Start(pod, left - 1)
+                Job::Start(pod, steps_left - 1)
             } else {
-                Job::Nothing
+                Job::StartShare
             };
             host.cpus.add(self.now, Thread::Starter(number), cpu_time, job);
         }
@@ -119,6 +120,7 @@ impl World {
         self.arm_cpus();
     }
 
+    /// Schedules a wake-up for the end of the next job, unless one is due by then already.
     fn arm_cpus(&mut self) {
         let Some(host) = &mut self.host else { return };
         let Some(at) = host.cpus.next() else {
@@ -157,8 +159,8 @@ impl World {
                 self.execute_pod_commands(pod, &mut commands, self.now, from_twin);
             }
             Job::Start(pod, 0) => self.schedule_pod_running(pod),
-            Job::Start(pod, left) => self.continue_start(pod, left),
-            Job::Nothing => {}
+            Job::Start(pod, steps_left) => self.continue_start(pod, steps_left),
+            Job::StartShare => {}
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The parts of a world's state. None of them knows the world; the other modules act on them.
+//! The data that the simulated world consists of: clients, faults, the shared host, waiting receivers and pending
+//! writes. Other modules have the behaviour.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) enum CallPurpose {
     Sample,
 }
 
+/// Closed-loop users with the same think time.
 pub(crate) struct UserGroup {
     pub(crate) think: Duration,
     pub(crate) requests: Schedule,
@@ -41,23 +43,29 @@ pub(crate) struct OpenRequest {
 
 /// All clients of a run.
 pub(crate) struct Clients {
+    /// When the timeline began.
     pub(crate) origin: Instant,
+    /// The prefix of all idempotency keys.
     pub(crate) tag: String,
     pub(crate) timeout: Duration,
+    /// When closed-loop users stop sending.
     pub(crate) closed_end: Instant,
     pub(crate) schedule: Schedule,
     pub(crate) next: Option<TimelineRequest>,
     /// A user had no further request to send.
-    pub(crate) ran_dry: bool,
+    pub(crate) requests_exhausted: bool,
     pub(crate) groups: Vec<UserGroup>,
+    /// The requests in flight, by number.
     pub(crate) open: BTreeMap<u64, OpenRequest>,
+    /// The request number for each id that the platform gave out.
     pub(crate) by_id: BTreeMap<RequestId, u64>,
     /// Answers whose id belongs to no known request yet, with the time at which they came.
     pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
+    /// The request number and purpose of each gateway call in flight.
     pub(crate) calls: BTreeMap<CallId, (u64, CallPurpose)>,
     pub(crate) next_call: CallId,
     /// Whether the periodic polling for outstanding answers has begun.
-    pub(crate) rereading: bool,
+    pub(crate) is_polling: bool,
     /// No new requests are sent; only those whose acceptance is unknown are repeated.
     pub(crate) draining: bool,
     pub(crate) finished: Vec<Request>,
@@ -81,14 +89,14 @@ impl Default for Clients {
             closed_end: Instant::ZERO,
             schedule: Box::new(std::iter::empty()),
             next: None,
-            ran_dry: false,
+            requests_exhausted: false,
             groups: Vec::new(),
             open: BTreeMap::new(),
             by_id: BTreeMap::new(),
             early: BTreeMap::new(),
             calls: BTreeMap::new(),
             next_call: 1,
-            rereading: false,
+            is_polling: false,
             draining: false,
             finished: Vec::new(),
             sightings: Vec::new(),
@@ -113,7 +121,8 @@ impl Clients {
         left.map(|open| open.request).collect()
     }
 
-    pub(crate) fn call(&mut self, n: u64, purpose: CallPurpose) -> CallId {
+    /// Registers a gateway call about request `n`, and returns its id.
+    pub(crate) fn register_call(&mut self, n: u64, purpose: CallPurpose) -> CallId {
         let call = self.next_call;
         self.next_call += 1;
         self.calls.insert(call, (n, purpose));
@@ -147,7 +156,7 @@ pub(crate) struct HeldLinks {
 
 impl HeldLinks {
     /// The end of this link at which messages are held back, if any.
-    pub(crate) fn at(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
+    pub(crate) fn holding_end(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
         if self.nodes.is_empty() {
             return None;
         }
@@ -185,15 +194,16 @@ pub(crate) enum Job {
     Signed(PodIndex, Vec<PodCommand>, bool),
     /// A step of a pod's start is done, and this many are left.
     Start(PodIndex, u32),
-    /// Nothing: another thread of the same step ends it.
-    Nothing,
+    /// A share of a step of a pod's start. It only uses CPU time; another thread reports the step as done.
+    StartShare,
 }
 
-/// The host, if there is one.
+/// A host whose CPUs all simulated processes compete for.
 #[derive(Debug)]
 pub(crate) struct SharedHost {
     pub(crate) costs: Host,
     pub(crate) cpus: Cpus<Thread, Job>,
+    /// The time of the scheduled wake-up for the end of the next job.
     pub(crate) armed: Option<Instant>,
     /// Pods that are starting, and those that wait to start.
     pub(crate) starting: BTreeSet<PodIndex>,
@@ -228,11 +238,12 @@ pub(crate) struct Receivers {
     pub(crate) waiters: [Vec<Waiter>; QueueName::ALL.len()],
     /// Whether a delivery is scheduled already.
     pub(crate) notify_scheduled: [bool; QueueName::ALL.len()],
+    /// The time of each queue's scheduled wake-up.
     pub(crate) armed: [Option<Instant>; QueueName::ALL.len()],
 }
 
 impl Receivers {
-    /// Whether this wake-up of the queue is the current one; it counts once.
+    /// Consumes the queue's scheduled wake-up if it is for `now`. Returns false for a stale wake-up.
     pub(crate) fn disarm(&mut self, queue: QueueName, now: Instant) -> bool {
         let armed = &mut self.armed[queue.index()];
         let is_current = *armed == Some(now);
@@ -281,6 +292,7 @@ pub(crate) struct PendingSend {
 /// All sends that are not durable yet.
 #[derive(Debug, Default)]
 pub(crate) struct PendingWrites {
+    /// The serial number of the next send.
     pub(crate) next: u64,
     pub(crate) sends: BTreeMap<u64, PendingSend>,
     /// Sends that wait to share a commit, in order.

@@ -80,13 +80,19 @@ impl World {
             to.set().and_then(|set| self.set_index.get(&set).copied())
         };
         let Some(set) = set else { return };
-        if let Some(to_pod) = self.set_pods[set].of(to) {
-            let arrive = |packet| WorldEvent::Packet {
+        if let Some(to_pod) = self.set_pods[set].pod_of(to) {
+            let arrival_event = |packet| WorldEvent::Packet {
                 to: to_pod,
                 from,
                 packet,
             };
-            self.transmit((from, Some(pod)), (to, Some(to_pod)), departs_at, arrive, packet);
+            self.transmit(
+                (from, Some(pod)),
+                (to, Some(to_pod)),
+                departs_at,
+                arrival_event,
+                packet,
+            );
         }
     }
 
@@ -99,12 +105,18 @@ impl World {
         if let Some(checker) = &mut self.checker {
             checker.on_send(self.now, None, (NodeId::Control, to), &packet);
         }
-        let arrive = |packet| WorldEvent::Packet {
+        let arrival_event = |packet| WorldEvent::Packet {
             to: pod,
             from: NodeId::Control,
             packet,
         };
-        self.transmit((NodeId::Control, None), (to, Some(pod)), self.now, arrive, packet);
+        self.transmit(
+            (NodeId::Control, None),
+            (to, Some(pod)),
+            self.now,
+            arrival_event,
+            packet,
+        );
     }
 
     /// Carries a packet over a link. Each end is a node, with its pod unless it is the control plane.
@@ -113,15 +125,21 @@ impl World {
         from: (NodeId, Option<PodIndex>),
         to: (NodeId, Option<PodIndex>),
         departs_at: tally_model::Instant,
-        arrive: impl Fn(Packet) -> WorldEvent,
+        arrival_event: impl Fn(Packet) -> WorldEvent,
         packet: Packet,
     ) {
         if self.network_faults.is_empty() {
-            self.send_over_link(from.0, to.0, departs_at, &arrive, packet);
+            self.send_over_link(from.0, to.0, departs_at, &arrival_event, packet);
             return;
         }
         for fault_delay in self.fault_delays(from, to, departs_at) {
-            self.send_over_link(from.0, to.0, departs_at + fault_delay, &arrive, packet.clone());
+            self.send_over_link(
+                from.0,
+                to.0,
+                departs_at + fault_delay,
+                &arrival_event,
+                packet.clone(),
+            );
         }
     }
 
@@ -130,12 +148,12 @@ impl World {
         from: NodeId,
         to: NodeId,
         departs_at: tally_model::Instant,
-        arrive: &impl Fn(Packet) -> WorldEvent,
+        arrival_event: &impl Fn(Packet) -> WorldEvent,
         packet: Packet,
     ) {
         self.work.packets += 1;
-        if let Some(node) = self.held_links.at(from, to) {
-            self.held_links.hold(node, arrive(packet));
+        if let Some(node) = self.held_links.holding_end(from, to) {
+            self.held_links.hold(node, arrival_event(packet));
             return;
         }
         let Self { link, rng, .. } = self;
@@ -147,12 +165,13 @@ impl World {
                 if conditions.reorder > 0 && after >= conditions.delay + conditions.hold {
                     self.hit(Sometimes::PacketHeld);
                 }
-                self.event_queue.push(departs_at + after, arrive(packet));
+                self.event_queue.push(departs_at + after, arrival_event(packet));
             }
             Transit::Twice(first, second) => {
                 self.hit(Sometimes::PacketTwice);
-                self.event_queue.push(departs_at + first, arrive(packet.clone()));
-                self.event_queue.push(departs_at + second, arrive(packet));
+                self.event_queue
+                    .push(departs_at + first, arrival_event(packet.clone()));
+                self.event_queue.push(departs_at + second, arrival_event(packet));
             }
         }
     }
@@ -182,6 +201,7 @@ impl World {
             .push(at, WorldEvent::Dial(self.control.generation, node, serial));
     }
 
+    /// The route that an event refers to; none if the control plane has died or the route was replaced since.
     fn current_route(&mut self, generation: Generation, node: NodeId, serial: u64) -> Option<&mut Route> {
         if generation != self.control.generation || !self.control.up {
             return None;
@@ -212,6 +232,7 @@ impl World {
             .saturating_mul(1 << route.failed.min(10))
             .min(REDIAL_MAX);
         route.failed += 1;
+        // A pod that does not listen refuses at once; a paused or unreachable one lets the dial time out.
         let wait = if is_listening {
             DIAL_TIMEOUT
         } else {
@@ -283,9 +304,9 @@ impl World {
             pod,
             until,
         } = probe;
-        let fault_delay = self.round_trip_fault_delay(node, pod);
-        let fault_delay =
-            fault_delay.filter(|fault_delay| fault_delay.is_zero() || self.now + *fault_delay < until);
+        let round_trip = self.round_trip_fault_delay(node, pod);
+        // An answer that a fault delays beyond the timeout counts as lost.
+        let fault_delay = round_trip.filter(|delay| delay.is_zero() || self.now + *delay < until);
         let pod = pod.and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let silent = pod.is_some_and(|pod| pod.paused) || !self.connected(node);

@@ -1,4 +1,8 @@
 //! Passes events and deadlines to the state machines, and schedules their commands.
+//!
+//! A *turn* is one step of a state machine: a role of the control plane, or a pod. To *arm* a machine is to schedule
+//! a wake-up for its deadline. Wake-ups are never cancelled. Instead, `armed` holds the time of the current wake-up,
+//! and any other is ignored as stale.
 
 use tally_model::{NodeId, Observation, Step};
 use tally_substrate::PodIndex;
@@ -127,13 +131,22 @@ impl World {
                     self.post_role_event(RoleEvent::Autoscaler(event));
                 }
                 RoleCommand::Depth(layer, depth) => self.layer_depths[layer] = depth,
-                RoleCommand::Probe(node, incarnation, address, timeout) => {
+                RoleCommand::Probe {
+                    node,
+                    incarnation,
+                    address,
+                    timeout,
+                } => {
                     self.send_probe(node, incarnation, &address, timeout);
                 }
-                RoleCommand::Describe(node, incarnation, address) => {
+                RoleCommand::Describe {
+                    node,
+                    incarnation,
+                    address,
+                } => {
                     self.send_describe(node, incarnation, address);
                 }
-                RoleCommand::Nothing => {}
+                RoleCommand::Ignored => {}
             }
         }
         self.arm_role(role);
@@ -159,7 +172,7 @@ impl World {
         }
     }
 
-    /// Schedules the roles' wake-ups again after a time without any.
+    /// Schedules all wake-ups of the control plane again, after a pause or a jump of its clock.
     pub(crate) fn rearm_control(&mut self) {
         self.control.armed = Default::default();
         for role in Role::ALL {
@@ -212,7 +225,7 @@ impl World {
         self.arm_pod(pod);
     }
 
-    /// Steps a Byzantine pod, which may have a twin machine.
+    /// Steps a Byzantine pod. It may have a *twin*: a second state machine with the same identity.
     pub(crate) fn step_byzantine_pod(&mut self, pod: PodIndex, event: PodEvent) {
         let (original_receives, twin_receives) = match &event {
             PodEvent::Packet(from, _) => self.twin_recipients(pod, *from),
@@ -220,12 +233,10 @@ impl World {
                 (true, true)
             }
         };
-        let mut twin_event = twin_receives.then(|| event.duplicate());
+        let twin_event = twin_receives.then(|| event.duplicate());
         let state = &mut self.pods[pod.0 as usize];
-        let (machine, twin) = (
-            state.machine.take(),
-            state.liar.as_mut().and_then(|liar| liar.twin.take()),
-        );
+        let machine = state.machine.take();
+        let mut twin = state.liar.as_mut().and_then(|liar| liar.twin.take());
         let Some(mut machine) = machine else {
             return;
         };
@@ -236,12 +247,9 @@ impl World {
         if original_receives {
             self.step_machine(pod, &mut machine, event, false);
         }
-        let twin = twin.map(|mut twin| {
-            if let Some(event) = twin_event.take() {
-                self.step_machine(pod, &mut twin, event, true);
-            }
-            twin
-        });
+        if let (Some(twin), Some(event)) = (&mut twin, twin_event) {
+            self.step_machine(pod, twin, event, true);
+        }
         let state = &mut self.pods[pod.0 as usize];
         state.machine = Some(machine);
         if let Some(liar) = &mut state.liar {
@@ -250,6 +258,7 @@ impl World {
         self.arm_pod(pod);
     }
 
+    /// Steps one state machine of a pod, and charges it CPU time for the signatures that it made and checked.
     pub(crate) fn step_machine(
         &mut self,
         pod: PodIndex,
@@ -262,15 +271,20 @@ impl World {
         self.work.turns += 1;
         let before = machine.effort();
         let mut commands = std::mem::take(&mut self.pod_commands);
-        machine.step(now + state.clock_offset, event, &mut self.pod_out, &mut commands);
+        machine.step(
+            now + state.clock_offset,
+            event,
+            &mut self.pod_buffers,
+            &mut commands,
+        );
         let after = machine.effort();
-        let spent = self.costs.sign * (after.signed - before.signed) as u32
+        let signature_time = self.costs.sign * (after.signed - before.signed) as u32
             + self.costs.verify * (after.verified - before.verified) as u32;
-        if self.host.is_some() && !spent.is_zero() {
-            self.sign(pod, spent, commands, from_twin);
+        if self.host.is_some() && !signature_time.is_zero() {
+            self.sign(pod, signature_time, commands, from_twin);
             return;
         }
-        state.busy_until = state.busy_until.max(now) + spent;
+        state.busy_until = state.busy_until.max(now) + signature_time;
         let departs_at = state.busy_until;
         self.execute_pod_commands(pod, &mut commands, departs_at, from_twin);
         self.pod_commands = commands;

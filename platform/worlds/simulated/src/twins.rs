@@ -1,10 +1,10 @@
-//! Twins (Bano et al., OPODIS 2021) for n = 4: replica 0 is two machines with one identity, and every scenario of a number of
-//! rounds is run.
+//! Exhaustive tests of PBFT by the Twins method (Bano et al., OPODIS 2021). Of four replicas, replica 0 runs as two
+//! correct state machines with one identity. Together they act like a Byzantine replica that contradicts itself.
 //!
-//! In each round the five machines are split into at most two groups that cannot reach each other (16 ways: S(5,1) + S(5,2)), and 0
-//! to 3 timeouts pass, after each of which another primary may lead (the paper's choice of a leader, as far as PBFT leaves one: it
-//! follows from the view). That is 64 rounds, and 4,096 scenarios of two. A new request comes in each round. At the end all reach each
-//! other again, and what was asked has to be certified.
+//! A *scenario* is a sequence of rounds. In each round, the five machines are partitioned into at most two groups (16
+//! ways), a request is submitted, and 0 to 3 timeouts pass. The timeouts stand in for the paper's choice of a leader,
+//! since each may cause a view change. That makes 64 distinct rounds, and 4,096 scenarios of two rounds. At the end
+//! the partition heals, and every request must get a certified outcome.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -23,7 +23,11 @@ use crate::checker::{Checker, Violation};
 use crate::invariant::Oracle;
 
 /// The number of distinct rounds: 16 splits times 4 numbers of timeouts.
-pub const ROUNDS: u64 = 64;
+pub const ROUNDS: u64 = SPLITS * TIMEOUT_CHOICES;
+/// The ways to partition five machines into at most two groups.
+const SPLITS: u64 = 16;
+/// A round lets 0 to 3 timeouts pass.
+const TIMEOUT_CHOICES: u64 = 4;
 const MACHINES: usize = 5;
 /// The index of replica 0's twin.
 const TWIN: usize = 4;
@@ -57,10 +61,11 @@ pub const fn scenarios(rounds: u32) -> u64 {
 /// [`Unsupported`] if the machines of PBFT cannot be created.
 pub fn run_scenario(number: u64, rounds: u32, oracle: Oracle) -> Result<ScenarioResult, Unsupported> {
     let mut scenario = Scenario::new(oracle)?;
-    let mut left = number;
+    let mut digits = number;
     for round in 0..rounds {
-        let (split, timeouts) = (left % 16, left / 16 % 4);
-        left /= ROUNDS;
+        let split = digits % SPLITS;
+        let timeouts = digits / SPLITS % TIMEOUT_CHOICES;
+        digits /= ROUNDS;
         scenario.round(round, split as u8, timeouts as u32);
     }
     scenario.heal();
@@ -186,7 +191,8 @@ impl Scenario {
 
     /// Submits a request under a partition; then lets timeouts pass.
     fn round(&mut self, round: u32, split: u8, timeouts: u32) {
-        // Machine 4 is always in the second group, so that each split is counted once.
+        // Bit i of `split` is the group of machine i. The twin's bit is always 0, so that each partition is counted
+        // once.
         self.groups = std::array::from_fn(|machine| split >> machine & 1 != 0);
         let mut events = Vec::new();
         let item = Item {
@@ -299,7 +305,7 @@ impl Scenario {
         }
     }
 
-    /// The worker reaches both groups.
+    /// Handles the output of the worker, which is PBFT's client and reaches both groups.
     fn on_client_events(&mut self, events: Vec<ClientEvent>) {
         let from = NodeId::Worker(SET);
         for event in events {
@@ -325,6 +331,7 @@ impl Scenario {
         }
     }
 
+    /// Checks and records a certified outcome. The job of round r computes r + 1.
     fn certify(&mut self, job: &Job, outcome: Outcome) {
         let right = Outcome::Value((u32::from(job.task.index) + 1).to_string());
         if outcome != right {

@@ -133,7 +133,7 @@ impl World {
         let sends = std::mem::take(&mut self.pending_writes.sends);
         self.pending_writes.awaiting_commit.clear();
         for send in sends.into_values() {
-            if self.random_u64() & 1 == 0 {
+            if self.coin_flip() {
                 if let Some((key, value)) = send.key {
                     self.put(&key, value, Precondition::Absent);
                 }

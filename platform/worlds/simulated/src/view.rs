@@ -1,4 +1,6 @@
-//! The state of a world, for its users.
+//! What a caller can read from a simulated world: its time, sets, requests, violations and resource usage.
+//!
+//! A *set* is a worker with its replicas, and a *layer* is a pool of sets with their tasks.
 
 use tally_model::{Instant, Observation, PlatformConfig, SetId, SetRecord, SetState};
 
@@ -82,7 +84,7 @@ impl World {
 
     /// Whether a user ran out of requests before its time was over.
     pub const fn requests_exhausted(&self) -> bool {
-        self.clients.ran_dry
+        self.clients.requests_exhausted
     }
 
     /// Takes the requests that ended since the last call.

@@ -90,7 +90,7 @@ pub struct World {
     pub(crate) disk: Disk,
     pub(crate) pending_writes: PendingWrites,
     pub(crate) queues: Queues,
-    /// As the scheduler last told them; unused if tasks are queued.
+    /// The task counts that the scheduler last reported for each layer; unused if tasks go through queues.
     pub(crate) layer_depths: ByLayer<tally_model::Depth>,
     pub(crate) receivers: Receivers,
     pub(crate) store: Store,
@@ -98,10 +98,14 @@ pub struct World {
     pub(crate) link: Link,
     /// The network faults of single pods.
     pub(crate) network_faults: BTreeMap<PodIndex, NodeNetworkFaults>,
+    /// Every pod that ever existed, by [`PodIndex`].
     pub(crate) pods: Vec<PodState>,
+    /// The position of each set (a worker with its replicas) in `set_pods`.
     pub(crate) set_index: BTreeMap<SetId, usize>,
     pub(crate) set_pods: Vec<SetPods>,
+    /// The current record of each set.
     pub(crate) records: BTreeMap<SetId, SetRecord>,
+    /// Every version of every set record.
     pub(crate) history: Vec<SetRecord>,
     pub(crate) clients: Clients,
     pub(crate) observations: Vec<Observation>,
@@ -116,9 +120,10 @@ pub struct World {
     pub(crate) port_faults: PortFaults,
     /// Messages that were sent and are not visible yet.
     pub(crate) delayed_messages: usize,
+    /// This and the next two are buffers, kept to reuse their memory.
     pub(crate) commands: Vec<RoleCommand>,
     pub(crate) pod_commands: Vec<PodCommand>,
-    pub(crate) pod_out: CommandBuffers,
+    pub(crate) pod_buffers: CommandBuffers,
     /// The host that all processes share, if they do.
     pub(crate) host: Option<SharedHost>,
     /// From when on each warm spare can be used.
@@ -194,7 +199,7 @@ impl World {
             delayed_messages: 0,
             commands: Vec::new(),
             pod_commands: Vec::new(),
-            pod_out: CommandBuffers::default(),
+            pod_buffers: CommandBuffers::default(),
             host: costs.host.map(SharedHost::new),
             spares: Vec::new(),
         };
@@ -291,7 +296,7 @@ impl World {
             WorldEvent::Lost(generation, node, serial) => self.on_stream_lost(generation, node, serial),
             WorldEvent::Probe(generation, probe) => self.on_probe(generation, probe),
             WorldEvent::Describe(generation, describe) => self.on_describe(generation, describe),
-            WorldEvent::ControlUp(generation) => self.control_up(generation),
+            WorldEvent::ControlUp(generation) => self.restart_control(generation),
             WorldEvent::Client(event) => self.on_client_event(event),
             WorldEvent::ClientCall(client_call) => self.on_client_call(client_call),
             WorldEvent::Reply(call, response) => self.on_response(call, response),
@@ -337,6 +342,11 @@ impl World {
     /// A uniformly random word.
     pub(crate) fn random_u64(&mut self) -> u64 {
         self.rng.next_u64()
+    }
+
+    /// True half of the time.
+    pub(crate) fn coin_flip(&mut self) -> bool {
+        self.random_u64() & 1 == 0
     }
 
     pub(crate) fn entropy(&mut self) -> u128 {

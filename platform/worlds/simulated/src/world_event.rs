@@ -1,4 +1,6 @@
 //! All events of the simulation.
+//!
+//! The names of variants and fields appear in printed traces.
 
 use std::sync::Arc;
 
@@ -87,19 +89,19 @@ pub(crate) enum WorldEvent {
         from: NodeId,
         packet: Packet,
     },
-    /// A member of a set finds that its connection to another one broke.
+    /// Pod `to` finds that its connection to node `of` broke.
     Hangup { to: PodIndex, of: NodeId },
     /// A deadline may be due.
     Wake(WakeTarget),
     /// A command to queue, store or cluster takes effect.
     Port(Generation, Role, PortCommand),
-    /// A send is durable.
+    /// The queue send with this serial number is durable.
     Written(Generation, u64),
-    /// A delayed send has waited long enough.
+    /// The queue send with this serial number stops waiting for a commit to share, and starts its own.
     Flush(Generation, u64),
     /// A queue has messages for a waiting receiver.
     Serve(QueueName),
-    /// A message becomes visible in its queue.
+    /// A message that a fault delayed becomes visible in its queue.
     Late(QueueName, String),
     /// A watch of the store has changes; its index among the watches of this control plane.
     Feed(Generation, usize),
@@ -107,9 +109,9 @@ pub(crate) enum WorldEvent {
     PodFeed(Generation),
     /// A pod listens.
     PodRuns(PodIndex),
-    /// The control plane dials a node.
+    /// The control plane dials a node, on the route with this serial number.
     Dial(Generation, NodeId, u64),
-    /// The stream to a node broke.
+    /// The stream to a node broke, on the route with this serial number.
     Lost(Generation, NodeId, u64),
     /// A health probe reaches a pod.
     Probe(Generation, Probe),
@@ -161,7 +163,7 @@ pub(crate) enum ClientEvent {
     Due,
     /// The think time of a user of this group is over.
     Thought(usize),
-    /// A request is tried again.
+    /// The request with this number is sent again.
     Retry(u64),
     /// A connection failed; whether the platform was reached.
     Reset(CallId, bool),

@@ -1,4 +1,5 @@
-//! The decisions of live autoscalers, and the sizes of what they scale, as the harness observes them.
+//! Records the decisions of *live* autoscalers (real Kubernetes HPAs, as opposed to the platform's own policies) and
+//! the sizes of the Deployments that they scale. Each scales one *layer*: a pool of workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -72,12 +73,12 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
         for change in changes {
             match change {
                 Change::Applied(fact) => {
-                    let mut seen = last_states.update(now, &fact);
-                    if let Some(layer) = layer_above_target(&seen) {
-                        seen.extend(observe_sample_age(&autoscalers, layer, now).await);
+                    let mut new_observations = last_states.update(now, &fact);
+                    if let Some(layer) = layer_above_target(&new_observations) {
+                        new_observations.extend(observe_sample_age(&autoscalers, layer, now).await);
                     }
                     shared.with(|view| {
-                        view.observations.extend(seen);
+                        view.observations.extend(new_observations);
                         view.autoscalers.insert(fact.name.clone(), fact.clone());
                         view.observed_facts.record(now, LiveFact::Autoscaler(fact));
                     });
@@ -93,8 +94,8 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
 }
 
 /// The layer whose CPU use an autoscaler has just read as above its target.
-fn layer_above_target(seen: &[Observation]) -> Option<Layer> {
-    let visible = seen
+fn layer_above_target(new_observations: &[Observation]) -> Option<Layer> {
+    let visible = new_observations
         .iter()
         .find(|observation| observation.step == Step::MetricVisible)?;
     visible.operation
@@ -121,13 +122,13 @@ fn age(taken: &str, now: Instant) -> Option<f64> {
 /// The last state of each layer's autoscaler.
 #[derive(Debug, Default)]
 struct LastStates {
-    wanted: BTreeMap<Layer, u32>,
+    desired_pods: BTreeMap<Layer, u32>,
     above_target: BTreeSet<Layer>,
 }
 
 impl LastStates {
-    /// What changed: CPU use above the target, or another number of pods. The use comes first, because the decision
-    /// follows from it.
+    /// Records the new state of an autoscaler, and returns what changed: CPU use rose above the target, or it wants
+    /// another number of pods. CPU use is reported first, because it causes the decision.
     fn update(&mut self, now: Instant, fact: &AutoscalerSummary) -> Vec<Observation> {
         let Some(layer) = fact.operation.as_deref().and_then(Layer::from_name) else {
             return Vec::new();
@@ -137,23 +138,23 @@ impl LastStates {
                 .with_operation(layer)
                 .with_value(value)
         };
-        let mut seen = Vec::new();
-        let over = fact
+        let mut new_observations = Vec::new();
+        let percent_above_target = fact
             .utilization()
             .filter(|percent| Some(*percent) > cpu_target(fact));
-        if let Some(percent) = over {
+        if let Some(percent) = percent_above_target {
             if self.above_target.insert(layer) {
                 let note = format!("HorizontalPodAutoscaler {} read this percentage", fact.name);
-                seen.push(observe(Step::MetricVisible, percent as f64).with_note(note));
+                new_observations.push(observe(Step::MetricVisible, percent as f64).with_note(note));
             }
         } else {
             self.above_target.remove(&layer);
         }
-        if fact.desired > 0 && self.wanted.insert(layer, fact.desired) != Some(fact.desired) {
+        if fact.desired > 0 && self.desired_pods.insert(layer, fact.desired) != Some(fact.desired) {
             let note = format!("HorizontalPodAutoscaler {} at {} pod(s)", fact.name, fact.current);
-            seen.push(observe(Step::Decision, f64::from(fact.desired)).with_note(note));
+            new_observations.push(observe(Step::Decision, f64::from(fact.desired)).with_note(note));
         }
-        seen
+        new_observations
     }
 }
 
@@ -200,8 +201,11 @@ mod tests {
         let mut last_states = LastStates::default();
         let now = Instant::from_nanos(5);
         let mut steps = |desired, percent| -> Vec<(Step, Option<f64>)> {
-            let seen = last_states.update(now, &fact(desired, percent));
-            seen.into_iter().map(|one| (one.step, one.value)).collect()
+            let new_observations = last_states.update(now, &fact(desired, percent));
+            new_observations
+                .into_iter()
+                .map(|one| (one.step, one.value))
+                .collect()
         };
         assert_eq!(steps(0, None), []);
         assert_eq!(steps(1, Some(50)), [(Step::Decision, Some(1.0))]);

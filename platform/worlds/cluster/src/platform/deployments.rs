@@ -1,4 +1,6 @@
 //! Workers that Kubernetes creates: Deployments, and the live autoscalers that scale them.
+//!
+//! Each *layer* (pool of workers) has one Deployment. A *live* autoscaler is a real Kubernetes HPA.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,8 +95,9 @@ fn deployment_name(layer: Layer) -> String {
 }
 
 impl Options {
-    /// What a copied Deployment requests, in millicores: the same as the platform's own members. None for the request of
-    /// the manifests, of which an autoscaler's target for CPU is a share.
+    /// The CPU request of a copied Deployment, in millicores: the same as that of the platform's own pods. When
+    /// scaling by CPU it is none, which keeps the manifest's request, because the autoscaler's target is a percentage
+    /// of that.
     fn cpu_request(&self) -> Option<u32> {
         match self.sets {
             Sets::ScaledByCpu(_) => None,

@@ -1,8 +1,8 @@
-//! The cluster service for platforms whose pods Kubernetes creates: each pod of a worker Deployment is its own set.
+//! Registers worker pods that a Kubernetes Deployment creates, so that the scheduler can send them tasks.
 //!
-//! Used for comparisons with live autoscalers (`TALLY_SETS=adopt`). It creates and deletes no pods; it keeps `sets/` in
-//! line with them, so that the scheduler sends tasks to those that are ready. Like the fleet, it compares after each event
-//! what is stored with what should be.
+//! For comparisons with Kubernetes' autoscalers (`TALLY_SETS=adopt`), this replaces the fleet, the role that normally
+//! creates pods. The scheduler knows workers by their *set records*, under `sets/` in the metadata store; here each
+//! pod is a set of its own. After every pod event, the stored records are brought in line with the pods.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,8 +34,8 @@ pub(crate) fn start<W: World>(context: &RoleContext<W>, api: ApiClient, namespac
             let mut reconciler = Reconciler::new(port);
             load(&context, &mut reconciler).await;
             while let Some(changes) = pods.next().await {
-                let steps = reconciler.apply(context.clock.now(), changes);
-                for step in &steps {
+                let observations = reconciler.apply(context.clock.now(), changes);
+                for step in &observations {
                     context.observe(step);
                 }
                 store(&context, &mut reconciler).await;
@@ -130,7 +130,7 @@ impl Reconciler {
 
     /// Applies changes of pods; returns the observations to report.
     fn apply(&mut self, now: Instant, changes: Vec<Change<PodSummary>>) -> Vec<Observation> {
-        let mut steps = Vec::new();
+        let mut observations = Vec::new();
         for change in changes {
             let (pod, exists) = match change {
                 Change::Applied(pod) => {
@@ -144,16 +144,22 @@ impl Reconciler {
             };
             let id = set_of_pod(layer, &pod.name);
             if exists {
-                self.on_pod_applied(now, id, pod, &mut steps);
+                self.on_pod_applied(now, id, pod, &mut observations);
             } else if self.observed.remove(&id).is_some() {
                 self.desired.remove(&id);
-                steps.push(Observation::new(now, Step::PodGone).with_node(NodeId::Worker(id)));
+                observations.push(Observation::new(now, Step::PodGone).with_node(NodeId::Worker(id)));
             }
         }
-        steps
+        observations
     }
 
-    fn on_pod_applied(&mut self, now: Instant, id: SetId, pod: PodSummary, steps: &mut Vec<Observation>) {
+    fn on_pod_applied(
+        &mut self,
+        now: Instant,
+        id: SetId,
+        pod: PodSummary,
+        observations: &mut Vec<Observation>,
+    ) {
         let node = NodeId::Worker(id);
         let step = |step| Observation::new(now, step).with_node(node);
         let before = self.observed.get(&id).cloned();
@@ -162,14 +168,15 @@ impl Reconciler {
             return;
         }
         if before.is_none() {
-            steps.push(step(Step::CallAccepted));
+            observations.push(step(Step::CallAccepted));
         }
-        let was = |is: fn(&PodSummary) -> bool| before.as_ref().is_some_and(|before| is(&before.pod));
-        if pod.running && !was(|pod| pod.running) {
-            steps.push(step(Step::PodStarted));
+        let was_running = before.as_ref().is_some_and(|before| before.pod.running);
+        let was_ready = before.as_ref().is_some_and(|before| before.pod.ready);
+        if pod.running && !was_running {
+            observations.push(step(Step::PodStarted));
         }
-        if pod.ready && !was(|pod| pod.ready) {
-            steps.push(step(Step::PodReady));
+        if pod.ready && !was_ready {
+            observations.push(step(Step::PodReady));
         }
         let stored = self.stored.get(&id);
         let mut observed = before.unwrap_or_else(|| ObservedPod {
@@ -225,15 +232,17 @@ impl Reconciler {
 
     /// A record that must be written, or deleted (none).
     fn next_write(&self) -> Option<(SetId, Option<SetRecord>)> {
-        let differs = |(id, desired): &(&SetId, &SetRecord)| self.stored.get(id) != Some(desired);
-        let write = self.desired.iter().find(differs);
-        let stale = || self.stored.keys().find(|id| !self.desired.contains_key(id));
-        write
-            .map(|(id, record)| (*id, Some(record.clone())))
-            .or_else(|| stale().map(|id| (*id, None)))
+        for (id, desired) in &self.desired {
+            if self.stored.get(id) != Some(desired) {
+                return Some((*id, Some(desired.clone())));
+            }
+        }
+        let stale = self.stored.keys().find(|id| !self.desired.contains_key(id))?;
+        Some((*stale, None))
     }
 
-    /// The observations to report once the record is stored.
+    /// Notes that a record was stored, or deleted (none). Returns an observation if the set became ready or was
+    /// deleted.
     fn written(&mut self, now: Instant, id: SetId, record: Option<SetRecord>) -> Option<Observation> {
         let was_ready = self
             .stored

@@ -107,8 +107,10 @@ impl Reader<'_> {
         }
     }
 
-    /// The platform's name. The kubelet mounts a config map first and reads variables from it later, so a pod that starts while it is
-    /// rewritten can have the new name and the old configuration. The name mounted beside `platform_file` tells.
+    /// Reads the platform's name, and checks that it equals the name mounted beside `platform_file`.
+    ///
+    /// The kubelet mounts a config map first and reads variables from it later. So a pod that starts while the map is
+    /// rewritten can get the new name with the old configuration.
     fn cluster(&mut self, platform_file: &str) -> Option<[u8; 16]> {
         let name = self.optional("TALLY_CLUSTER").unwrap_or_default();
         let bytes = tally_process::cluster_bytes(&name);

@@ -29,7 +29,7 @@ use crate::Role;
 const STREAM_EVENT_CAPACITY: usize = 16_384;
 /// Capacity of the channel for TriggerParsing calls.
 const TRIGGER_CAPACITY: usize = 64;
-/// Owner of everything the cluster service makes (deploy/base).
+/// The config map that owns every object that the fleet creates (deploy/base).
 const OWNER: &str = "tally-config";
 
 /// Runs the role until SIGTERM.
@@ -181,14 +181,14 @@ impl ControlPlane<'_> {
         if self.config.fleet.adopt {
             return self.adopting_fleet().await;
         }
-        let wanted = &self.config.fleet;
-        let text = std::fs::read_to_string(&wanted.template).map_err(Error::system(format!(
+        let fleet_config = &self.config.fleet;
+        let text = std::fs::read_to_string(&fleet_config.template).map_err(Error::system(format!(
             "cannot read the pod template {}",
-            wanted.template
+            fleet_config.template
         )))?;
         let settings = Settings {
-            namespace: wanted.namespace.clone(),
-            template: Template::parse(&text, wanted.image.as_deref())
+            namespace: fleet_config.namespace.clone(),
+            template: Template::parse(&text, fleet_config.image.as_deref())
                 .map_err(start_error)?
                 .with_min_cpu(self.config.platform.member_requests().cpu_millis),
             owner: Some(OWNER.to_owned()),
@@ -241,7 +241,8 @@ fn to_standard_output() -> Observer {
     Arc::new(move |observation| log.record(observation))
 }
 
-/// Collects the set records for auditors.
+/// Copies every version of every set record from the store into the status, where clients fetch them to verify
+/// certificates.
 async fn collect_history<W: World>(context: RoleContext<W>, status: Arc<Status>) {
     let work = async {
         let mut newest_version = 0;

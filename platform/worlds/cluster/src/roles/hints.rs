@@ -6,6 +6,8 @@
 //! | `lost/<node>` | scheduler | admin, which deletes it | a stream to the node broke |
 //!
 //! The layers are written until the store has their newest state. A broken stream that goes unreported is found by probes.
+//!
+//! A *layer* is a pool of workers, and its *depth* is the number of its tasks that wait or are in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,12 +30,12 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// accepting a request.
 const MIN_PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 /// Most broken streams that wait to be reported; further ones are found by probes.
-const LOST_MAX: usize = 1_024;
+const MAX_UNREPORTED_STREAMS: usize = 1_024;
 
 /// The value of [`LAYERS_KEY`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Layers {
-    /// Changes when the scheduler restarts.
+    /// A random id of the scheduler process. A new id means that the counters have restarted from zero.
     life: u64,
     layers: ByLayer<LayerCounters>,
 }
@@ -53,7 +55,7 @@ pub(crate) fn start_publisher<W: World>(context: &RoleContext<W>) -> Hints {
         ..Layers::default()
     });
     let depths = arrivals.clone();
-    let (lost, broken) = mpsc::channel(LOST_MAX);
+    let (lost, broken) = mpsc::channel(MAX_UNREPORTED_STREAMS);
     context.tasks.spawn(publish_layers(context.clone(), changes));
     context.tasks.spawn(publish_lost(context.clone(), broken));
     Hints {
@@ -97,6 +99,7 @@ async fn publish_lost<W: World>(context: RoleContext<W>, mut broken: mpsc::Recei
     }
 }
 
+/// Writes a hint; returns whether it was stored.
 async fn put<W: World>(context: &RoleContext<W>, key: &str, value: &impl Serialize) -> bool {
     let Ok(value) = serde_json::to_string(value) else {
         return false;
@@ -131,10 +134,14 @@ fn follow_layers<W: World>(
         depths: Arc::clone(&context.depths),
         last: None,
     };
-    let read = move |first, changes: Vec<Change>| {
+    let read = move |is_first_batch, changes: Vec<Change>| {
         for change in changes {
-            reader.read(first, &change).into_iter().for_each(&mut on_arrivals);
+            reader
+                .read(is_first_batch, &change)
+                .into_iter()
+                .for_each(&mut on_arrivals);
         }
+        // No key is to be deleted.
         Vec::new()
     };
     context.tasks.spawn(follow(context.clone(), LAYERS_PREFIX, read));
@@ -148,15 +155,16 @@ struct LayersReader {
 
 impl LayersReader {
     /// Takes over the depths, and returns the arrivals since the last value.
-    fn read(&mut self, first: bool, change: &Change) -> Vec<autoscaler::Event> {
+    fn read(&mut self, is_first_batch: bool, change: &Change) -> Vec<autoscaler::Event> {
         let stored = change.value.as_ref();
-        let Some(now) = stored.and_then(|stored| serde_json::from_str::<Layers>(&stored.value).ok()) else {
+        let Some(current) = stored.and_then(|stored| serde_json::from_str::<Layers>(&stored.value).ok())
+        else {
             return Vec::new();
         };
-        let before = match self.last.replace(now.clone()) {
-            Some(before) if before.life == now.life => before,
+        let before = match self.last.replace(current.clone()) {
+            Some(before) if before.life == current.life => before,
             // Earlier tasks are part of the depth already.
-            None if first => now.clone(),
+            None if is_first_batch => current.clone(),
             _ => {
                 // A new scheduler has no counters yet for some layers of its predecessor.
                 self.depths.clear();
@@ -165,7 +173,7 @@ impl LayersReader {
         };
 
         let mut events = Vec::new();
-        for (layer, counters) in now.layers.iter() {
+        for (layer, counters) in current.layers.iter() {
             let LayerCounters {
                 arrivals,
                 visible,
@@ -206,11 +214,11 @@ async fn follow<W: World>(
 ) {
     let shutdown = context.shutdown.clone();
     let work = async {
-        let mut first = true;
+        let mut is_first_batch = true;
         loop {
             if let Ok(mut watch) = context.ports.metadata.watch(prefix).await {
                 while let Ok(changes) = watch.next().await {
-                    for key in read(std::mem::take(&mut first), changes) {
+                    for key in read(std::mem::take(&mut is_first_batch), changes) {
                         let _deleted = context.ports.metadata.delete(&key, Precondition::Any).await;
                     }
                 }
@@ -266,8 +274,8 @@ mod tests {
     #[test]
     fn depths_are_the_newest_values() {
         let mut reader = LayersReader::default();
-        for (first, arrivals) in [(true, 100), (false, 6)] {
-            reader.read(first, &change(arrivals, arrivals));
+        for (is_first_batch, arrivals) in [(true, 100), (false, 6)] {
+            reader.read(is_first_batch, &change(arrivals, arrivals));
             let depth = Depth {
                 visible: arrivals / 2,
                 in_flight: 1,

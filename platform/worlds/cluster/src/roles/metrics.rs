@@ -8,6 +8,8 @@
 //!
 //! The API server finds it by an APIService (deploy/base/hpa/queue) and proxies to it; the types are those of
 //! k8s.io/metrics/pkg/apis/external_metrics/v1beta1.
+//!
+//! A *layer* is a pool of workers with the tasks that wait for them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,11 +28,11 @@ use super::selector::Selector;
 use super::serving::bind;
 
 /// Path of the group's version.
-const ROOT: &str = "/apis/external.metrics.k8s.io/v1beta1";
-const DEPTH: &str = "tally_layer_depth";
-const RATE: &str = "tally_layer_rate";
+const API_PATH: &str = "/apis/external.metrics.k8s.io/v1beta1";
+const DEPTH_METRIC: &str = "tally_layer_depth";
+const RATE_METRIC: &str = "tally_layer_rate";
 /// The window over which rates are averaged.
-const WINDOW: Duration = Duration::from_secs(10);
+const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// Names in the certificate.
 const CERTIFICATE_NAMES: [&str; 2] = ["metrics.tally-system.svc", "metrics"];
 /// Capacity of the channel for enqueue hints.
@@ -79,7 +81,7 @@ struct Adapter<W: World> {
 
 impl<W: World> Adapter<W> {
     async fn page(&self, path: &str, query: &str) -> Page {
-        if path == ROOT {
+        if path == API_PATH {
             return (200, resources().to_string());
         }
         let (metric, layers) = match parse_request(path, query, &self.context.platform.initial_layers()) {
@@ -102,7 +104,7 @@ impl<W: World> Adapter<W> {
     }
 
     async fn value(&self, metric: &str, layer: Layer) -> Result<String, String> {
-        if metric == RATE {
+        if metric == RATE_METRIC {
             return Ok(self.rates.milli(self.context.clock.now(), layer));
         }
         let requested = self.context.layer_depth(layer).await;
@@ -159,12 +161,15 @@ impl Rates {
         let arrivals = &mut layers[layer];
         evict_expired(arrivals, now);
         let total: u64 = arrivals.iter().map(|(_, count)| count).sum();
-        format!("{}m", total * 1000 / WINDOW.as_secs())
+        format!("{}m", total * 1000 / RATE_WINDOW.as_secs())
     }
 }
 
 fn evict_expired(arrivals: &mut VecDeque<(Instant, u64)>, now: Instant) {
-    while arrivals.front().is_some_and(|(at, _)| now.since(*at) > WINDOW) {
+    while arrivals
+        .front()
+        .is_some_and(|(at, _)| now.since(*at) > RATE_WINDOW)
+    {
         arrivals.pop_front();
     }
 }
@@ -175,9 +180,13 @@ type Refusal = (u16, String);
 /// The metric that a request asks for, and which of `layers`.
 fn parse_request(path: &str, query: &str, layers: &[Layer]) -> Result<(&'static str, Vec<Layer>), Refusal> {
     let metric = path
-        .strip_prefix(ROOT)
+        .strip_prefix(API_PATH)
         .and_then(|rest| rest.strip_prefix("/namespaces/")?.split_once('/'))
-        .and_then(|(_, metric)| [DEPTH, RATE].into_iter().find(|known| *known == metric))
+        .and_then(|(_, metric)| {
+            [DEPTH_METRIC, RATE_METRIC]
+                .into_iter()
+                .find(|known| *known == metric)
+        })
         .ok_or_else(|| (404, "there is no such metric".to_owned()))?;
     let selector = Selector::from_query(query).map_err(|problem| (400, problem))?;
     let wanted = |layer: &Layer| selector.matches("operation", &layer.to_string());
@@ -206,7 +215,7 @@ fn resources() -> Value {
     };
     json!({
         "kind": "APIResourceList", "apiVersion": "v1", "groupVersion": "external.metrics.k8s.io/v1beta1",
-        "resources": [resource(DEPTH), resource(RATE)],
+        "resources": [resource(DEPTH_METRIC), resource(RATE_METRIC)],
     })
 }
 
@@ -226,22 +235,25 @@ mod tests {
     /// A request names a metric and a layer as HorizontalPodAutoscalers do; anything else is not found.
     #[test]
     fn requests_are_read_as_kubernetes_writes_them() {
-        let path = |metric: &str| format!("{ROOT}/namespaces/tally-workers/{metric}");
+        let path = |metric: &str| format!("{API_PATH}/namespaces/tally-workers/{metric}");
         let parse_request = |path: &str, query: &str| parse_request(path, query, &Layer::OPERATORS);
-        let depth = parse_request(&path(DEPTH), "labelSelector=operation%3Dmul");
-        assert_eq!(depth, Ok((DEPTH, vec![Layer::Mul])));
-        let all = parse_request(&path(RATE), "");
-        assert_eq!(all, Ok((RATE, Layer::OPERATORS.to_vec())));
-        let two = parse_request(&path(DEPTH), "labelSelector=operation+in+%28add%2Cdiv%29");
-        assert_eq!(two, Ok((DEPTH, vec![Layer::Add, Layer::Div])));
+        let depth = parse_request(&path(DEPTH_METRIC), "labelSelector=operation%3Dmul");
+        assert_eq!(depth, Ok((DEPTH_METRIC, vec![Layer::Mul])));
+        let all = parse_request(&path(RATE_METRIC), "");
+        assert_eq!(all, Ok((RATE_METRIC, Layer::OPERATORS.to_vec())));
+        let two = parse_request(&path(DEPTH_METRIC), "labelSelector=operation+in+%28add%2Cdiv%29");
+        assert_eq!(two, Ok((DEPTH_METRIC, vec![Layer::Add, Layer::Div])));
         assert_eq!(
-            parse_request(&path(DEPTH), "labelSelector=operation%3Dpow"),
-            Ok((DEPTH, vec![]))
+            parse_request(&path(DEPTH_METRIC), "labelSelector=operation%3Dpow"),
+            Ok((DEPTH_METRIC, vec![]))
         );
         let refused = |path: &str, query| parse_request(path, query).map_err(|(code, _)| code);
         assert_eq!(refused(&path("cpu"), ""), Err(404));
         assert_eq!(refused("/apis", ""), Err(404));
-        assert_eq!(refused(&path(DEPTH), "labelSelector=operation%3E1"), Err(400));
+        assert_eq!(
+            refused(&path(DEPTH_METRIC), "labelSelector=operation%3E1"),
+            Err(400)
+        );
     }
 
     /// Rates count what came in the window, and only on their layer.

@@ -1,7 +1,7 @@
-//! A metadata store that keeps every version of every set record, for auditors.
+//! A metadata store that keeps every version of every *set record*: the members of a replica group, with their keys.
 //!
-//! A certificate names the epoch of a record and outlives it, and a watch may skip versions. So each record is first written
-//! under a key of its own; then the epoch of every certificate is known, whatever crashes.
+//! A signed result can be verified only with the version (*epoch*) under which it was signed, and a watch may skip
+//! versions. So each version is first copied into a ring buffer under `history/`, where it survives any crash.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -24,10 +24,11 @@ impl Selector {
     pub(crate) fn from_query(query: &str) -> Result<Self, String> {
         let mut pairs = form_urlencoded::parse(query.as_bytes());
         let text = pairs.find_map(|(name, value)| (name == "labelSelector").then_some(value));
-        Self::read(&text.unwrap_or_default())
+        Self::parse(&text.unwrap_or_default())
     }
 
-    fn read(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, String> {
+        // Split at commas, except those within the parentheses of a set of values.
         let mut depth = 0;
         let parts = text.split(|letter| {
             match letter {
@@ -41,7 +42,7 @@ impl Selector {
         if text.trim().is_empty() {
             return Ok(Self::default());
         }
-        parts.map(Requirement::read).collect::<Result<_, _>>().map(Self)
+        parts.map(Requirement::parse).collect::<Result<_, _>>().map(Self)
     }
 
     /// Whether an object with only this label matches.
@@ -55,7 +56,7 @@ impl Selector {
 }
 
 impl Requirement {
-    fn read(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, String> {
         let (key, values, negated) = if let Some(key) = text.strip_prefix('!') {
             (key, None, true)
         } else if let Some((key, value)) = text.split_once("!=") {
@@ -66,7 +67,7 @@ impl Requirement {
             match head.trim_end().rsplit_once(' ') {
                 Some((key, "in")) => (key, Some(values), false),
                 Some((key, "notin")) => (key, Some(values), true),
-                _ => return Err(unknown(text)),
+                _ => return Err(unsupported_message(text)),
             }
         } else {
             (text, None, false)
@@ -79,13 +80,14 @@ impl Requirement {
                 BTreeSet::from([values.trim().to_owned()])
             }
         });
-        let plain = |text: &str| {
+        let is_label_text = |text: &str| {
             text.bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte))
         };
         let key = key.trim();
-        if key.is_empty() || !plain(key) || !values.iter().flatten().all(|value| plain(value)) {
-            return Err(unknown(text));
+        if key.is_empty() || !is_label_text(key) || !values.iter().flatten().all(|value| is_label_text(value))
+        {
+            return Err(unsupported_message(text));
         }
         Ok(Self {
             key: key.to_owned(),
@@ -95,7 +97,7 @@ impl Requirement {
     }
 }
 
-fn unknown(text: &str) -> String {
+fn unsupported_message(text: &str) -> String {
     format!("`{text}` is not a supported selector; use =, ==, !=, in, notin, KEY and !KEY")
 }
 

@@ -14,16 +14,16 @@ use super::{Error, system};
 use crate::private::{append_to, create_folder};
 
 /// Name of the file in a data directory.
-const FILE: &str = "made-with.json";
+const SETTINGS_FILE: &str = "made-with.json";
 /// Files that a data directory has once a platform ran there.
 const MARKER_FILES: [&str; 2] = ["cluster", "tally.redb"];
 
 /// Whether `data` has files, and no platform has claimed it. `TALLY_STATE_DIR` may name a folder with the user's own `data`.
 pub fn is_foreign_data(data: &Path) -> bool {
-    let is_claimed = [FILE, "tally.redb", "events/control.jsonl"]
+    let is_claimed = [SETTINGS_FILE, "tally.redb", "events/control.jsonl"]
         .iter()
         .any(|name| data.join(name).exists());
-    let interrupted_claim = format!("{FILE}.new");
+    let interrupted_claim = format!("{SETTINGS_FILE}.new");
     let mut entries = fs::read_dir(data).into_iter().flatten().flatten();
     !is_claimed && entries.any(|entry| entry.file_name() != interrupted_claim.as_str())
 }
@@ -66,7 +66,7 @@ impl MadeWith {
     /// # Errors
     /// [`Error::SettingsMismatch`], and [`Error::System`] if the settings file cannot be read or written.
     pub(crate) fn claim(self, data: &Path) -> Result<(), Error> {
-        let file = data.join(FILE);
+        let file = data.join(SETTINGS_FILE);
         let made = match fs::read(&file) {
             Ok(text) => serde_json::from_slice(&text).ok(),
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -92,13 +92,13 @@ impl MadeWith {
 
     fn persist(self, data: &Path) -> std::io::Result<()> {
         create_folder(data)?;
-        let temp_path = data.join(format!("{FILE}.new"));
+        let temp_path = data.join(format!("{SETTINGS_FILE}.new"));
         // Left over from an interrupted write.
         let _ignored = fs::remove_file(&temp_path);
         let mut file = append_to(&temp_path)?;
         file.write_all(&serde_json::to_vec(&self)?)?;
         file.sync_all()?;
-        fs::rename(temp_path, data.join(FILE))?;
+        fs::rename(temp_path, data.join(SETTINGS_FILE))?;
         // The name must survive a crash as well as the contents.
         File::open(data)?.sync_all()
     }
@@ -150,7 +150,12 @@ mod tests {
     #[test]
     fn data_without_stored_settings_is_refused() {
         let wanted = of(Protocol::Pbft, Suite::Modern, 4);
-        for (name, text) in [("cluster", "0"), ("tally.redb", ""), (FILE, "{}"), (FILE, "")] {
+        for (name, text) in [
+            ("cluster", "0"),
+            ("tally.redb", ""),
+            (SETTINGS_FILE, "{}"),
+            (SETTINGS_FILE, ""),
+        ] {
             let data = tempfile::tempdir().unwrap();
             fs::write(data.path().join(name), text).unwrap();
             let refused = wanted.claim(data.path()).unwrap_err();

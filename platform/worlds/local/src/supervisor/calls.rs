@@ -1,4 +1,5 @@
-//! The supervisor's own calls: inject a fault, report the state, shut down.
+//! The supervisor's gRPC service: injects faults into the platform's processes (*pods*), reports their state, and
+//! shuts down.
 
 use std::time::{Duration, Instant};
 
@@ -127,6 +128,7 @@ impl Supervisor for SupervisorService {
         }
 
         let process = self.pid_of(&request.pod).await?;
+        // Only disk and clock faults have settings. All other faults are signals.
         if !request.settings.is_empty() {
             let fault = serde_json::from_str(&request.settings)
                 .map_err(|error| Status::invalid_argument(format!("`{}`: {error}", request.settings)))?;
@@ -154,6 +156,7 @@ impl Supervisor for SupervisorService {
         Ok(Response::new(InjectReply { process }))
     }
 
+    /// Forwards faults that a worker or replica applies to its own messages.
     async fn harm(&self, order: Request<HarmOrder>) -> Result<Response<HarmReply>, Status> {
         let HarmOrder { pod, request } = order.into_inner();
         let found = self.processes.get_pod(&pod).await;

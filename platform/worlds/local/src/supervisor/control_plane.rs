@@ -22,6 +22,9 @@ const MIN_STABLE_UPTIME: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
+/// How long the process may take to exit at shutdown before it is killed.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
 /// What is known of the control plane now.
 #[derive(Clone, Debug, Default)]
 struct View {
@@ -40,6 +43,7 @@ struct Shared {
     disk: watch::Sender<Option<(DiskFault, Instant)>>,
     /// How far its clock is ahead, in milliseconds, and until when.
     clock: Mutex<Option<(i64, Instant)>>,
+    /// The effects of disk and clock faults that the process has reported.
     vitals: Mutex<Vitals>,
     shutdown: CancellationToken,
     tasks: TaskTracker,
@@ -77,7 +81,7 @@ impl ControlPlane {
         control_plane
     }
 
-    /// Waits for the first announcement.
+    /// Waits until the control plane has reported the addresses on which it listens.
     pub(super) async fn announced(&self) -> Announcement {
         let mut view = self.shared.view.subscribe();
         loop {
@@ -186,7 +190,10 @@ impl ControlPlane {
             let fault = *disk.borrow_and_update();
             config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::until(fault, until));
             let clock = *lock(&self.shared.clock);
-            config.clock = clock.map_or(0, |(millis, until)| if until > started { millis } else { 0 });
+            config.clock = match clock {
+                Some((millis, until)) if until > started => millis,
+                _ => 0,
+            };
 
             if let Some(announcement) = self.run_once(&config, &mut disk, &log).await {
                 // Keep the addresses, so that clients can reconnect.
@@ -272,14 +279,14 @@ impl ControlPlane {
         }
     }
 
-    /// Waits for it to exit; after a shutdown the grace period is two seconds.
+    /// Waits for the process to exit, and returns how it ended.
     async fn wait_for_exit(&self, process: &mut AsyncChild) -> String {
         let id = process.id;
         tokio::select! {
             exit_reason = process.exited() => return exit_reason,
             () = self.shared.shutdown.cancelled() => {}
         }
-        if let Ok(exit_reason) = tokio::time::timeout(Duration::from_secs(2), process.exited()).await {
+        if let Ok(exit_reason) = tokio::time::timeout(SHUTDOWN_GRACE, process.exited()).await {
             return exit_reason;
         }
         signal(id, Signal::KILL);

@@ -1,4 +1,4 @@
-//! Workers and replicas as child processes: the cluster port of the local world.
+//! Implements [`Cluster`] on one host: each *pod* (a worker or a replica) is a child process of the supervisor.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -282,7 +282,7 @@ impl Cluster for Processes {
 
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
         Ok(self.table(|table| {
-            let worker_of = |operation, entry: &Entry| match entry.pod.node {
+            let worker_address = |operation, entry: &Entry| match entry.pod.node {
                 NodeId::Worker(set) if set.layer == operation => entry.pod.address.clone(),
                 NodeId::Worker(_) | NodeId::Replica(..) | NodeId::Control => None,
             };
@@ -290,7 +290,7 @@ impl Cluster for Processes {
                 endpoints: table
                     .pods
                     .values()
-                    .filter_map(|e| worker_of(service.operation, e))
+                    .filter_map(|entry| worker_address(service.operation, entry))
                     .collect(),
                 ..service.clone()
             };
@@ -313,6 +313,7 @@ impl Cluster for Processes {
     }
 }
 
+/// A watch that yields the list of all pods first, and then their changes.
 struct PodChanges {
     first: Option<Vec<Pod>>,
     changes: broadcast::Receiver<Pod>,

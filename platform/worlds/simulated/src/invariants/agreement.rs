@@ -1,4 +1,7 @@
-//! No two batches are agreed on for one sequence number.
+//! In PBFT, the replicas never agree on two different batches of requests for one sequence number.
+//!
+//! A *set* is a worker with its replicas, and an *epoch* is the period between two changes of its members. A *view*
+//! is the period with one leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +12,17 @@ use tally_substrate::PodIndex;
 use super::pbft_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
+/// Set, epoch and sequence number.
 type LogPosition = (SetId, Epoch, u64);
 
 /// Within one view, at most one digest per sequence number gets COMMITs from f+1 honest members.
 #[derive(Debug)]
 pub(super) struct Agreement {
+    /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
+    /// The pods that sent a COMMIT, by position, view and batch.
     votes: BTreeMap<(LogPosition, u32, Digest), BTreeSet<PodIndex>>,
+    /// The batch that got f+1 COMMITs, by position and view.
     agreed: BTreeMap<(LogPosition, u32), Digest>,
 }
 

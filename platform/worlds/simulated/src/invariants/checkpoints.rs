@@ -11,6 +11,7 @@ use crate::invariant::{CheckResult, Invariant, Sent};
 /// The digest of a CHECKPOINT covers the client table and everything executed before it.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
+    /// The first state digest reported for each set, epoch and sequence number.
     states: BTreeMap<(SetId, Epoch, u64), Digest>,
 }
 

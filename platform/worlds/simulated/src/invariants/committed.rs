@@ -1,4 +1,6 @@
 //! No member executes a request that was not prepared at f+1 honest members.
+//!
+//! In PBFT, a COMMIT shows that its sender has prepared a request, and a REPLY that it has executed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +14,9 @@ use crate::invariant::{CheckResult, Invariant, Sent};
 /// A REPLY carries the sequence number at which its request was executed.
 #[derive(Debug)]
 pub(super) struct Committed {
+    /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
+    /// The pods that sent a COMMIT, by set and sequence number.
     prepared: BTreeMap<(SetId, u64), BTreeSet<PodIndex>>,
 }
 

@@ -1,4 +1,7 @@
 //! Epochs of a set increase and have one membership each. Set numbers and incarnations are never reused.
+//!
+//! A *set* is a worker with its replicas, and an *epoch* is the period between two changes of its members. An
+//! *incarnation* is a number that distinguishes a member from its predecessors.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +17,7 @@ type Members = Vec<(NodeId, u32, String)>;
 pub(super) struct Epochs {
     newest: BTreeMap<SetId, Epoch>,
     members: BTreeMap<(SetId, Epoch), Members>,
+    /// The public key of each node and incarnation.
     keys: BTreeMap<(NodeId, u32), String>,
 }
 

@@ -1,4 +1,5 @@
-//! What may have been committed in one view is not replaced in a later one.
+//! In PBFT, a batch that may have been committed under one leader (in one *view*) is not replaced under a later
+//! leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +10,15 @@ use tally_substrate::PodIndex;
 use super::pbft_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
+/// The pods that sent a COMMIT, by view and batch.
 type Votes = BTreeMap<(u32, Digest), BTreeSet<PodIndex>>;
 
 /// f+1 honest members that are alive and prepared a batch carry it into every later view.
 #[derive(Debug)]
 pub(super) struct Locked {
+    /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
+    /// The votes for each set, epoch and sequence number.
     positions: BTreeMap<(SetId, Epoch, u64), Votes>,
     gone: BTreeSet<PodIndex>,
 }
@@ -49,14 +53,15 @@ impl Invariant for Locked {
             return Ok(());
         };
         let votes = self.positions.entry((set, epoch, commit.sequence)).or_default();
+        // A retransmitted COMMIT was checked when it was first sent.
         if !votes.entry((view, commit.digest)).or_default().insert(pod) {
             return Ok(());
         }
-        for ((before, digest), pods) in votes.iter() {
+        for ((earlier_view, digest), pods) in votes.iter() {
             let alive = pods.iter().filter(|pod| !self.gone.contains(pod)).count();
-            if *before < view && *digest != commit.digest && alive >= self.weak_quorum {
+            if *earlier_view < view && *digest != commit.digest && alive >= self.weak_quorum {
                 return Err(format!(
-                    "{set} epoch {}: what was prepared at place {} in view {before} is another batch in view {view}",
+                    "{set} epoch {}: what was prepared at place {} in view {earlier_view} is another batch in view {view}",
                     epoch.0, commit.sequence
                 ));
             }

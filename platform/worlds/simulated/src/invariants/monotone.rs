@@ -9,7 +9,7 @@ use tally_substrate::PodIndex;
 use super::pbft_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
-/// The highest view in which a member took part, and the highest it asked for.
+/// The highest epoch and view that each member has asked for or opened.
 #[derive(Debug, Default)]
 pub(super) struct MonotonicViews {
     views: BTreeMap<PodIndex, (Epoch, u32)>,
@@ -36,10 +36,11 @@ impl Invariant for MonotonicViews {
             _ => return Ok(()),
         };
         let highest = self.views.entry(pod).or_insert((epoch, view));
-        if (epoch, view) < *highest && epoch >= highest.0 {
+        let (highest_epoch, highest_view) = *highest;
+        if epoch == highest_epoch && view < highest_view {
             return Err(format!(
-                "{} of {set} went from view {} back to view {view}",
-                sent.from, highest.1
+                "{} of {set} went from view {highest_view} back to view {view}",
+                sent.from
             ));
         }
         *highest = (*highest).max((epoch, view));

@@ -9,8 +9,19 @@ use tally_substrate::PodIndex;
 use super::set_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
+/// The messages that state something about a sequence number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum MessageKind {
+    Commit,
+    PrePrepare,
+    PbftPrePrepare,
+    PbftPrepare,
+    PbftCommit,
+    PbftCheckpoint,
+}
+
 /// Message kind, epoch, view and sequence number.
-type LogPosition = (u8, Epoch, u32, u64);
+type LogPosition = (MessageKind, Epoch, u32, u64);
 
 /// The content of a message, for comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,18 +31,22 @@ enum Content {
     Requests(Vec<(u32, u8, u64)>),
 }
 
-/// Per member and incarnation, because a replacement has a key of its own.
+/// The first statement of each pod for each position. A replacement is a new pod with its own key, so it starts
+/// afresh.
 #[derive(Debug, Default)]
 pub(super) struct NoEquivocation {
     statements: BTreeMap<(PodIndex, SetId), BTreeMap<LogPosition, Content>>,
 }
 
-/// What a message states, and for which position. The numbers 0 to 5 only keep the kinds of message apart.
+/// What a message states, and for which position. A checkpoint holds across views, so it is filed under view 0.
 fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Content)> {
     let content = match body {
-        Body::Commit(vote) => ((0, epoch, view, vote.sequence), Content::Digest(vote.root)),
+        Body::Commit(vote) => (
+            (MessageKind::Commit, epoch, view, vote.sequence),
+            Content::Digest(vote.root),
+        ),
         Body::PrePrepare(order) => (
-            (1, epoch, view, order.sequence),
+            (MessageKind::PrePrepare, epoch, view, order.sequence),
             Content::Requests(vec![(0, order.propose.slot, order.propose.timestamp)]),
         ),
         Body::Pbft(body) => match &**body {
@@ -41,16 +56,22 @@ fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Conte
                     .iter()
                     .map(|request| (request.incarnation, request.slot, request.timestamp));
                 (
-                    (2, epoch, view, order.sequence),
+                    (MessageKind::PbftPrePrepare, epoch, view, order.sequence),
                     Content::Requests(names.collect()),
                 )
             }
             pbft::Body::Prepare(prepare) => (
-                (3, epoch, view, prepare.sequence),
+                (MessageKind::PbftPrepare, epoch, view, prepare.sequence),
                 Content::Digest(prepare.digest),
             ),
-            pbft::Body::Commit(commit) => ((4, epoch, view, commit.sequence), Content::Digest(commit.digest)),
-            pbft::Body::Checkpoint(point) => ((5, epoch, 0, point.sequence), Content::Digest(point.digest)),
+            pbft::Body::Commit(commit) => (
+                (MessageKind::PbftCommit, epoch, view, commit.sequence),
+                Content::Digest(commit.digest),
+            ),
+            pbft::Body::Checkpoint(point) => (
+                (MessageKind::PbftCheckpoint, epoch, 0, point.sequence),
+                Content::Digest(point.digest),
+            ),
             _ => return None,
         },
         _ => return None,
@@ -83,9 +104,10 @@ impl Invariant for NoEquivocation {
         if *first == content {
             return Ok(());
         }
+        let (_, epoch, view, sequence) = position;
         Err(format!(
-            "{} said {first:?} and then {content:?} in epoch {} view {} place {}",
-            sent.from, position.1.0, position.2, position.3
+            "{} said {first:?} and then {content:?} in epoch {} view {view} place {sequence}",
+            sent.from, epoch.0
         ))
     }
 }

@@ -8,7 +8,8 @@ use tally_model::{Epoch, Outcome, SetId};
 use super::set_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
-/// Set, epoch, slot, timestamp: a new worker comes with a new epoch.
+/// Identifies a request: set, epoch, and the slot and timestamp that the worker gave it. The epoch tells workers
+/// apart, because replacing a worker starts a new epoch.
 type Request = (SetId, Epoch, u8, u64);
 
 /// The first reply to each request.
@@ -41,16 +42,16 @@ impl Invariant for ExecutedOnce {
             _ => return Ok(()),
         };
         let request = (message.set, message.epoch, slot, timestamp);
-        let first = self
+        let (first_sequence, first_outcomes) = self
             .replies
             .entry(request)
             .or_insert_with(|| (sequence, outcomes.to_vec()));
-        if first.0 == sequence && first.1 == *outcomes {
+        if *first_sequence == sequence && *first_outcomes == *outcomes {
             return Ok(());
         }
         Err(format!(
-            "{} replied {outcomes:?} at place {sequence} to request {timestamp} of slot {slot}, others {:?} at {}",
-            sent.from, first.1, first.0
+            "{} replied {outcomes:?} at place {sequence} to request {timestamp} of slot {slot}, others {first_outcomes:?} at {first_sequence}",
+            sent.from
         ))
     }
 }

@@ -10,7 +10,9 @@ use crate::timeline::{Request, Sighting};
 /// The first id and outcome seen for each request.
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
+    /// By request number: the outcome, and when the platform completed it.
     first: BTreeMap<u64, (Outcome, tally_model::Instant)>,
+    /// The number of the request that was given each id.
     ids: BTreeMap<RequestId, u64>,
 }
 
@@ -40,7 +42,7 @@ impl Invariant for Outcomes {
     }
 
     fn on_sighting(&mut self, sighting: &Sighting) -> CheckResult {
-        let Some((outcome, folded)) = self.first.get(&sighting.n) else {
+        let Some((outcome, completed_at)) = self.first.get(&sighting.n) else {
             return Ok(());
         };
         match &sighting.outcome {
@@ -49,7 +51,7 @@ impl Invariant for Outcomes {
                 "request {} was answered `{outcome}`, then `{seen}`",
                 sighting.n
             )),
-            Some(_) if sighting.completed_at != Some(*folded) => {
+            Some(_) if sighting.completed_at != Some(*completed_at) => {
                 Err(format!("request {} has two outcome records", sighting.n))
             }
             Some(_) => Ok(()),

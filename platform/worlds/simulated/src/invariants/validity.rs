@@ -48,9 +48,10 @@ impl Invariant for Validity {
         if self.requested.contains(&replied) {
             return Ok(());
         }
+        let (set, slot, timestamp) = replied;
         Err(format!(
-            "{} replied to request {} of slot {}, which no worker of {} ever sent",
-            sent.from, replied.2, replied.1, replied.0
+            "{} replied to request {timestamp} of slot {slot}, which no worker of {set} ever sent",
+            sent.from
         ))
     }
 }

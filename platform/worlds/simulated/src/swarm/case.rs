@@ -1,4 +1,4 @@
-//! What a seed stands for: a platform, a load and faults.
+//! One randomised test case: the platform, load and faults that are drawn from a seed.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tally_model::PlatformConfig;
 
 use super::fault::Fault;
 
-/// Length of the safety phase.
+/// Length of the safety phase: the part of a run in which requests are sent and faults are injected.
 pub(super) const SAFETY_PHASE: Duration = Duration::from_secs(6);
 
 /// The platform, load and faults of one seed.

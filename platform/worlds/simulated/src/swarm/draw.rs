@@ -1,4 +1,6 @@
 //! Derives a platform, a load and a schedule of faults from a seed.
+//!
+//! The order of the draws is part of what a seed means: changing it gives every seed another case.
 
 use std::time::Duration;
 
@@ -124,6 +126,7 @@ impl SwarmCase {
         }
     }
 
+    /// Adds `count` faults that begin in the first 80 % of the safety phase.
     fn add_faults(
         &mut self,
         rng: &mut ChaCha8Rng,
@@ -201,7 +204,7 @@ fn draw_config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformC
     }
 }
 
-/// Mostly event-driven dispatch; sometimes the report's polling or, without replicas, whole expressions.
+/// Mostly event-driven dispatch; sometimes polling (`Report`) or, without replicas, whole expressions.
 fn draw_dispatch(protocol: Protocol, rng: &mut ChaCha8Rng) -> Dispatch {
     match rng.random_range(0..100) {
         0..10 => Dispatch::Report,
@@ -210,7 +213,8 @@ fn draw_dispatch(protocol: Protocol, rng: &mut ChaCha8Rng) -> Dispatch {
     }
 }
 
-/// A third of the platforms that can share a pool do, some of them sized by work. Those, and a few others, may have slots.
+/// Where possible, a third of the platforms share one pool of workers among all operations, some with the Kalman
+/// scaler. These and a tenth of the others get a random number of slots.
 fn draw_pools(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     if !config.queues_tasks() && chance(rng, 33) {
         config.pools = Pools::Shared;
@@ -223,8 +227,8 @@ fn draw_pools(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     }
 }
 
-/// Some platforms have three synthetic functions. Half of those that can then have a layer for each of the first two, so
-/// that the third runs on demand.
+/// Gives some platforms three synthetic functions. Where possible, half of these get a pool per function: the first
+/// two pools start with the platform, and the third on demand.
 fn draw_functions(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     if !chance(rng, 15) {
         return;

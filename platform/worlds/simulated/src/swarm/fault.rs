@@ -1,4 +1,4 @@
-//! One fault of a swarm's schedule.
+//! The faults of a randomised test case, and how each is injected and undone.
 
 use std::time::Duration;
 
@@ -9,6 +9,11 @@ use tally_substrate::LinkConditions;
 use crate::coverage::Sometimes;
 use crate::state::PortFaults;
 use crate::world::World;
+
+/// The direction bits of [`FaultKind::Cut`].
+const OUTBOUND: u8 = 0b01;
+const INBOUND: u8 = 0b10;
+const BOTH_DIRECTIONS: u8 = OUTBOUND | INBOUND;
 
 /// The kinds of faults. The first number selects the victim among the pods that run when the fault begins.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -134,7 +139,7 @@ impl World {
             FaultKind::Cut(selector, directions) => match select_victim(self, selector, any) {
                 Some((_, node)) => {
                     self.isolate(node, directions);
-                    if directions != 3 && self.open_requests() > 0 {
+                    if directions != BOTH_DIRECTIONS && self.open_requests() > 0 {
                         self.hit(Sometimes::OneWayCut);
                     }
                     Undo::Heal(node)
@@ -186,10 +191,10 @@ impl World {
     fn isolate(&mut self, node: NodeId, directions: u8) {
         let others: Vec<NodeId> = self.pods().map(|pod| pod.node).chain([NodeId::Control]).collect();
         for other in others.into_iter().filter(|other| *other != node) {
-            if directions & 1 != 0 {
+            if directions & OUTBOUND != 0 {
                 self.cut(node, other, true);
             }
-            if directions & 2 != 0 {
+            if directions & INBOUND != 0 {
                 self.cut(other, node, true);
             }
         }
@@ -198,13 +203,13 @@ impl World {
     /// Makes a member lie, unless f members of its set do already.
     fn make_lie(&mut self, selector: u64, lie: Lie) {
         let has_worker = self.config.protocol.has_worker();
-        let wanted = |node: NodeId| match (node, lie) {
+        let can_tell_lie = |node: NodeId| match (node, lie) {
             (NodeId::Worker(_), Lie::Tamper) => true,
             (NodeId::Replica(..), Lie::Tamper) => !has_worker,
             (NodeId::Replica(..), _) => true,
             _ => false,
         };
-        let Some((name, node)) = select_victim(self, selector, wanted) else {
+        let Some((name, node)) = select_victim(self, selector, can_tell_lie) else {
             return;
         };
         let liars = self
@@ -223,7 +228,7 @@ impl World {
         match undo {
             Undo::Nothing => {}
             Undo::Resume(name) => {
-                // It was replaced meanwhile, which also ended its pause.
+                // The pod may have been replaced meanwhile, which also ended its pause.
                 let _gone = self.resume(&name);
             }
             Undo::ResumeControl => self.resume_control(),

@@ -1,4 +1,7 @@
 //! Runs one seed and checks the result.
+//!
+//! In the *safety phase*, requests are sent while faults are injected. In the *liveness phase* the faults have ended,
+//! and every accepted request must be answered.
 
 use std::time::Duration;
 
@@ -27,6 +30,8 @@ const WALL_CLOCK_OFFSET: Duration = Duration::from_secs(1_000);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Answers that are read again at the end.
 const REREAD_COUNT: usize = 32;
+/// Salt of the random stream that draws the requests.
+const REQUESTS_SALT: u64 = 0x7a11;
 
 /// The result of a seed.
 #[derive(Clone, Debug)]
@@ -75,7 +80,7 @@ pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
         world.check_final_state();
     }
 
-    // Requests whose acceptance was unknown were repeated until it was known.
+    // Requests were repeated until their acceptance was known, so every answer must belong to a known request by now.
     let stray = world.take_strays().into_iter().next();
     let violation = world
         .violation()
@@ -183,16 +188,16 @@ fn run_liveness_phase(world: &mut World) {
 
 /// Runs until every accepted request is answered, at two checks in a row.
 fn run_until_quiescent(world: &mut World, until: Instant) {
-    let mut quiet = 0;
-    while world.now() < until && world.violation().is_none() && quiet < 2 {
+    let mut quiet_checks = 0;
+    while world.now() < until && world.violation().is_none() && quiet_checks < 2 {
         world.advance(POLL_INTERVAL);
-        quiet = if world.is_quiescent() { quiet + 1 } else { 0 };
+        quiet_checks = if world.is_quiescent() { quiet_checks + 1 } else { 0 };
     }
 }
 
 /// The requests of a case.
 fn timeline(case: &SwarmCase) -> Timeline {
-    let mut rng = ChaCha8Rng::seed_from_u64(case.seed ^ 0x7a11);
+    let mut rng = ChaCha8Rng::seed_from_u64(case.seed ^ REQUESTS_SALT);
     let every = case.every;
     let functions: Vec<&String> = case.config.functions.keys().collect();
     let schedule: Vec<TimelineRequest> = (0..case.requests)
