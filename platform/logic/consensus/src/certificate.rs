@@ -2,6 +2,9 @@
 //!
 //! It takes 2f+1 votes in `collect`, and f+1 signed replies in `pbft` and `vote`: at least one of those comes from a correct
 //! member.
+//!
+//! The members are the replicas of one set, of which up to f may be faulty. Each signs the root of a Merkle tree over a
+//! batch's jobs and outcomes. A job's certificate holds those signatures and the path from its leaf to the root.
 
 use std::collections::BTreeSet;
 
@@ -174,7 +177,7 @@ impl Certificate {
     }
 }
 
-/// What the members voted on.
+/// What a vote signs: a batch's sequence number, and the size and root of the Merkle tree over its results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ballot {
     pub(crate) sequence: u64,

@@ -66,7 +66,7 @@ impl Corruptible {
         }
     }
 
-    fn remember(&mut self, slot: u8, timestamp: u64, items: &[Item]) {
+    fn remember_job_digests(&mut self, slot: u8, timestamp: u64, items: &[Item]) {
         let suite = self.identity.config.suite;
         let digests = items.iter().map(|item| job_digest(suite, &item.job)).collect();
         if self.jobs.insert((slot, timestamp), digests).is_none() {
@@ -81,10 +81,12 @@ impl Corruptible {
 
     fn record_jobs(&mut self, message: &Message) {
         match &message.body {
-            Body::Propose(propose) => self.remember(propose.slot, propose.timestamp, &propose.items),
+            Body::Propose(propose) => {
+                self.remember_job_digests(propose.slot, propose.timestamp, &propose.items);
+            }
             Body::PrePrepare(pre_prepare) => {
                 let propose = &pre_prepare.propose;
-                self.remember(propose.slot, propose.timestamp, &propose.items);
+                self.remember_job_digests(propose.slot, propose.timestamp, &propose.items);
                 if self.proposals.len() == MAX_REQUESTS {
                     self.proposals.pop_front();
                 }
@@ -103,7 +105,7 @@ impl Corruptible {
                     _ => return,
                 };
                 for request in requests {
-                    self.remember(request.slot, request.timestamp, &request.items);
+                    self.remember_job_digests(request.slot, request.timestamp, &request.items);
                 }
             }
             _ => {}
@@ -141,7 +143,11 @@ impl Corruptible {
     }
 
     fn falsify_vote(&self, membership: &Membership, commit: &mut Commit) {
-        let Some(proposal) = self.proposals.iter().rfind(|one| one.sequence == commit.sequence) else {
+        let Some(proposal) = self
+            .proposals
+            .iter()
+            .rfind(|proposal| proposal.sequence == commit.sequence)
+        else {
             return;
         };
         // A vote lists its outcomes only if they differ from the leader's.
@@ -171,6 +177,7 @@ impl Corruptible {
         }
     }
 
+    /// What to sign for `outcomes`; none if the jobs of the request (slot, timestamp) are no longer remembered.
     fn ballot(&self, request: (u8, u64), sequence: u64, outcomes: &[Outcome]) -> Option<Ballot> {
         let jobs = self.jobs.get(&request)?;
         let suite = self.identity.config.suite;

@@ -1,5 +1,5 @@
-//! Domain-separated digests: things of different kinds never have the same input, and neither do two different lists of
-//! parts.
+//! Hashes for the consensus protocols. Each kind of data is hashed under its own context string (its *domain*), and
+//! each part is prefixed with its length. So a job cannot pass for a batch, nor the parts `ab`, `c` for `a`, `bc`.
 
 use std::sync::LazyLock;
 

@@ -42,7 +42,7 @@ mutants! {
     NoJoin = "no-join",
     /// A repeated request is executed again.
     NoDedupe = "no-dedupe",
-    /// Replicas add one.
+    /// Replicas answer 1 to every job.
     WrongValue = "wrong-value",
     /// A worker accepts the first reply as the result.
     AnyReply = "any-reply",

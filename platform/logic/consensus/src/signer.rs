@@ -38,17 +38,18 @@ impl Signer {
     /// Derives the session keys shared with every other member, in `modern`. Both ends derive the same, and nobody else
     /// can.
     pub(crate) fn derive_session_keys(&mut self, membership: &Membership, me: u8) {
-        let own = self.identity.keys.public_key().to_string();
+        let own_key = self.identity.keys.public_key().to_string();
         self.session_keys = membership
             .replicas()
             .filter(|(index, _)| *index != me)
             .filter_map(|(index, peer)| {
                 let secret = self.identity.keys.shared_secret(&peer.key)?;
-                let other = peer.key.to_string();
-                let (low, high) = if own < other {
-                    (&own, &other)
+                let peer_key = peer.key.to_string();
+                // The keys are sorted, so that both ends hash the same bytes.
+                let (low, high) = if own_key < peer_key {
+                    (&own_key, &peer_key)
                 } else {
-                    (&other, &own)
+                    (&peer_key, &own_key)
                 };
                 let mut hasher =
                     blake3::Hasher::new_derive_key("tally consensus v1 key of a pair of replicas");
@@ -91,7 +92,7 @@ impl Signer {
         self.verify(&peer.key, statement, signature)
     }
 
-    /// Authenticates a statement for one receiver.
+    /// Authenticates a statement for one receiver: with a MAC, or with a signature if the two share no session key.
     pub(crate) fn tag(&mut self, to: u8, statement: &[u8]) -> Signature {
         self.macs.made += 1;
         match self.session_keys.get(&to) {

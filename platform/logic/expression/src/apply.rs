@@ -7,7 +7,7 @@ use tally_model::{Failure, Job, Operation, Outcome};
 
 use crate::call::{Call, outcome_of_result};
 use crate::parser::parse;
-use crate::rational::{Rational, small, write_wide};
+use crate::rational::{Rational, combine_small, write_wide};
 
 /// Longest text that [`canonical`] looks at: two terms of the most digits, with room for zeros and common factors.
 const MAX_RATIONAL_TEXT: usize = 8_192;
@@ -51,7 +51,7 @@ pub fn compute(job: &Job) -> Outcome {
 fn try_apply(operation: Operation, left: &str, right: &str) -> Result<String, Failure> {
     let left = Rational::read(left)?;
     let right = Rational::read(right)?;
-    match small(operation, &left, &right) {
+    match combine_small(operation, &left, &right) {
         Some(result) => result.map(write_wide),
         None => left.combine(operation, &right).map(|value| value.to_string()),
     }
@@ -81,8 +81,8 @@ pub fn canonical(text: &str) -> Option<String> {
         Some(magnitude) => (true, magnitude),
         None => (false, numerator),
     };
-    let numerator = natural(magnitude)?;
-    let denominator = natural(denominator)?;
+    let numerator = parse_natural(magnitude)?;
+    let denominator = parse_natural(denominator)?;
     if denominator.is_zero() {
         return None;
     }
@@ -91,7 +91,9 @@ pub fn canonical(text: &str) -> Option<String> {
     Rational::from_big(value).ok().map(|value| value.to_string())
 }
 
-fn natural(digits: &str) -> Option<BigInt> {
-    let all = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    all.then(|| digits.parse().ok()).flatten()
+fn parse_natural(digits: &str) -> Option<BigInt> {
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }

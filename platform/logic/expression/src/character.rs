@@ -139,11 +139,11 @@ fn non_ascii_digit(character: char) -> Option<(&'static str, u8)> {
     Some((script, (point - zero) as u8))
 }
 
-fn named(character: char) -> Option<(&'static str, &'static str)> {
+fn name_and_help(character: char) -> Option<(&'static str, &'static str)> {
     let found = NAMED
         .binary_search_by_key(&u32::from(character), |entry| entry.0)
         .ok()?;
-    NAMED.get(found).map(|entry| (entry.1, entry.2))
+    NAMED.get(found).map(|&(_, name, help)| (name, help))
 }
 
 /// `U+2212 MINUS SIGN`, `` `^` `` or, where the name is not in the tables, `U+1F600`.
@@ -152,7 +152,7 @@ fn describe(character: char) -> String {
         return format!("`{character}`");
     }
     let point = format!("U+{:04X}", u32::from(character));
-    if let Some((name, _)) = named(character) {
+    if let Some((name, _)) = name_and_help(character) {
         return format!("{point} {name}");
     }
     match non_ascii_digit(character) {
@@ -172,9 +172,9 @@ fn help_for(character: char) -> &'static str {
         '=' => "write only the expression, without `=` and an answer",
         '%' => "percent and remainder are not supported; use + - * /",
         _ if character.is_ascii_control() || character.is_control() => {
-            named(character).map_or(CONTROL, |(_, help)| help)
+            name_and_help(character).map_or(CONTROL, |(_, help)| help)
         }
-        _ => named(character).map_or("use digits, '.', + - * / and parentheses", |(_, help)| help),
+        _ => name_and_help(character).map_or("use digits, '.', + - * / and parentheses", |(_, help)| help),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The two-operand tasks of an expression, in dependency order (the report's f1, f2, f3 = f1 * f2).
+//! Splits an expression into tasks, in dependency order. For example, `(3+5)*(4/2)` becomes task 0 (`3+5`), task 1
+//! (`4/2`), and task 2, which multiplies their results.
 
 use tally_model::function::Versions;
 use tally_model::{Operation, Span};

@@ -113,10 +113,10 @@ impl Frontier {
             Some(ReadyTask {
                 index,
                 operation: task.operation,
-                left: self.text(&task.left)?,
+                left: self.number_text(&task.left)?,
                 right: match task.operation {
                     Operation::Call => serde_json::to_string(&self.arguments(task)?).ok()?,
-                    _ => self.text(&task.right)?,
+                    _ => self.number_text(&task.right)?,
                 },
             })
         });
@@ -142,7 +142,7 @@ impl Frontier {
     pub fn answer(&self) -> Option<Outcome> {
         match self.operand_state(&self.dag.root, self.dag.tasks.len(), true) {
             OperandState::Pending => None,
-            OperandState::Value => self.value(&self.dag.root),
+            OperandState::Value => self.operand_value(&self.dag.root),
             OperandState::Failed(failure) => Some(Outcome::Error(failure)),
         }
     }
@@ -264,7 +264,7 @@ impl Frontier {
     }
 
     /// The canonical text of an operand that is known to be a number.
-    fn text(&self, operand: &Operand) -> Option<String> {
+    fn number_text(&self, operand: &Operand) -> Option<String> {
         let (index, negated) = match operand {
             Operand::Literal(text) => return Some(text.clone()),
             Operand::Task { index, negated } => (*index, *negated),
@@ -277,20 +277,20 @@ impl Frontier {
     }
 
     /// A known operand that need not be a number: a function's text is passed on unchanged.
-    fn value(&self, operand: &Operand) -> Option<Outcome> {
+    fn operand_value(&self, operand: &Operand) -> Option<Outcome> {
         match operand {
             Operand::Task {
                 index,
                 negated: false,
             } => self.outcome(*index).cloned(),
-            _ => self.text(operand).map(Outcome::Value),
+            _ => self.number_text(operand).map(Outcome::Value),
         }
     }
 
     fn arguments(&self, task: &Task) -> Option<Vec<String>> {
         task.arguments
             .iter()
-            .map(|argument| Some(self.value(argument)?.value().ok()?.to_owned()))
+            .map(|argument| Some(self.operand_value(argument)?.value().ok()?.to_owned()))
             .collect()
     }
 }

@@ -117,7 +117,7 @@ const fn precedence(operation: Operation) -> u8 {
     }
 }
 
-fn syntax(message: impl Into<String>, span: Span, label: &str, help: &str) -> ParseError {
+fn syntax_error(message: impl Into<String>, span: Span, label: &str, help: &str) -> ParseError {
     let diagnostic = Diagnostic::new(code::SYNTAX, message)
         .at(span)
         .label(label)
@@ -126,7 +126,7 @@ fn syntax(message: impl Into<String>, span: Span, label: &str, help: &str) -> Pa
 }
 
 fn misplaced_string(span: Span) -> ParseError {
-    syntax(
+    syntax_error(
         "a string can only be an argument of a call",
         span,
         "not a number",
@@ -152,18 +152,18 @@ impl<'t> Parser<'t> {
     fn consume(&mut self, token: Token) -> Result<(), ParseError> {
         let span = token.span;
         if self.wants_operand {
-            self.operand(token)?;
+            self.consume_operand(token)?;
         } else {
-            self.operator(token)?;
+            self.consume_operator(token)?;
         }
         self.previous = Some(span);
         Ok(())
     }
 
-    fn operand(&mut self, Token { kind, span }: Token) -> Result<(), ParseError> {
+    fn consume_operand(&mut self, Token { kind, span }: Token) -> Result<(), ParseError> {
         match kind {
             TokenKind::Number(value) => {
-                self.push(NodeKind::Literal(value), span, span)?;
+                self.push_node(NodeKind::Literal(value), span, span)?;
                 self.close_operand()
             }
             TokenKind::Open => self.nest(Pending::Group, span),
@@ -174,13 +174,13 @@ impl<'t> Parser<'t> {
                 self.nest(Pending::Call, span)
             }
             TokenKind::Text(text) if self.is_in_call() => {
-                self.push(NodeKind::Text(text), span, span)?;
+                self.push_node(NodeKind::Text(text), span, span)?;
                 self.close_operand()
             }
             TokenKind::Text(_) => Err(misplaced_string(span)),
-            TokenKind::Close if self.is_in_call() && self.arguments() == 0 => self.close_call(span),
+            TokenKind::Close if self.is_in_call() && self.argument_count() == 0 => self.close_call(span),
             TokenKind::Close if !self.is_in_call() => Err(self.missing_before_close(span)),
-            TokenKind::Close | TokenKind::Comma => Err(syntax(
+            TokenKind::Close | TokenKind::Comma => Err(syntax_error(
                 "a value is missing",
                 span,
                 "before this",
@@ -189,7 +189,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn operator(&mut self, Token { kind, span }: Token) -> Result<(), ParseError> {
+    fn consume_operator(&mut self, Token { kind, span }: Token) -> Result<(), ParseError> {
         match kind {
             TokenKind::Operator(operation) => {
                 if let Some(Node {
@@ -206,19 +206,19 @@ impl<'t> Parser<'t> {
             }
             TokenKind::Close => self.close_group(span),
             TokenKind::Comma => self.next_argument(span),
-            TokenKind::Call(_) | TokenKind::Text(_) => Err(syntax(
+            TokenKind::Call(_) | TokenKind::Text(_) => Err(syntax_error(
                 "two values stand side by side",
                 span,
                 "something is missing before this",
                 "put an operator between them, or a comma between arguments",
             )),
-            TokenKind::Number(_) => Err(syntax(
+            TokenKind::Number(_) => Err(syntax_error(
                 "two numbers stand side by side",
                 span,
                 "an operator is missing before this",
                 "put + - * or / between them",
             )),
-            TokenKind::Open => Err(syntax(
+            TokenKind::Open => Err(syntax_error(
                 "an operator is missing before `(`",
                 span,
                 "no implicit multiplication",
@@ -233,7 +233,7 @@ impl<'t> Parser<'t> {
     }
 
     /// How many arguments of the innermost call have been read.
-    fn arguments(&self) -> usize {
+    fn argument_count(&self) -> usize {
         self.calls
             .last()
             .map_or(0, |(_, first)| self.finished.len() - first)
@@ -242,14 +242,14 @@ impl<'t> Parser<'t> {
     fn next_argument(&mut self, comma: Span) -> Result<(), ParseError> {
         self.reduce_while(|_| true)?;
         if !self.is_in_call() {
-            return Err(syntax(
+            return Err(syntax_error(
                 "a comma separates the arguments of a call",
                 comma,
                 "not between arguments",
                 "write decimals with '.'",
             ));
         }
-        if self.arguments() == MAX_ARGUMENTS {
+        if self.argument_count() == MAX_ARGUMENTS {
             let message = format!("a call has at most {MAX_ARGUMENTS} arguments");
             return Err(ParseError::new(
                 Failure::TooLarge,
@@ -271,7 +271,7 @@ impl<'t> Parser<'t> {
                 .drain(first..)
                 .map(|argument| argument.node)
                 .collect();
-            self.push(NodeKind::Call { name, arguments }, open.join(close), open)?;
+            self.push_node(NodeKind::Call { name, arguments }, open.join(close), open)?;
         }
         self.close_operand()
     }
@@ -291,7 +291,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Adds a node; `culprit` is the token to report if there are too many.
-    fn push(&mut self, kind: NodeKind, span: Span, culprit: Span) -> Result<(), ParseError> {
+    fn push_node(&mut self, kind: NodeKind, span: Span, culprit: Span) -> Result<(), ParseError> {
         if self.nodes.len() >= self.limits.nodes {
             let message = format!(
                 "an expression has at most {} numbers and operations",
@@ -316,7 +316,7 @@ impl<'t> Parser<'t> {
             self.pending.pop();
             self.nesting -= 1;
             if let Some(Finished { node, span }) = self.finished.pop() {
-                self.push(NodeKind::Negate { operand: node }, sign.join(span), sign)?;
+                self.push_node(NodeKind::Negate { operand: node }, sign.join(span), sign)?;
             }
         }
         Ok(())
@@ -335,7 +335,7 @@ impl<'t> Parser<'t> {
                     left: left.node,
                     right: right.node,
                 };
-                self.push(kind, left.span.join(right.span), sign)?;
+                self.push_node(kind, left.span.join(right.span), sign)?;
             }
         }
         Ok(())
@@ -347,7 +347,7 @@ impl<'t> Parser<'t> {
             return self.close_call(close);
         }
         let Some((Pending::Group, open)) = self.pending.pop() else {
-            return Err(syntax(
+            return Err(syntax_error(
                 "this `)` was never opened",
                 close,
                 "no `(` for it",
@@ -370,7 +370,12 @@ impl<'t> Parser<'t> {
         }
         self.reduce_while(|_| true)?;
         if let Some(&(_, open)) = self.pending.last() {
-            return Err(syntax("this `(` is never closed", open, "opened here", "add `)`"));
+            return Err(syntax_error(
+                "this `(` is never closed",
+                open,
+                "opened here",
+                "add `)`",
+            ));
         }
         Ok(Expression::from_postorder(self.nodes))
     }
@@ -378,7 +383,7 @@ impl<'t> Parser<'t> {
     fn missing_left(&self, operation: Operation, span: Span) -> ParseError {
         let symbol = operation.symbol();
         if operation == Operation::Add {
-            return syntax(
+            return syntax_error(
                 "there is no unary plus",
                 span,
                 "changes nothing here",
@@ -392,13 +397,13 @@ impl<'t> Parser<'t> {
             _ => "write a number or `(` before it",
         };
         let message = format!("`{symbol}` has nothing on its left");
-        syntax(message, span, "a number is missing before this", help)
+        syntax_error(message, span, "a number is missing before this", help)
     }
 
     fn missing_before_close(&self, close: Span) -> ParseError {
         match self.pending.last() {
-            None => syntax("this `)` was never opened", close, "no `(` for it", "remove it"),
-            Some((Pending::Group, open)) => syntax(
+            None => syntax_error("this `)` was never opened", close, "no `(` for it", "remove it"),
+            Some((Pending::Group, open)) => syntax_error(
                 "these parentheses are empty",
                 open.join(close),
                 "nothing inside",
@@ -412,14 +417,14 @@ impl<'t> Parser<'t> {
         match self.pending.last() {
             None => {
                 let help = "write an expression, for example (3+5)*2";
-                syntax(
+                syntax_error(
                     "the expression is empty",
                     Span::new(0, self.text.len()),
                     "nothing here",
                     help,
                 )
             }
-            Some((Pending::Group | Pending::Call, open)) => syntax(
+            Some((Pending::Group | Pending::Call, open)) => syntax_error(
                 "this `(` is never closed",
                 *open,
                 "opened here",
@@ -432,7 +437,7 @@ impl<'t> Parser<'t> {
     fn missing_right(&self, sign: Span) -> ParseError {
         let symbol = self.text.get(sign.start..sign.end).unwrap_or_default();
         let message = format!("`{symbol}` has nothing on its right");
-        syntax(
+        syntax_error(
             message,
             sign,
             "a number is missing after this",

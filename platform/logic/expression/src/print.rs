@@ -56,8 +56,8 @@ impl Display for Subtree<'_> {
             let Some(node) = self.expression.nodes().get(index as usize) else {
                 continue;
             };
-            let own = binding(&node.kind);
-            if own < min_binding {
+            let node_binding = binding(&node.kind);
+            if node_binding < min_binding {
                 f.write_char('(')?;
                 steps.push(Step::Symbol(')'));
             }
@@ -85,14 +85,14 @@ impl Display for Subtree<'_> {
                     right,
                 } => {
                     // Left associative: an equal operation on the right needs its parentheses.
-                    let right_binding = if own == Binding::Sum {
+                    let right_binding = if node_binding == Binding::Sum {
                         Binding::Product
                     } else {
                         Binding::Negation
                     };
                     steps.push(Step::Subtree(*right, right_binding));
                     steps.push(Step::Symbol(operation.symbol()));
-                    steps.push(Step::Subtree(*left, own));
+                    steps.push(Step::Subtree(*left, node_binding));
                 }
             }
         }

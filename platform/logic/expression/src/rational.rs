@@ -26,7 +26,7 @@ pub(crate) enum Rational {
     Big(Box<BigRational>),
 }
 
-/// A result of [`small`] in lowest terms, denominator positive.
+/// A result of [`combine_small`] in lowest terms, denominator positive.
 pub(crate) type Wide = (i128, i128);
 
 impl Rational {
@@ -102,7 +102,7 @@ impl Rational {
     /// # Errors
     /// `div_by_zero`, `overflow`.
     pub(crate) fn combine(&self, operation: Operation, right: &Self) -> Result<Self, Failure> {
-        if let Some(result) = small(operation, self, right) {
+        if let Some(result) = combine_small(operation, self, right) {
             return result.map(Self::from_wide);
         }
         let left = self.to_big();
@@ -165,7 +165,7 @@ fn is_term(digits: &str) -> bool {
 
 /// The operation in 128-bit words when both operands are small; nothing overflows there because every product has at
 /// most 126 bits.
-pub(crate) fn small(
+pub(crate) fn combine_small(
     operation: Operation,
     left: &Rational,
     right: &Rational,
@@ -190,17 +190,17 @@ pub(crate) fn small(
         Operation::Add if b == 1 && d == 1 => (a + c, 1),
         Operation::Sub if b == 1 && d == 1 => (a - c, 1),
         Operation::Mul if b == 1 && d == 1 => (a * c, 1),
-        Operation::Add => lowest(a * d + c * b, b * d),
-        Operation::Sub => lowest(a * d - c * b, b * d),
-        Operation::Mul => lowest(a * c, b * d),
+        Operation::Add => lowest_terms(a * d + c * b, b * d),
+        Operation::Sub => lowest_terms(a * d - c * b, b * d),
+        Operation::Mul => lowest_terms(a * c, b * d),
         Operation::Div if c == 0 => return Some(Err(Failure::DivByZero)),
-        Operation::Div => lowest(a * d, b * c),
+        Operation::Div => lowest_terms(a * d, b * c),
         Operation::Call => return None,
     }))
 }
 
 /// Lowest terms, denominator positive; `denominator` is not 0 and neither is `i128::MIN`.
-fn lowest(numerator: i128, denominator: i128) -> Wide {
+fn lowest_terms(numerator: i128, denominator: i128) -> Wide {
     let n = numerator.unsigned_abs();
     let d = denominator.unsigned_abs();
     let divisor = match (u64::try_from(n), u64::try_from(d)) {

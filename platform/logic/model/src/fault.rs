@@ -1,4 +1,5 @@
-//! The report's fault model `f_i^j` (section 1.2): type i at index j.
+//! The kinds of faults, and the event that reports one. The types I to IV are those of the report that the platform
+//! implements (its section 1.2; see docs/report-map.md).
 
 use serde::{Deserialize, Serialize};
 

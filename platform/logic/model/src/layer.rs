@@ -1,4 +1,5 @@
-//! The layers: each is a pool of sets, with the tasks that wait for them.
+//! A *layer* is a pool of worker sets that take the same kind of task and are scaled together. For example, the layer
+//! `add` may have the sets `add-1` and `add-2`, each a worker with its replicas.
 
 use std::ops::{Index, IndexMut};
 

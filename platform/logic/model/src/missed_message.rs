@@ -1,4 +1,5 @@
-//! The reasons to suspect a member that show no lie, because a crash would cause them too.
+//! The timeouts for which a replica is reported as faulty. Unlike a wrong result, they do not prove Byzantine
+//! behaviour, because a crash would cause them too.
 
 /// Which message did not come in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
-//! Events of the platform, with the same names in every world. Scaling reaction and recovery times are computed from these
-//! alone.
+//! Timestamped events of the platform. They have the same names whether it runs in a simulation, locally or on a
+//! cluster. Scaling reaction and recovery times are computed from these alone.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,9 @@
-//! Probes the liveness of members and raises faults (the report's section 1.4.1, steps a to d).
+//! The admin, the platform's failure detector (the report's section 1.4.1, steps a to d).
 //!
-//! It probes every member of every set, spread over each interval, and at once when the transport reports a broken stream.
+//! A *set* is a worker with its replicas, and its *members* are those processes. A replacement keeps a member's name
+//! and has a higher *incarnation*. To *raise* a fault is to send an event to the fault queue, the *fault bus*.
+//!
+//! The admin probes every member of every set, spread over each interval, and at once when the transport reports a broken stream.
 //! Several misses in a row count as a fault: the admin looks up the member's role in the set record and puts an event
 //! on the fault bus. It repairs nothing.
 //!
@@ -117,6 +120,7 @@ pub struct Admin {
     last_token: Token,
     /// Probe timeouts are ignored until this time, because the admin itself ran late.
     starved_until: Instant,
+    /// Whether the consensus protocol has a leader, whose silence stalls its set.
     has_leaders: bool,
     readiness: Readiness,
     activity: Activity,
@@ -244,6 +248,7 @@ impl Admin {
         out.extend(self.readiness.write(&mut self.last_token).map(Command::Port));
     }
 
+    /// Starts to probe a new member or incarnation, or updates the address of a known one.
     fn register(&mut self, now: Instant, member: Member) {
         let known = self.probed.get_mut(&member.node);
         if let Some(probed) = known.filter(|probed| probed.incarnation == member.incarnation) {

@@ -1,6 +1,9 @@
-//! Decides how many sets are wanted.
+//! The autoscaler: decides how many worker sets each layer should have.
 //!
-//! It reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks, as the report
+//! A *layer* is a pool of sets for one kind of task. Its *depth* is the number of its tasks that wait or are being
+//! computed.
+//!
+//! The autoscaler reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks, as the report
 //! requires. The decision is written to `scale/<layer>`, which the fleet carries out. A restarted autoscaler
 //! continues with the number it finds there.
 
@@ -146,7 +149,7 @@ impl Autoscaler {
         }
     }
 
-    fn start(&mut self, out: &mut Vec<Command>) {
+    fn open_watches_once(&mut self, out: &mut Vec<Command>) {
         if !std::mem::replace(&mut self.started, true) {
             for prefix in [SCALE_PREFIX, SETS_PREFIX, LOAD_PREFIX] {
                 out.push(Command::Port(PortCommand::Watch {
@@ -157,7 +160,7 @@ impl Autoscaler {
     }
 
     /// Begins to decide once sets and earlier decisions have been read.
-    fn begin(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn begin_deciding(&mut self, now: Instant, out: &mut Vec<Command>) {
         let Some(previous) = self.inherited_targets.clone() else {
             return;
         };
@@ -175,7 +178,7 @@ impl Autoscaler {
             scaler.begin(now, previous.get(&scaler.layer()).copied(), out);
             scaler.poll_depth(now, out);
         }
-        self.write(out);
+        self.write_decisions(out);
     }
 
     fn scaler_mut(&mut self, layer: Layer) -> Option<&mut LayerScaler> {
@@ -194,12 +197,13 @@ impl Autoscaler {
         self.layers.push(scaler);
     }
 
-    fn write(&mut self, out: &mut Vec<Command>) {
+    fn write_decisions(&mut self, out: &mut Vec<Command>) {
         for scaler in &mut self.layers {
             scaler.write(&mut self.last_token, out);
         }
     }
 
+    /// Tells each layer how many sets are ready or starting, and how long each newly ready set took to start.
     fn sets_changed(&mut self, changes: Vec<Change>) {
         let sets = self.sets.get_or_insert_default();
         for change in changes {
@@ -285,21 +289,21 @@ impl Autoscaler {
         }
     }
 
-    fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
+    fn on_port_event(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
         match event {
             PortEvent::Depth(QueueName::Layer(layer), result) if self.deciding => {
                 if let Some(scaler) = self.scaler_mut(layer) {
                     scaler.on_depth(now, result.ok(), out);
                 }
-                self.write(out);
+                self.write_decisions(out);
             }
             PortEvent::Changed(prefix, changes) if prefix == SCALE_PREFIX => {
                 self.scale_changed(&changes);
-                self.begin(now, out);
+                self.begin_deciding(now, out);
             }
             PortEvent::Changed(prefix, changes) if prefix == SETS_PREFIX => {
                 self.sets_changed(changes);
-                self.begin(now, out);
+                self.begin_deciding(now, out);
             }
             PortEvent::Changed(prefix, changes) if prefix == LOAD_PREFIX => {
                 self.load_changed(changes);
@@ -317,7 +321,7 @@ impl Autoscaler {
         }
         // A failed write is repeated at the next tick; a newer decision is written at once.
         if written {
-            self.write(out);
+            self.write_decisions(out);
         }
     }
 }
@@ -345,7 +349,7 @@ impl Machine for Autoscaler {
     type Command = Command;
 
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
-        self.start(out);
+        self.open_watches_once(out);
         match event {
             Event::Enqueued { layer, count } => {
                 self.activate(layer, now, out);
@@ -358,12 +362,12 @@ impl Machine for Autoscaler {
                     scaler.poll_if_due(now, out);
                 }
             }
-            Event::Port(event) => self.port(now, event, out),
+            Event::Port(event) => self.on_port_event(now, event, out),
         }
     }
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
-        self.start(out);
+        self.open_watches_once(out);
         if !self.deciding {
             return;
         }
@@ -379,7 +383,7 @@ impl Machine for Autoscaler {
             scaler.poll_if_due(now, out);
         }
         if is_tick_due {
-            self.write(out);
+            self.write_decisions(out);
         }
     }
 

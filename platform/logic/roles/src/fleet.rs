@@ -4,6 +4,10 @@
 //! event it compares the desired state (`scale/`, `repair/`, `drained/`) with the actual state (records and pods) and
 //! takes the next step. Everything it needs is in the store, so it may die at any moment, and the next one goes on.
 //! Numbers that must not be used twice, those of sets and the incarnations of members, are stored before they are used.
+//!
+//! A *set* is a worker with its replicas, and each of these *members* runs in a pod. A replacement keeps the member's
+//! name and gets the next *incarnation* number. A *layer* is a pool of sets for one kind of task. A *fenced* set gets
+//! no tasks until it recovers; a *draining* set finishes its tasks and is then deleted.
 
 mod backoff;
 mod election;
@@ -123,7 +127,7 @@ pub struct Fleet {
     repairs: BTreeMap<NodeId, ReplaceRequest>,
     /// The sets that have no tasks left, each with the version of its `drained/` key.
     drained: BTreeMap<SetId, u64>,
-    /// The leaders that workers reported, each after the version of its `leader/` key.
+    /// For each set: the version of its `leader/` key, and the leader that its worker reported there.
     leaders: BTreeMap<SetId, (u64, Led)>,
     unready: Option<Unready>,
     store: StoreWriter,
@@ -177,7 +181,7 @@ impl Fleet {
         }
     }
 
-    fn start(&mut self, out: &mut Vec<Command>) {
+    fn open_watches_once(&mut self, out: &mut Vec<Command>) {
         if std::mem::replace(&mut self.started, true) {
             return;
         }
@@ -209,9 +213,9 @@ impl Fleet {
         out.extend(commands.map(Command::Port));
     }
 
-    fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
+    fn on_port_event(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
         match event {
-            PortEvent::Changed(prefix, changes) => self.changed(&prefix, changes),
+            PortEvent::Changed(prefix, changes) => self.on_keys_changed(&prefix, changes),
             PortEvent::Pods(pods) => {
                 if let Some(snapshot) = &mut self.snapshot {
                     snapshot.pods_seen();
@@ -243,7 +247,7 @@ impl Fleet {
         }
     }
 
-    fn changed(&mut self, prefix: &str, changes: Vec<Change>) {
+    fn on_keys_changed(&mut self, prefix: &str, changes: Vec<Change>) {
         match prefix {
             SCALE_PREFIX => self.targets_changed(&changes),
             REPAIR_PREFIX => changes.iter().for_each(|change| self.repair_changed(change)),
@@ -277,6 +281,7 @@ impl Fleet {
         }
     }
 
+    /// Tracks a `repair/` key. A key whose name or value cannot be parsed is deleted.
     fn repair_changed(&mut self, change: &Change) {
         let node = change
             .key
@@ -301,6 +306,7 @@ impl Fleet {
         }
     }
 
+    /// Tracks a `drained/` key. A key that names no set is deleted.
     fn drained_changed(&mut self, change: &Change) {
         let id = change
             .key
@@ -318,13 +324,16 @@ impl Fleet {
         }
     }
 
+    /// Tracks a `leader/` key. A key whose name or value cannot be parsed is deleted.
     fn leader_changed(&mut self, change: &Change) {
         let id = change
             .key
             .strip_prefix(LEADER_PREFIX)
             .and_then(|id| id.parse().ok());
         let Some(value) = &change.value else {
-            id.map(|id| self.leaders.remove(&id));
+            if let Some(id) = id {
+                self.leaders.remove(&id);
+            }
             return;
         };
         match (id, serde_json::from_str(&value.value)) {
@@ -335,7 +344,7 @@ impl Fleet {
         }
     }
 
-    /// Forgets a key of another role that was deleted, unless a newer one exists.
+    /// Forgets a scheduler's request once its key is deleted, unless the key was written again since `version`.
     fn on_key_deleted(&mut self, key: &str, version: u64) {
         self.repairs
             .retain(|&node, requested| requested.version != version || repair_key(node) != key);
@@ -352,7 +361,7 @@ impl Fleet {
 
     /// Reconciles desired and actual state, in two passes, because one step may enable another.
     fn reconcile(&mut self, now: Instant, out: &mut Vec<Command>) {
-        self.adopt(now, out);
+        self.adopt_existing_sets(now, out);
         if self.snapshot.is_some() {
             return;
         }
@@ -370,7 +379,7 @@ impl Fleet {
         &'a mut self,
         now: Instant,
         out: &'a mut Vec<Command>,
-    ) -> (ReconcileContext<'a>, Parts<'a>) {
+    ) -> (ReconcileContext<'a>, BorrowedSets<'a>) {
         let cx = ReconcileContext {
             now,
             store: &mut self.store,
@@ -378,7 +387,7 @@ impl Fleet {
             requeue: &mut self.requeue,
             out,
         };
-        let parts = Parts {
+        let parts = BorrowedSets {
             set_config: &self.set_config,
             sets: &mut self.sets,
             drained: &self.drained,
@@ -387,7 +396,7 @@ impl Fleet {
     }
 
     /// Takes over the sets of an earlier process, once everything has been read.
-    fn adopt(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn adopt_existing_sets(&mut self, now: Instant, out: &mut Vec<Command>) {
         let Some(mut snapshot) = self.snapshot.take_if(|snapshot| snapshot.is_complete()) else {
             return;
         };
@@ -453,7 +462,7 @@ impl Fleet {
             // Draining sets still hold pods; together they never exceed twice the maximum.
             let room = (max_sets as usize * 2).saturating_sub(total);
             for _ in active.len()..wanted.min(active.len() + room) {
-                self.create(layer, now);
+                self.create_set(layer, now);
             }
 
             let (mut cx, parts) = self.split_borrow(now, out);
@@ -465,7 +474,7 @@ impl Fleet {
         }
     }
 
-    fn create(&mut self, layer: Layer, now: Instant) {
+    fn create_set(&mut self, layer: Layer, now: Instant) {
         let next = self.next.entry(layer).or_insert(1);
         let id = SetId { layer, number: *next };
         *next = next.saturating_add(1);
@@ -557,9 +566,9 @@ impl Machine for Fleet {
     type Command = Command;
 
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
-        self.start(out);
+        self.open_watches_once(out);
         match event {
-            Event::Port(event) => self.port(now, event, out),
+            Event::Port(event) => self.on_port_event(now, event, out),
             Event::Described {
                 node,
                 incarnation,
@@ -574,7 +583,7 @@ impl Machine for Fleet {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
-        self.start(out);
+        self.open_watches_once(out);
         self.reconcile(now, out);
     }
 
@@ -590,7 +599,7 @@ impl Machine for Fleet {
 }
 
 /// What a pass reads, and the sets it changes.
-struct Parts<'a> {
+struct BorrowedSets<'a> {
     set_config: &'a SetConfig,
     sets: &'a mut BTreeMap<SetId, Set>,
     drained: &'a BTreeMap<SetId, u64>,

@@ -45,7 +45,7 @@ const GAUGE_PERIOD: Duration = Duration::from_millis(100);
 /// Delay before a failed depth query is retried.
 const DEPTH_RETRY: Duration = Duration::from_secs(1);
 /// Duplicates that are remembered, so that each is reported once.
-const MAX_REPORTED: usize = 10_000;
+const MAX_REPORTED_DUPLICATES: usize = 10_000;
 /// The most characters of an outcome that the note about a conflict shows.
 const MAX_NOTE_CHARS: usize = 200;
 
@@ -59,6 +59,7 @@ pub struct Gateway {
     retention: Retention,
     reported_duplicates: BTreeSet<RequestId>,
     reported_order: VecDeque<RequestId>,
+    /// When to query the depth of the `inbound` queue: at the start, and again after a failure.
     depth_query_at: Option<Instant>,
     /// The gauge as it was last reported.
     gauge: Option<Gauge>,
@@ -156,7 +157,7 @@ impl Gateway {
         None
     }
 
-    fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<GatewayCommand>) {
+    fn on_port_event(&mut self, now: Instant, event: PortEvent, out: &mut Vec<GatewayCommand>) {
         match event {
             PortEvent::Sent(token, result) => {
                 if let Some(PendingCall::Send(ids)) = self.ledger.take_call(token) {
@@ -224,8 +225,8 @@ impl Gateway {
     fn on_inbound_depth(&mut self, messages: u64) {
         if !self.ledger.gauge.ready {
             // Requests that this process sent are counted already.
-            let own = self.ledger.pending.len() as u64;
-            self.ledger.inherited = messages.saturating_sub(own);
+            let sent_by_this_process = self.ledger.pending.len() as u64;
+            self.ledger.inherited = messages.saturating_sub(sent_by_this_process);
         }
         self.ledger.gauge.ready = true;
     }
@@ -296,7 +297,7 @@ impl Gateway {
             }
             Collected::Expired(id) => start_removal(id, &self.admission, &mut self.ledger, out),
             Collected::Duplicate(first, second) => {
-                self.compare(now, &first, &second, out);
+                self.on_second_answer(now, &first, &second, out);
                 // Stored by a process that died before it published the answer, or by a write whose confirmation was lost.
                 if self.ledger.recent.get(first.id).is_none() {
                     self.complete(now, &first, out);
@@ -324,15 +325,15 @@ impl Gateway {
     }
 
     /// Handles a second answer: the same message again, an equal outcome computed again, or a contradiction.
-    fn compare(
+    fn on_second_answer(
         &mut self,
         now: Instant,
         first: &AnswerMessage,
         second: &AnswerMessage,
         out: &mut Vec<GatewayCommand>,
     ) {
-        let deterministic = [&first.outcome, &second.outcome].map(is_deterministic);
-        if first.outcome != second.outcome && deterministic == [true, true] {
+        let are_both_deterministic = is_deterministic(&first.outcome) && is_deterministic(&second.outcome);
+        if first.outcome != second.outcome && are_both_deterministic {
             self.ledger.gauge.conflicts += 1;
             let note = format!(
                 "kept `{}`, refused `{}`",
@@ -363,14 +364,14 @@ impl Gateway {
         }
     }
 
-    /// Remembers that a duplicate of `id` was reported. Returns false if it is among the last `MAX_REPORTED` already.
+    /// Remembers that a duplicate of `id` was reported. Returns false if it is among the last `MAX_REPORTED_DUPLICATES` already.
     fn mark_reported(&mut self, id: RequestId) -> bool {
         if !self.reported_duplicates.insert(id) {
             return false;
         }
 
         self.reported_order.push_back(id);
-        if self.reported_order.len() > MAX_REPORTED
+        if self.reported_order.len() > MAX_REPORTED_DUPLICATES
             && let Some(oldest) = self.reported_order.pop_front()
         {
             self.reported_duplicates.remove(&oldest);
@@ -407,7 +408,7 @@ impl Machine for Gateway {
 
     fn handle(&mut self, now: Instant, event: GatewayEvent, out: &mut Vec<GatewayCommand>) {
         match event {
-            GatewayEvent::Port(event) => self.port(now, event, out),
+            GatewayEvent::Port(event) => self.on_port_event(now, event, out),
             GatewayEvent::Submit(submission) => self.submit(now, submission, out),
             GatewayEvent::Lookup { call, id } => {
                 self.readers.add_waiter(now, call, id, now, &mut self.ledger, out);

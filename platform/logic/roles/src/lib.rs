@@ -1,4 +1,9 @@
 //! The roles of the platform. Read the modules in this order: it is the path of a request.
+//!
+//! A *role* is one service of the platform, written as a state machine without IO. A *set* is a group of processes, its
+//! *members*, that compute tasks together: usually one worker, and replicas that certify its results. A *layer* is a
+//! pool of sets that take the same kind of task. "The report" is the design that the platform implements
+//! (docs/report-map.md).
 
 /// Commands to the ports, and their answers.
 pub mod port;

@@ -203,7 +203,8 @@ impl Liar {
         }
     }
 
-    /// What is sent in place of a packet. `from_twin` says that the second machine wants to send it.
+    /// Returns the packets to send in place of `original`, and updates the counters. `from_twin` is true if the second
+    /// state machine of a [`Lie::Twin`] produced it.
     pub fn intercept(
         &mut self,
         now: Instant,
@@ -232,7 +233,7 @@ impl Liar {
             | Lie::Tamper => falsified != [original.clone()],
         };
 
-        // Twins that answer the scheduler say the same.
+        // Of the packets for the control plane, only task results can count as lies, except those of twins, which agree.
         let is_false_result = matches!(original.packet, Packet::Done(_)) && !matches!(self.lie, Lie::Twin(_));
         let is_countable = original.to != NodeId::Control || is_false_result;
         self.count.changed += u64::from(is_lie && is_countable);
@@ -314,6 +315,7 @@ impl Liar {
             return None;
         }
 
+        // The shifts draw the packet and its receiver from the same random number.
         let (receiver, packet) = self.history[(random_bits >> 8) as usize % self.history.len()].clone();
         let to = match random_bits >> 6 & 3 {
             0 | 1 => receiver,

@@ -1,4 +1,5 @@
-//! The messages between nodes.
+//! The messages between nodes. "Control" is the control plane, which runs the scheduler. The other nodes are the
+//! *members* of worker sets: workers, and the replicas that certify their results.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +59,8 @@ impl TaskDone {
         self.outcome == Outcome::Error(Failure::Deadline)
     }
 
-    /// Whether its outcome is the digest of an HTTP response, and that response is missing or another one.
+    /// Whether the outcome is the digest of an HTTP response, but the attached response is missing or has another
+    /// digest.
     pub fn lacks_its_response(&self) -> bool {
         /// Leaves out the rest of the request, so that its body is not decoded.
         #[derive(serde::Deserialize)]

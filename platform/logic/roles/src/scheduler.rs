@@ -19,6 +19,9 @@
 //! scheduler dies, the message is received and computed again.
 //!
 //! To *fold* a result is to record it in its request, which may make further tasks ready or complete the answer.
+//!
+//! A *set* is a worker with the replicas that certify its results, and a *layer* is a pool of sets for one kind of
+//! task. "The report" is the design that the platform implements (docs/report-map.md), not the periodic load report.
 
 mod answer;
 mod dispatch;
@@ -173,7 +176,7 @@ impl Scheduler {
         !self.config.protocol.has_worker()
     }
 
-    fn report_mode(&self) -> bool {
+    fn uses_report_dispatch(&self) -> bool {
         self.config.dispatch == Dispatch::Report
     }
 
@@ -184,7 +187,7 @@ impl Scheduler {
             return;
         }
         for id in self.requests.ids() {
-            self.progress(now, id, out);
+            self.advance_request(now, id, out);
         }
         self.dispatch_all(now, out);
         self.poll_ready(now, out);
@@ -207,7 +210,7 @@ impl Machine for Scheduler {
 
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
         match event {
-            Event::Port(event) => self.port(now, event, out),
+            Event::Port(event) => self.on_port_event(now, event, out),
             Event::Packet { from, packet } => match packet {
                 Packet::Done(done) if done.is_out_of_time() => {
                     self.on_call_out_of_time(now, from, &done, out);
@@ -218,7 +221,7 @@ impl Machine for Scheduler {
                 Packet::Suspect(_) if self.is_direct() => {}
                 Packet::Done(done) => self.on_task_done(now, from, *done, out),
                 Packet::Suspect(_) if from.set().is_some_and(|set| self.sets.is_retired(set)) => {}
-                Packet::Suspect(fault) => self.raise(&fault, now, out),
+                Packet::Suspect(fault) => self.raise_fault(&fault, now, out),
                 Packet::Busy(task) => self.on_worker_busy(now, from, task, out),
                 Packet::Led(led) => self.on_leader_reported(from, led, out),
                 Packet::Configure(_) | Packet::Module(_) | Packet::Assign(_) | Packet::Set(_) => {}
@@ -245,14 +248,14 @@ impl Machine for Scheduler {
             out.push(Command::Observe(Observation::new(now, Step::DispatchResumed)));
             self.poll(now, out);
         }
-        if self.report_mode() && self.next_poll <= now {
+        if self.uses_report_dispatch() && self.next_poll <= now {
             self.poll(now, out);
         }
         if self.next_lease <= now {
             self.extend_leases(now, out);
         }
         if self.next_report <= now {
-            self.report(now, out);
+            self.store_load_report(now, out);
         }
         self.expire_assignments(now, out);
         self.publish_depths(out);
@@ -271,7 +274,7 @@ impl Machine for Scheduler {
         );
         earliest = Deadline::earlier(earliest, self.tasks.deadline());
         earliest = Deadline::earlier(earliest, self.recovery.deadline());
-        if self.report_mode() {
+        if self.uses_report_dispatch() {
             earliest = Deadline::earlier(earliest, at(self.next_poll, "the report's poll"));
         }
         earliest
@@ -279,7 +282,7 @@ impl Machine for Scheduler {
 }
 
 impl Scheduler {
-    fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
+    fn on_port_event(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
         match event {
             PortEvent::Received(queue, result) => self.on_received(now, queue, result, out),
             PortEvent::Sent(token, result) => self.on_sent(now, token, result, out),
@@ -355,7 +358,7 @@ impl Scheduler {
     }
 
     /// Counts an answered task. It waited here until it was sent, and again at its worker.
-    fn count(&mut self, now: Instant, done: &TaskDone, answered: &AnsweredTask) {
+    fn count_answered_task(&mut self, now: Instant, done: &TaskDone, answered: &AnsweredTask) {
         let layer = self.config.layer_of_job(&done.job);
         let mut worked = done.worked;
         if done.job.runs_module() {
@@ -377,7 +380,7 @@ impl Scheduler {
     }
 
     /// Stores the counters, unless the last write is still in flight: they are totals, so the next report has everything.
-    fn report(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn store_load_report(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.next_report = now + self.config.scaling.interval;
         if self.reporting.is_some() {
             return;
@@ -386,7 +389,7 @@ impl Scheduler {
         let Ok(value) = serde_json::to_string(&self.load) else {
             return;
         };
-        let token = self.token();
+        let token = self.new_token();
         self.reporting = Some(token);
         out.push(Command::Port(PortCommand::Put {
             token,

@@ -4,6 +4,9 @@
 //! a service time need no slot. With `protocol = none` the worker's own value is the answer.
 //!
 //! A replica of `direct` runs this machine too, and signs its own value.
+//!
+//! The *service time* is the simulated duration of a task, and a *slot* holds one task for that long. Calls of deployed
+//! functions are run by the *driver*, which does this state machine's IO.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,6 +43,7 @@ pub struct WorkerRole {
     config: PlatformConfig,
     node: NodeId,
     incarnation: u32,
+    /// The consensus client that proposes results to the replicas; none with the protocols `none` and `direct`.
     client: Option<Box<dyn Client>>,
     /// Only in a replica of `direct`.
     voter: Option<Voter>,
@@ -224,7 +228,7 @@ impl WorkerRole {
         match service::service(&self.config, &task.job, task.work_key) {
             Some(service) => {
                 self.waiting.push_back((now, task, service));
-                self.advance(now, out);
+                self.start_waiting_tasks(now, out);
             }
             None => self.compute(now, task, None, None, TaskDurations::default(), out),
         }
@@ -235,7 +239,7 @@ impl WorkerRole {
     }
 
     /// Starts waiting tasks while a slot is free and no task uses the CPU.
-    fn advance(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
+    fn start_waiting_tasks(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
         while self.running.len() < self.config.slots as usize
             && self.running.iter().all(|running| running.until.is_some())
         {
@@ -287,11 +291,11 @@ impl WorkerRole {
         };
         let running = &mut self.running[slot];
         if running.delay.is_zero() {
-            self.finish(now, slot, out);
+            self.finish_slot(now, slot, out);
         } else {
             running.until = Some(now + running.delay);
         }
-        self.advance(now, out);
+        self.start_waiting_tasks(now, out);
     }
 
     /// The first slot whose delay has passed.
@@ -302,7 +306,7 @@ impl WorkerRole {
     }
 
     /// The service time of the task in a slot has passed.
-    fn finish(&mut self, now: Instant, slot: usize, out: &mut Vec<WorkerCommand>) {
+    fn finish_slot(&mut self, now: Instant, slot: usize, out: &mut Vec<WorkerCommand>) {
         let mut result = None;
         if mutant::is(Mutant::WrongSlot) {
             result = Some(Arc::new(compute(&self.running[0].task.job)));
@@ -569,9 +573,9 @@ impl Machine for WorkerRole {
 
     fn wake(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
         while let Some(slot) = self.due_slot(now) {
-            self.finish(now, slot, out);
+            self.finish_slot(now, slot, out);
         }
-        self.advance(now, out);
+        self.start_waiting_tasks(now, out);
 
         let mut events = Vec::new();
         if let Some(client) = &mut self.client {

@@ -51,10 +51,12 @@ impl Lane {
 
     /// Takes out a message whose lease or delay is over at `now`.
     pub(crate) fn pop_due(&mut self, now: Instant) -> Option<MessageId> {
-        [&mut self.leased, &mut self.delayed].into_iter().find_map(|set| {
-            let &(until, _) = set.first()?;
-            (until <= now).then(|| set.pop_first())?.map(|(_, id)| id)
-        })
+        for messages in [&mut self.leased, &mut self.delayed] {
+            if messages.first().is_some_and(|&(until, _)| until <= now) {
+                return messages.pop_first().map(|(_, id)| id);
+            }
+        }
+        None
     }
 
     /// When the next lease or delay ends.

@@ -213,7 +213,7 @@ impl Queues {
         lease: Duration,
     ) -> Vec<Delivery> {
         let queue = queue.into();
-        self.expire_into(now, queue);
+        self.expire_with_sources(now, queue);
 
         let mut deliveries: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
@@ -238,7 +238,7 @@ impl Queues {
         }
 
         if lease.is_zero() {
-            self.expire_into(now, queue);
+            self.expire_with_sources(now, queue);
         }
         deliveries
     }
@@ -247,7 +247,7 @@ impl Queues {
     /// as nobody else has received the message.
     pub fn delete(&mut self, now: Instant, queue: impl Into<QueueId>, receipts: &[Receipt]) -> usize {
         let queue = queue.into();
-        self.expire_into(now, queue);
+        self.expire_with_sources(now, queue);
         let receipt_count = receipts.len();
         let deleted = receipts
             .iter()
@@ -266,7 +266,7 @@ impl Queues {
         lease: Duration,
     ) -> usize {
         let queue = queue.into();
-        self.expire_into(now, queue);
+        self.expire_with_sources(now, queue);
         let extended = receipts
             .iter()
             .filter(|receipt| self.extend_one(now, queue, receipt, lease))
@@ -299,7 +299,7 @@ impl Queues {
     /// The depth of a queue at `now`, including delayed messages.
     pub fn message_counts(&mut self, now: Instant, queue: impl Into<QueueId>) -> MessageCounts {
         let queue = queue.into();
-        self.expire_into(now, queue);
+        self.expire_with_sources(now, queue);
         self.lanes
             .get(&queue)
             .map(Lane::message_counts)
@@ -310,7 +310,7 @@ impl Queues {
     pub fn expire(&mut self, now: Instant) {
         let queues: Vec<QueueId> = self.lanes.keys().copied().collect();
         for queue in queues {
-            self.expire_one(now, queue);
+            self.expire_queue(now, queue);
         }
     }
 
@@ -393,15 +393,15 @@ impl Queues {
     }
 
     /// Ends expired leases and delays in a queue and in those whose dead letters come to it.
-    fn expire_into(&mut self, now: Instant, queue: QueueId) {
+    fn expire_with_sources(&mut self, now: Instant, queue: QueueId) {
         let sources = self.lanes.get(&queue).map(|lane| lane.sources.clone());
         for source in sources.into_iter().flatten() {
-            self.expire_one(now, source);
+            self.expire_queue(now, source);
         }
-        self.expire_one(now, queue);
+        self.expire_queue(now, queue);
     }
 
-    fn expire_one(&mut self, now: Instant, queue: QueueId) {
+    fn expire_queue(&mut self, now: Instant, queue: QueueId) {
         while let Some(id) = self.lanes.get_mut(&queue).and_then(|lane| lane.pop_due(now)) {
             self.release(id);
         }

@@ -1,4 +1,4 @@
-//! The text form of a receipt: the generation of the queues, the message, and the receive.
+//! The text form of a receipt, the handle with which a received message is deleted or its lease extended.
 
 use tally_model::Receipt;
 
@@ -7,8 +7,10 @@ use crate::MessageId;
 /// The content of a [`Receipt`]. A receipt of an earlier generation is stale, because leases do not survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReceiptParts {
+    /// Changes with each restart of the queues.
     pub(crate) generation: u64,
     pub(crate) message: MessageId,
+    /// Distinguishes this delivery from other deliveries of the same message.
     pub(crate) serial: u64,
 }
 

@@ -19,8 +19,8 @@ struct Watcher {
     has_reported_initial_keys: bool,
 }
 
-/// A key, with its first bytes as numbers in the same order. Most keys of a large store differ in them, so that a search
-/// rarely compares texts.
+/// A key that is quick to compare. `head` holds its first 24 bytes as big-endian numbers, which sort like the text.
+/// Most keys differ there, so a search rarely has to compare `text`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     head: [u64; 3],

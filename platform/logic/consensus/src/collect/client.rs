@@ -1,4 +1,8 @@
-//! The worker's side: proposes batches, verifies certificates, and reports members that are silent or faulty.
+//! The worker's side of the `collect` protocol: proposes batches of jobs to the leader, verifies the votes in its
+//! replies, and reports replicas that are silent or faulty.
+//!
+//! Each *slot* carries one batch at a time. To *suspect* a replica is to report it to the control plane for
+//! replacement. A replacement begins a new *epoch*, in which unanswered batches are proposed again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -198,6 +202,7 @@ impl CollectClient {
         if !self.quorum_timer.has_waited_for_votes(flight.proposed, now) {
             return Ok(());
         }
+        // The leader is alive, so it gets more time while the missing members are replaced.
         flight.resend_at = now + timeout;
         flight.suspect_at = Some(now + timeout * 2);
         self.quorum_timer.on_timeout();
@@ -246,6 +251,7 @@ impl CollectClient {
         self.silent.retain(|member, _| health.silent.contains(member));
         for member in &health.silent {
             let since = *self.silent.entry(*member).or_insert(now);
+            // The leader has waited for the base timeout only, so the worker's backoff is added here.
             if now.since(since) >= self.quorum_timer.grace() {
                 self.quorum_timer.on_timeout();
                 let reason = MissedMessage::VoteWhileOthersVote.reason();

@@ -1,4 +1,5 @@
-//! Messages of an epoch that was not announced here yet. They are buffered, up to a limit, until it is.
+//! Buffers messages that arrive ahead of their *epoch*, the version of the set's membership. Members learn of a new
+//! epoch at different times, so a peer may use it before this member knows its keys.
 
 use tally_model::{Epoch, NodeId};
 

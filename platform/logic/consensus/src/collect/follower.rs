@@ -1,4 +1,8 @@
-//! A follower computes each batch itself and signs its own result.
+//! A follower of the `collect` protocol: computes each batch that the leader sends, and returns a signed vote on its
+//! own result. It never signs two different votes for one sequence number.
+//!
+//! The worker has one batch in flight per *slot*. A batch's *timestamp* is a counter that tells it from a
+//! retransmission.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +65,7 @@ impl Follower {
         if let Some(last) = self.last_vote_by_slot.get(&propose.slot)
             && last.is_duplicate(&pre_prepare)?
         {
-            out.push(send(membership, last.commit.clone()));
+            out.push(to_leader(membership, last.commit.clone()));
             return Ok(());
         }
         if pre_prepare.sequence <= self.highest_forgotten_sequence
@@ -72,7 +76,7 @@ impl Follower {
 
         let commit = self.vote(signer, membership, &pre_prepare)?;
         self.remember(pre_prepare, commit.clone());
-        out.push(send(membership, commit));
+        out.push(to_leader(membership, commit));
         Ok(())
     }
 
@@ -154,7 +158,7 @@ impl LastVote {
     }
 }
 
-fn send(membership: &Membership, commit: Commit) -> Outgoing {
+fn to_leader(membership: &Membership, commit: Commit) -> Outgoing {
     Outgoing {
         to: NodeId::Replica(membership.set(), membership.leader()),
         message: wrap(membership, Body::Commit(commit)),

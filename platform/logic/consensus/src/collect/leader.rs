@@ -1,4 +1,8 @@
 //! The leader: numbers each batch, votes first, collects the followers' votes, and answers as soon as 2f+1 match.
+//!
+//! This is the `collect` protocol, in which up to f replicas may be faulty. A *round* is one batch with its votes. The
+//! worker has one batch in flight per *slot*, and a batch's *timestamp* is a counter that tells it from a
+//! retransmission.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,6 +58,7 @@ impl Leader {
         vote_timeout(self.quorum_timeout)
     }
 
+    /// Handles the worker's proposal: starts a round for a new batch, or answers a retransmission.
     pub(super) fn propose(
         &mut self,
         signer: &mut Signer,
@@ -156,6 +161,7 @@ impl Leader {
         Ok(())
     }
 
+    /// Verifies and records a follower's vote, and answers the worker if it completes a quorum.
     pub(super) fn commit(
         &mut self,
         signer: &mut Signer,
@@ -184,6 +190,7 @@ impl Leader {
         let ballot = Ballot { root, ..round.ballot };
         let statement = ballot.statement(&membership.scope, member);
         signer.verify_replica(membership, member, &statement, &commit.signature)?;
+        // A vote that differs from the leader's carries its own outcomes, which must match the root that it signed.
         if root != round.ballot.root && round.pre_prepare.is_some() {
             let suite = membership.suite();
             if merkle::root(suite, leaves(suite, &round.digests, &commit.outcomes)) != root
@@ -203,7 +210,12 @@ impl Leader {
         }
         // No more votes can come. Only the last batch of a slot is kept, because the worker may ask for its answer
         // again.
-        if unanimous && self.slots.values().all(|slot| slot.1 != sequence) {
+        if unanimous
+            && self
+                .slots
+                .values()
+                .all(|&(_, last_sequence)| last_sequence != sequence)
+        {
             self.rounds.remove(&sequence);
         }
         Ok(())
@@ -247,6 +259,7 @@ impl Leader {
         out.push(to_worker(membership, Body::Reply(reply)));
     }
 
+    /// Retransmits batches, and tells the worker about rounds that timed out and followers that fell silent.
     pub(super) fn wake(
         &mut self,
         signer: &mut Signer,

@@ -1,4 +1,7 @@
-//! One batch at the leader, from its proposal to its last vote.
+//! One batch at the leader of the `collect` protocol, from its proposal to its last vote.
+//!
+//! A vote signs the Merkle *root* of the batch's results, so votes match if their roots are equal. 2f+1 matching votes
+//! certify the batch, even if they contradict the leader's own result.
 
 use std::collections::BTreeMap;
 
@@ -107,10 +110,10 @@ impl Round {
         let votes: Vec<Vote> = self
             .votes
             .iter()
-            .filter(|(member, vote)| vote.0 == root && membership.counts(**member))
-            .map(|(member, vote)| Vote {
+            .filter(|(member, (voted_root, _))| *voted_root == root && membership.counts(**member))
+            .map(|(member, (_, signature))| Vote {
                 member: *member,
-                signature: vote.1.clone(),
+                signature: signature.clone(),
             })
             .take(usize::from(membership.quorum()))
             .collect();
@@ -130,7 +133,11 @@ impl Round {
     pub(super) fn missing(&self, membership: &Membership) -> Vec<u8> {
         let root = self.leading_root(membership);
         (0..membership.size())
-            .filter(|member| self.votes.get(member).is_none_or(|vote| vote.0 != root))
+            .filter(|member| {
+                self.votes
+                    .get(member)
+                    .is_none_or(|(voted_root, _)| *voted_root != root)
+            })
             .collect()
     }
 

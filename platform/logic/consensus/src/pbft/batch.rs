@@ -1,4 +1,8 @@
-//! Batches by digest, and the requests that wait to be ordered.
+//! PBFT's batches of requests: their digests and size limits, a replica's store of them, and the pending requests from
+//! which the primary builds the next batch.
+//!
+//! A worker acts as several PBFT clients, one per *slot*. A request's *timestamp* is a counter that grows with each
+//! request of its client. `content` and `contents` are the digests of requests, which are computed only once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

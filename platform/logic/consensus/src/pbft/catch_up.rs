@@ -55,6 +55,7 @@ impl Replica {
             .collect()
     }
 
+    /// This member's STATUS for the replica `to`. If `asks` is true, the receiver answers with its own STATUS.
     fn own_status(&mut self, membership: &Membership, to: u8, asks: bool) -> Body {
         let mut status = Status {
             member: self.me,
@@ -176,8 +177,8 @@ impl Replica {
 
         let to = NodeId::Replica(membership.set(), member);
         if status.asks {
-            let own = self.own_status(membership, member, false);
-            out.push(self.message_to(membership, to, own));
+            let own_status = self.own_status(membership, member, false);
+            out.push(self.message_to(membership, to, own_status));
         }
         self.send_view(membership, to, view, status, out);
         self.send_state(membership, to, status, out);

@@ -1,4 +1,7 @@
 //! Checkpoints: once 2f+1 members signed the same state, the log before it can be dropped.
+//!
+//! Such a checkpoint is *stable*, and the signatures are its *proof*. This file holds a PBFT replica's votes and
+//! snapshots; `stability.rs` handles the messages.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! The worker's side: signs requests, sends them to the primary, and accepts a result once f+1 replicas sent the same.
+//!
+//! Up to f replicas may be faulty. PBFT allows a client one request at a time, so the worker acts as several clients,
+//! one per *slot*. The *view* decides which replica is the primary, and an *epoch* is one version of the set's
+//! membership.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -187,7 +191,7 @@ impl Client {
             // A late reply shows that the replica is alive. Its signature is not checked: by forging one, a replica would only delay
             // being reported as silent.
             if self.reply_monitor.received(member) {
-                self.report_full(membership, out);
+                self.report_all_replying(membership, out);
             }
             return Err(Refusal::Stale);
         };
@@ -242,7 +246,7 @@ impl Client {
         }
     }
 
-    fn report_full(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
+    fn report_all_replying(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
         if self.reply_monitor.set_full(true) {
             out.push(ClientEvent::Full {
                 members: membership.size(),
@@ -250,6 +254,7 @@ impl Client {
         }
     }
 
+    /// Reports a replica as faulty, so that the control plane replaces it.
     fn suspect(&self, membership: &Membership, member: u8, reason: &str, out: &mut Vec<ClientEvent>) {
         let Some(peer) = membership.replica(member) else {
             return;

@@ -1,4 +1,7 @@
-//! The members of a replica's epoch, those announced for later epochs, and what the replica may do among them.
+//! A PBFT replica's past, current and announced epochs. An *epoch* is one version of the set's membership.
+//!
+//! The control plane *announces* a new membership, but it takes effect only once the current members have *ordered* it,
+//! that is, agreed on its sequence number as they do for a request (see `reconfiguration.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -111,14 +114,15 @@ impl Epochs {
     pub(super) fn proposal(&self, membership: &Membership, view: u32) -> Option<Reconfig> {
         let mut newest_first = self.announced.values().rev();
         let next = newest_first.find(|next| may_follow(membership, next))?;
+        // The primary keeps its role if it stays a member. Otherwise the lowest index that stays takes over.
         let stays = |index: &u8| membership.keeps(next, *index);
-        let first = std::iter::once(primary(membership, view))
+        let first_primary = std::iter::once(primary(membership, view))
             .chain(0..membership.size())
             .find(stays)?;
         Some(Reconfig {
             epoch: next.epoch(),
             membership: next.digest(),
-            view: u32::from(first),
+            view: u32::from(first_primary),
         })
     }
 

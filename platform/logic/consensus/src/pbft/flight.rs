@@ -1,4 +1,5 @@
-//! One request at the worker, from its signature to f+1 replies that match.
+//! Collects the replicas' replies to one of the worker's requests. Once f+1 match, of which at least one is from a
+//! correct replica, their signatures become a certificate for each job.
 
 use std::sync::Arc;
 
@@ -29,8 +30,16 @@ pub(super) struct InFlightRequest {
     pub(super) request: Request,
     pub(super) resend_at: Instant,
     digests: Arc<[Digest]>,
-    /// Sequence number, Merkle tree over the outcomes, and reply. Members that sent the same outcomes share the tree.
-    replies: ByMember<(u64, Arc<Tree>, Reply)>,
+    /// The first valid reply of each member.
+    replies: ByMember<VerifiedReply>,
+}
+
+/// A reply whose signature is valid.
+#[derive(Debug)]
+struct VerifiedReply {
+    /// The Merkle tree over its outcomes. Members that sent the same outcomes share it.
+    tree: Arc<Tree>,
+    reply: Reply,
 }
 
 /// A request that was answered.
@@ -81,9 +90,9 @@ impl InFlightRequest {
         let matching = self
             .replies
             .iter()
-            .find(|(_, (_, _, known))| known.outcomes == reply.outcomes);
+            .find(|(_, known)| known.reply.outcomes == reply.outcomes);
         let tree = match matching {
-            Some((_, (_, tree, _))) => tree.clone(),
+            Some((_, known)) => known.tree.clone(),
             None => Arc::new(Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes))),
         };
 
@@ -98,7 +107,7 @@ impl InFlightRequest {
         }
 
         let claimed = (reply.sequence, tree.root());
-        self.replies.insert(reply.member, (reply.sequence, tree, reply));
+        self.replies.insert(reply.member, VerifiedReply { tree, reply });
         let matching = self.matching(claimed).count();
         Ok(if matching >= matching_replies_needed(membership) {
             ReplyQuorum::Reached
@@ -111,8 +120,8 @@ impl InFlightRequest {
     fn matching(&self, claimed: (u64, Digest)) -> impl Iterator<Item = (&Tree, &Reply)> {
         self.replies
             .iter()
-            .filter(move |(_, (sequence, tree, _))| (*sequence, tree.root()) == claimed)
-            .map(|(_, (_, tree, reply))| (&**tree, reply))
+            .filter(move |(_, known)| (known.reply.sequence, known.tree.root()) == claimed)
+            .map(|(_, known)| (&*known.tree, &known.reply))
     }
 
     /// The answer of f+1 members, with one certificate per job; none if there is no such answer.
@@ -121,7 +130,7 @@ impl InFlightRequest {
         let claimed = self
             .replies
             .iter()
-            .map(|(_, (sequence, tree, _))| (*sequence, tree.root()))
+            .map(|(_, known)| (known.reply.sequence, known.tree.root()))
             .find(|claimed| self.matching(*claimed).count() >= need)?;
         let (tree, first) = self.matching(claimed).next()?;
 
@@ -141,7 +150,7 @@ impl InFlightRequest {
                     set: membership.set(),
                     epoch: membership.epoch(),
                     view: 0,
-                    sequence: claimed.0,
+                    sequence: first.sequence,
                     leader: NO_COLLECTOR,
                     job: *job,
                     outcome: outcome.clone(),

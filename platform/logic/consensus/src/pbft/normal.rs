@@ -1,4 +1,8 @@
-//! The normal case: PRE-PREPARE, PREPARE, COMMIT and execution (OSDI'99, section 4.2).
+//! PBFT's normal case, in which the primary works (Castro and Liskov, OSDI'99, section 4.2).
+//!
+//! The primary *orders* a batch by giving it a sequence number in a PRE-PREPARE. The other replicas, the *backups*,
+//! confirm that with a PREPARE. With 2f matching PREPAREs a replica is *prepared* and sends COMMIT. With 2f+1 COMMITs
+//! it executes the batch, after all earlier ones. Up to f of the 3f+1 replicas may be faulty.
 
 use super::client_table::Freshness;
 use super::quorum::{commits_needed, prepares_needed, primary};
@@ -33,6 +37,7 @@ impl Replica {
                 None if self.pending.is_empty() => return,
                 None => self.pending.next_batch(|request| self.is_in_flight(request)),
             };
+            // Every pending request is already in flight.
             if batch == Batch::default() {
                 return;
             }
@@ -106,6 +111,7 @@ impl Replica {
         self.signer
             .verify_replica(membership, primary, &statement, &signature)?;
         for (request, content) in batch.requests.iter().zip(&contents) {
+            // A pending request was verified when it arrived.
             if self.pending.get(request.client()) != Some(request) {
                 self.verify_request(membership, request, content)?;
             }
@@ -199,6 +205,7 @@ impl Replica {
             match entry.prepares.get(member) {
                 Some((known, _)) if *known != digest => return Err(Refusal::DoubleVote),
                 Some(_) => return Ok(()),
+                // There are enough votes already, so this signature is not worth verifying.
                 None if entry.prepared => return Ok(()),
                 None => {}
             }

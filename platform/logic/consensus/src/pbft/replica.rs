@@ -36,22 +36,26 @@ use crate::signer::{Macs, Signer};
 #[derive(Debug)]
 pub struct Replica {
     pub(super) signer: Signer,
+    /// This replica's index in its set.
     pub(super) me: u8,
     pub(super) settings: Settings,
     pub(super) epochs: Epochs,
     pub(super) view: View,
     pub(super) log: Log,
     pub(super) batches: Batches,
+    /// The requests that were verified and not executed yet.
     pub(super) pending: Pending,
     pub(super) execution: Execution,
     pub(super) replies: Replies,
     pub(super) checkpoints: Checkpoints,
     pub(super) changes: ViewChanges,
+    /// The view-change timer, which expires if the primary makes no progress.
     pub(super) timer: Timer,
     pub(super) status_timer: StatusTimer,
     pub(super) status_limiter: StatusLimiter,
     pub(super) future_votes: FutureVotes,
     pub(super) broken_connections: BrokenConnections,
+    /// Messages of a later epoch (version of the membership), kept until it begins here.
     pub(super) early: EarlyMessages,
     refused: Refusals,
     pub(super) recent: VecDeque<Executed>,
@@ -164,6 +168,7 @@ impl Replica {
         let Some(first) = others.next() else {
             return;
         };
+        // Each receiver but the last gets a clone; the last gets `body` itself.
         let last = others.fold(first, |to, next| {
             out.push(self.message_to(membership, to, body.clone()));
             next

@@ -1,4 +1,6 @@
 //! What a replica exchanges with its client: REQUEST and REPLY (OSDI'99, section 4.1).
+//!
+//! The steps that follow every event are here too, including the choice of what the view-change timer waits for.
 
 use tally_model::{Instant, NodeId};
 
@@ -47,6 +49,7 @@ impl Replica {
         let content = RequestDigests::of(membership.suite(), &request);
         self.verify_request(membership, &request, &content)?;
 
+        // A backup relays the worker's request, in case the primary did not get it.
         if from == NodeId::Worker(membership.set()) && self.is_voter() && !self.is_primary(membership) {
             let to = NodeId::Replica(membership.set(), primary(membership, self.view()));
             out.push(self.message_to(membership, to, Body::Request(request.clone())));
@@ -99,7 +102,8 @@ impl Replica {
         out.push(self.message_to(membership, to, Body::Reply(reply)));
     }
 
-    /// Called after every event.
+    /// Runs after every event: enters the next epoch if it is due, lets the primary order requests, and updates both
+    /// timers.
     pub(super) fn after_event(&mut self, now: Instant, membership: &Membership, out: &mut Vec<Outgoing>) {
         if self.enter_next_epoch(membership, out) {
             self.replay_early_messages(now, out);
@@ -125,7 +129,9 @@ impl Replica {
         }
     }
 
-    /// What a backup waits for: the request it began to wait for, else the oldest, else the next sequence number.
+    /// What the view-change timer should wait for; none stops it. A backup keeps waiting for the same request while
+    /// that is pending. Otherwise it waits for the oldest request, the next ordered batch or an announced epoch, in
+    /// that order.
     fn waiting_for(&self, membership: &Membership) -> Option<WaitingFor> {
         if !self.is_voter() {
             return None;

@@ -1,4 +1,6 @@
 //! Sizes and timeouts of the protocol: fixed in production, smaller in tests so that limits are reached often.
+//!
+//! K, L and T are the symbols of the PBFT paper (Castro and Liskov, OSDI'99).
 
 use std::time::Duration;
 
@@ -22,10 +24,14 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// K = 32 and L = 64. The paper measured with 128 and 256 (section 6); but a view change proves, and prepares again, every
-    /// sequence number since the last checkpoint, and clients wait for it, while a checkpoint four times as often adds 3 % to the
-    /// cryptography of the batches it covers. T is an eighth of the quorum timeout: a view change costs messages only, while that
-    /// timeout has a member replaced.
+    /// The production settings.
+    ///
+    /// The paper used K = 128 and L = 256 (section 6). Smaller values shorten a view change, which must prove and
+    /// prepare again every sequence number since the last checkpoint while clients wait. Taking checkpoints four times
+    /// as often adds 3 % to the cryptographic work.
+    ///
+    /// T is much shorter than the quorum timeout, because a view change costs only messages, whereas that timeout gets
+    /// a member replaced.
     pub fn of(config: &PlatformConfig) -> Self {
         let timeout = config.timing.quorum_timeout;
         Self {

@@ -1,4 +1,8 @@
 //! Makes checkpoints, and installs states that others certified (OSDI'99, section 4.3).
+//!
+//! A checkpoint is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest, and
+//! those signatures are its *proof*. A lagging replica, or a new one (a *learner*), catches up by installing a proven
+//! snapshot.
 
 use super::client_table::ClientId;
 use super::epochs::ReplicaStatus;
@@ -18,7 +22,7 @@ impl Replica {
 
     /// Whether a checkpoint is due at the last executed sequence number: every K sequence numbers, and where an epoch ends
     /// and the next begins.
-    const fn is_due(&self) -> bool {
+    const fn is_checkpoint_due(&self) -> bool {
         let executed = self.executed();
         executed > 0 && (executed.is_multiple_of(self.settings.interval) || executed == self.execution.base)
     }
@@ -26,7 +30,7 @@ impl Replica {
     /// Takes a checkpoint and broadcasts CHECKPOINT, if one is due.
     pub(super) fn make_checkpoint(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
         let sequence = self.executed();
-        if !self.is_due() {
+        if !self.is_checkpoint_due() {
             return;
         }
 
@@ -86,15 +90,15 @@ impl Replica {
             return;
         }
         if self.executed() < proof.sequence {
-            let further =
+            let is_older_than_proof =
                 |ahead: &CheckpointProof| (ahead.sequence, ahead.epoch) < (proof.sequence, proof.epoch);
-            if self.checkpoints.ahead.as_ref().is_none_or(further) {
+            if self.checkpoints.ahead.as_ref().is_none_or(is_older_than_proof) {
                 self.checkpoints.ahead = Some(proof);
             }
             return;
         }
-        let own = self.checkpoints.snapshots.get(&proof.sequence);
-        if own.is_some_and(|(digest, _)| *digest != proof.digest) {
+        let own_snapshot = self.checkpoints.snapshots.get(&proof.sequence);
+        if own_snapshot.is_some_and(|(digest, _)| *digest != proof.digest) {
             return;
         }
         self.log.advance(proof.sequence);

@@ -19,7 +19,7 @@ pub(super) fn scope(membership: &Membership, view: u32) -> Scope {
     }
 }
 
-fn of_member(scope: &Scope, kind: Kind, sequence: u64, member: u8, body: &[u8]) -> Statement {
+fn replica_statement(scope: &Scope, kind: Kind, sequence: u64, member: u8, body: &[u8]) -> Statement {
     scope.statement(kind, sequence, NodeId::Replica(scope.set, member), body)
 }
 
@@ -70,22 +70,22 @@ pub(crate) fn request(scope: &Scope, content: Digest) -> Statement {
 
 /// The bytes that the primary signs for a PRE-PREPARE.
 pub(super) fn pre_prepare(scope: &Scope, sequence: u64, primary: u8, batch: Digest) -> Statement {
-    of_member(scope, Kind::PrePrepare, sequence, primary, &batch.0)
+    replica_statement(scope, Kind::PrePrepare, sequence, primary, &batch.0)
 }
 
 /// The bytes that a backup signs for a PREPARE.
 pub(super) fn prepare(scope: &Scope, sequence: u64, member: u8, batch: Digest) -> Statement {
-    of_member(scope, Kind::Prepare, sequence, member, &batch.0)
+    replica_statement(scope, Kind::Prepare, sequence, member, &batch.0)
 }
 
 /// The bytes that a member authenticates for a COMMIT.
 pub(super) fn commit(scope: &Scope, sequence: u64, member: u8, batch: Digest) -> Statement {
-    of_member(scope, Kind::Commit, sequence, member, &batch.0)
+    replica_statement(scope, Kind::Commit, sequence, member, &batch.0)
 }
 
 /// The bytes that a member signs for a CHECKPOINT, which belongs to no view.
 pub(super) fn checkpoint(membership: &Membership, sequence: u64, member: u8, state: Digest) -> Statement {
-    of_member(
+    replica_statement(
         &scope(membership, 0),
         Kind::Checkpoint,
         sequence,
@@ -97,7 +97,7 @@ pub(super) fn checkpoint(membership: &Membership, sequence: u64, member: u8, sta
 /// The bytes that a member signs for a VIEW-CHANGE: all of it.
 pub(super) fn view_change(membership: &Membership, change: &ViewChange) -> Statement {
     let scope = scope(membership, change.view);
-    of_member(
+    replica_statement(
         &scope,
         Kind::ViewChange,
         0,
@@ -133,7 +133,7 @@ fn put_prepared(bytes: &mut Vec<u8>, proof: &PreparedProof) {
     bytes.extend_from_slice(&proof.view.to_be_bytes());
     bytes.extend_from_slice(&proof.sequence.to_be_bytes());
     bytes.extend_from_slice(&proof.digest.0);
-    put(bytes, &proof.signature);
+    put_with_length(bytes, &proof.signature);
     put_votes(bytes, &proof.prepares);
 }
 
@@ -141,23 +141,23 @@ fn put_votes(bytes: &mut Vec<u8>, votes: &[Vote]) {
     bytes.extend_from_slice(&(votes.len() as u32).to_be_bytes());
     for vote in votes {
         bytes.push(vote.member);
-        put(bytes, &vote.signature);
+        put_with_length(bytes, &vote.signature);
     }
 }
 
-fn put(bytes: &mut Vec<u8>, part: &[u8]) {
+fn put_with_length(bytes: &mut Vec<u8>, part: &[u8]) {
     bytes.extend_from_slice(&(part.len() as u32).to_be_bytes());
     bytes.extend_from_slice(part);
 }
 
-/// The bytes that the new primary signs for a NEW-VIEW: V and O.
+/// The bytes that the new primary signs for a NEW-VIEW: its VIEW-CHANGEs and the PRE-PREPAREs that follow from them.
 pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &NewView) -> Statement {
     let scope = scope(membership, view);
     let mut bytes = Vec::new();
     for change in &new.changes {
         bytes.push(change.member);
         bytes.extend_from_slice(&view_change_content(&scope, change).0);
-        put(&mut bytes, &change.signature);
+        put_with_length(&mut bytes, &change.signature);
     }
 
     let split = bytes.len();
@@ -169,12 +169,12 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
     {
         bytes.extend_from_slice(&sequence.to_be_bytes());
         bytes.extend_from_slice(&digest.0);
-        put(&mut bytes, signature);
+        put_with_length(&mut bytes, signature);
     }
 
     let (changes, orders) = bytes.split_at(split);
     let content = digest(scope.suite, Domain::Change, &[changes, orders]);
-    of_member(&scope, Kind::NewView, 0, primary, &content.0)
+    replica_statement(&scope, Kind::NewView, 0, primary, &content.0)
 }
 
 /// The bytes that a member authenticates for a STATUS.
@@ -187,5 +187,5 @@ pub(super) fn status(scope: &Scope, status: &Status) -> Statement {
     for digest in &status.missing {
         body.extend_from_slice(&digest.0);
     }
-    of_member(scope, Kind::Status, 0, status.member, &body)
+    replica_statement(scope, Kind::Status, 0, status.member, &body)
 }

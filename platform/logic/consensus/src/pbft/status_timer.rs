@@ -1,4 +1,5 @@
-//! When this member sends its STATUS: after a time without progress, and only while it lacks something.
+//! Decides when a PBFT replica sends STATUS, which asks its peers to retransmit what it has missed: after a time
+//! without progress, and only while it lacks something.
 
 use tally_model::Instant;
 

@@ -1,4 +1,5 @@
-//! When a backup leaves a view: after the base timeout, or after twice the last timeout if nothing was executed in the view before.
+//! PBFT's view-change timer. When it expires, a replica gives up on the current primary and asks for the next view. The
+//! timeout doubles with each further expiry, until something is executed.
 
 use std::time::Duration;
 
@@ -43,19 +44,19 @@ impl Timer {
         }
     }
 
-    /// Starts the timer for `what`, unless it runs for that already; stops it for none.
-    pub(super) fn watch(&mut self, now: Instant, what: Option<WaitingFor>) {
-        let Some(what) = what else {
+    /// Starts the timer for `awaited`, unless it runs for that already; stops it for none.
+    pub(super) fn watch(&mut self, now: Instant, awaited: Option<WaitingFor>) {
+        let Some(awaited) = awaited else {
             self.watch = None;
             return;
         };
-        if self.watch.is_none_or(|(watched, _)| watched != what) {
-            self.watch = Some((what, now + self.base * (1 << self.doublings)));
+        if self.watch.is_none_or(|(watched, _)| watched != awaited) {
+            self.watch = Some((awaited, now + self.base * (1 << self.doublings)));
         }
     }
 
     pub(super) fn watched(&self) -> Option<WaitingFor> {
-        self.watch.map(|(what, _)| what)
+        self.watch.map(|(awaited, _)| awaited)
     }
 
     pub(super) fn at(&self) -> Option<Instant> {

@@ -134,7 +134,7 @@ impl ViewChanges {
 
     /// The smallest requested view above `view`, if `need` members sent VIEW-CHANGE for views above it.
     pub(super) fn view_to_join(&self, view: u32, need: u8) -> Option<u32> {
-        let above: Vec<u32> = self
+        let later_views: Vec<u32> = self
             .received
             .values()
             .map(|change| change.view)
@@ -143,6 +143,9 @@ impl ViewChanges {
         if mutant::is(Mutant::NoJoin) {
             return None;
         }
-        (above.len() >= usize::from(need)).then(|| above.into_iter().min())?
+        if later_views.len() < usize::from(need) {
+            return None;
+        }
+        later_views.into_iter().min()
     }
 }

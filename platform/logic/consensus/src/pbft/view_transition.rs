@@ -1,4 +1,8 @@
-//! Leaving a view and entering the next (OSDI'99, section 4.4).
+//! PBFT's view change, which replaces the primary (Castro and Liskov, OSDI'99, section 4.4).
+//!
+//! A replica that gives up on the primary broadcasts VIEW-CHANGE, with proofs of the batches that it has prepared. The
+//! next primary collects 2f+1 of these and broadcasts NEW-VIEW, which gives those batches the same sequence numbers
+//! again. Gaps are filled with an empty batch, the *null request*.
 
 use tally_model::NodeId;
 
@@ -99,6 +103,8 @@ impl Replica {
         )?;
         self.changes.put(change);
 
+        // If f+1 members have left the view, at least one is correct, so this member follows without waiting for its
+        // timer.
         if let Some(target) = self.changes.view_to_join(self.view(), membership.weak_quorum()) {
             self.start_view_change(membership, target, out);
         }
@@ -140,7 +146,7 @@ impl Replica {
                 .sign(&statement::new_view(membership, self.view(), self.me, &new_view));
 
         self.broadcast(membership, Body::NewView(new_view.clone()), out);
-        self.enter(membership, self.view(), new_view, &plan, out);
+        self.enter_view(membership, self.view(), new_view, &plan, out);
     }
 
     /// Handles a NEW-VIEW from a primary. Accepted only if its PRE-PREPAREs follow from the VIEW-CHANGEs in it.
@@ -183,7 +189,7 @@ impl Replica {
                 .verify_replica(membership, primary, &statement, &pre_prepare.signature)?;
         }
 
-        self.enter(membership, view, new_view, &plan, out);
+        self.enter_view(membership, view, new_view, &plan, out);
         Ok(())
     }
 
@@ -221,7 +227,7 @@ impl Replica {
     }
 
     /// Enters a view: puts the PRE-PREPAREs of its NEW-VIEW (O) into the log and prepares all of them again.
-    fn enter(
+    fn enter_view(
         &mut self,
         membership: &Membership,
         view: u32,
@@ -234,7 +240,7 @@ impl Replica {
         self.timer.stop();
         if let Some(proof) = &plan.stable {
             self.adopt(proof.clone());
-            // Everything up to min-s is certified. If this member lacks part of it, it gets the state itself.
+            // Everything up to this checkpoint is certified. If this member lacks part of it, it gets the state itself.
             self.log.advance(proof.sequence);
         }
 

@@ -1,4 +1,8 @@
-//! One member that is probed.
+//! The admin's health-check state for one worker or replica: when to probe it next, and which probes it has missed.
+//!
+//! A probe is *overdue* after a quarter of its timeout, which may be enough to divert tasks from the member. It is
+//! *missed* if it is refused or times out. After enough misses the admin *raises* a fault, so that the member is
+//! replaced.
 
 use std::time::Duration;
 
@@ -73,7 +77,8 @@ impl ProbedMember {
         self.overdue_at.map_or(self.due, |at| at.min(self.due))
     }
 
-    /// Notes an overdue probe. True if the member was prompt until now: one that is always slow does not hang.
+    /// Marks the probe in flight as overdue once its time has come. Returns true only if the member was prompt until
+    /// then, because a member that is always slow is not hanging.
     pub(super) fn check_overdue(&mut self, now: Instant) -> bool {
         self.overdue_at.take_if(|at| *at <= now).is_some()
             && std::mem::replace(&mut self.pace, Pace::Overdue) == Pace::Prompt
@@ -127,8 +132,9 @@ impl ProbedMember {
         }
     }
 
-    /// The next probe is never due before now, however long this one took: the admin would conclude that it runs late itself.
-    fn finish(&mut self, now: Instant, interval: Duration) {
+    /// Ends the probe in flight and schedules the next. That time is never in the past, or the admin would conclude
+    /// that it is running late itself.
+    fn schedule_next_probe(&mut self, now: Instant, interval: Duration) {
         self.in_flight = false;
         self.overdue_at = None;
         if let Some(at) = self.last_probe {
@@ -138,13 +144,14 @@ impl ProbedMember {
 
     /// Records an answer; true if a fault had been reported.
     pub(super) fn record_success(&mut self, now: Instant, interval: Duration) -> bool {
+        // `overdue_at` is still set only if the response came before the probe was overdue.
         self.pace = if self.overdue_at.is_some() {
             Pace::Prompt
         } else {
             Pace::Slow
         };
         self.is_disconnected = false;
-        self.finish(now, interval);
+        self.schedule_next_probe(now, interval);
         self.misses = 0;
         self.evidence = 0;
         self.raised_at.take().is_some()
@@ -152,7 +159,7 @@ impl ProbedMember {
 
     /// Records a miss of the given weight; returns the number of misses in a row and their total weight.
     pub(super) fn record_miss(&mut self, now: Instant, interval: Duration, evidence: u32) -> (u32, u32) {
-        self.finish(now, interval);
+        self.schedule_next_probe(now, interval);
         self.misses = self.misses.saturating_add(1);
         self.evidence = self.evidence.saturating_add(evidence);
         (self.misses, self.evidence)

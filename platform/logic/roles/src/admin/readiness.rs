@@ -11,6 +11,7 @@ use crate::port::{PortCommand, Token};
 pub(super) struct Readiness {
     /// The member that is unready now.
     pub(super) unready: Option<Unready>,
+    /// The value of the latest write, whether or not it is confirmed.
     written: Option<Unready>,
     /// False at the start, when the key may have the value of an earlier process, and after a failed write.
     is_stored: bool,

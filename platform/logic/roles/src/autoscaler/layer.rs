@@ -1,4 +1,8 @@
-//! One layer: reads its depth, asks the policies, and writes the decision to the store.
+//! Autoscales one layer (a pool of worker sets): polls its depth, asks the scaling policies, and stores the decision.
+//!
+//! The *depth* counts the tasks that wait or are being computed. Only the *active* policy is obeyed; the decisions of
+//! *shadow* policies are recorded for comparison. A policy *holds* its last decision while it has no usable
+//! measurement. The stages of each overload are recorded too, so that the autoscaler's reaction time can be measured.
 
 use std::time::Duration;
 
@@ -49,6 +53,7 @@ pub(super) struct LayerScaler {
     interval: Option<Result<Interval, String>>,
     /// The number of sets in the newest decision; none before the first.
     wanted: Option<u32>,
+    /// The policy's explanation of `wanted`.
     why: String,
     decided_at: Instant,
     /// Why the decision is held for lack of a usable signal.
@@ -64,7 +69,7 @@ pub(super) struct LayerScaler {
     /// The first enqueue since the layer was last empty.
     busy_since: Option<Instant>,
     episode: Option<Episode>,
-    /// Since when every query has found it empty, and nothing was enqueued.
+    /// Since when the layer has been empty in every query, with no task enqueued.
     empty_since: Option<Instant>,
 }
 
@@ -137,6 +142,7 @@ impl LayerScaler {
         });
     }
 
+    /// Handles the scheduler's hint about new tasks: requests an early depth query, and estimates the depth until then.
     pub(super) fn enqueued(&mut self, now: Instant, count: u64) {
         self.poll_requested = true;
         self.empty_since = None;
@@ -184,8 +190,10 @@ impl LayerScaler {
 
     /// When to query the depth because of an enqueue.
     pub(super) fn next_early_poll(&self) -> Option<Instant> {
-        let blocked = self.pending_poll.is_some() || !self.poll_requested;
-        (!blocked).then(|| self.last_poll.map_or(Instant::ZERO, |at| at + MIN_POLL_INTERVAL))
+        if self.pending_poll.is_some() || !self.poll_requested {
+            return None;
+        }
+        Some(self.last_poll.map_or(Instant::ZERO, |at| at + MIN_POLL_INTERVAL))
     }
 
     pub(super) fn poll_if_due(&mut self, now: Instant, out: &mut Vec<Command>) {
@@ -222,7 +230,11 @@ impl LayerScaler {
             self.depth = depth;
         }
         let backlog = depth.map(|depth| depth.visible.saturating_add(depth.in_flight));
-        self.empty_since = (backlog == Some(0)).then(|| self.empty_since.unwrap_or(now));
+        if backlog == Some(0) {
+            self.empty_since.get_or_insert(now);
+        } else {
+            self.empty_since = None;
+        }
         if let Some(backlog) = backlog {
             self.check_threshold(now, pending_poll, backlog, out);
         }
@@ -236,6 +248,7 @@ impl LayerScaler {
         self.apply_decisions(now, decisions, out);
 
         if backlog == Some(0) {
+            // Tasks that were enqueued after the query begin the next busy period.
             self.busy_since = (self.arrivals > 0).then_some(now);
             if self.episode.take().is_some() {
                 let drained = Observation::new(now, Step::BacklogDrained).with_operation(self.layer);
@@ -258,7 +271,7 @@ impl LayerScaler {
                 .take()
                 .unwrap_or(now)
                 .max(self.busy_since.unwrap_or(Instant::ZERO));
-            let episode = self.episode(since, out);
+            let episode = self.current_or_new_episode(since, out);
             if !std::mem::replace(&mut episode.exceeded_threshold, true) {
                 let over = Observation::new(since, Step::OverThreshold).with_value(backlog as f64);
                 out.push(Command::Observe(over.with_operation(self.layer)));
@@ -275,7 +288,7 @@ impl LayerScaler {
     /// Records, once per overload, the depth at which the policy asks for more sets. A policy that asks while the layer is
     /// empty knows the plan in advance; that is no overload.
     fn record_scale_up(&mut self, now: Instant, backlog: u64, out: &mut Vec<Command>) {
-        if backlog > 0 && std::mem::replace(&mut self.episode(now, out).scaled_up, true) {
+        if backlog > 0 && std::mem::replace(&mut self.current_or_new_episode(now, out).scaled_up, true) {
             return;
         }
         let visible = Observation::new(now, Step::MetricVisible).with_value(backlog as f64);
@@ -283,7 +296,7 @@ impl LayerScaler {
     }
 
     /// The current overload. A new one is dated to the enqueue that made the layer busy, at the latest to `latest`.
-    fn episode(&mut self, latest: Instant, out: &mut Vec<Command>) -> &mut Episode {
+    fn current_or_new_episode(&mut self, latest: Instant, out: &mut Vec<Command>) -> &mut Episode {
         if self.episode.is_none() {
             let since = self
                 .busy_since

@@ -18,6 +18,7 @@ pub fn draw_leader(seed: u64, set: SetId, epoch: Epoch, replicas: u8, failed: Op
     let mut word = [0; 8];
     hasher.finalize_xof().fill(&mut word);
     let drawn = (u64::from_be_bytes(word) % candidates) as u8;
+    // The draw was among the other replicas, so indices from the failed one on shift up by one.
     match failed {
         Some(index) if drawn >= index => drawn + 1,
         _ => drawn,

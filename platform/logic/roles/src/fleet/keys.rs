@@ -1,4 +1,8 @@
-//! The keys that the fleet shares with other roles.
+//! The keys and values of the metadata store through which other roles talk to the fleet, the controller that creates
+//! and repairs worker sets.
+//!
+//! An *incarnation* counts how often a member of a set was replaced. To *fence* a set is to give it no new tasks for
+//! now.
 
 use serde::{Deserialize, Serialize};
 use tally_model::{Epoch, Instant, Layer, Member, NodeId, SetId};

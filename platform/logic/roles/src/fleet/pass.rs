@@ -1,4 +1,5 @@
-//! One pass of reconciliation: what its steps may use.
+//! The state that is shared by the steps of one reconciliation pass, in which the fleet moves pods and stored records
+//! towards their desired state.
 
 use tally_model::{Instant, Observation};
 

@@ -1,4 +1,7 @@
-//! One member of a set, from the creation of its pod to its entry in the record. A replacement takes the same slot.
+//! Fills one position (*slot*) of a worker set: creates a pod, waits until it runs, and asks it for its public key with
+//! a `Describe` call.
+//!
+//! A replacement takes the same slot with the next *incarnation* number. The store's keys call slots "places".
 
 use std::time::Duration;
 
@@ -108,7 +111,8 @@ impl MemberSlot {
         has_identified_itself
     }
 
-    /// Takes the next step towards a running member; true if it has a new incarnation, which has to be stored first.
+    /// Takes the next step towards a running member. Returns true if the pod died or did not start in time: the slot
+    /// then has a new incarnation, which must be stored before another pod is created.
     pub(super) fn fill(
         &mut self,
         may_create: bool,

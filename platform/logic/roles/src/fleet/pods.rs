@@ -1,4 +1,6 @@
-//! The known pods, and the calls about them that are in flight.
+//! The fleet's cache of the cluster's pods, with the create and delete calls that are in flight or wait for a retry.
+//!
+//! A pod is *owned* if it is a current member of a worker set. All other pods are deleted.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +17,8 @@ struct Attempt {
 }
 
 impl Attempt {
-    /// True if the call is to be made now.
-    fn may_start(&mut self, now: Instant, requeue: &mut RequeueTimer, reason: &'static str) -> bool {
+    /// Marks the call as in flight and returns true, unless it is in flight already or its backoff has not passed.
+    fn try_start(&mut self, now: Instant, requeue: &mut RequeueTimer, reason: &'static str) -> bool {
         let start = !self.in_flight && requeue.due(now, self.backoff.until(), reason);
         self.in_flight |= start;
         start
@@ -45,29 +47,29 @@ pub(super) enum PodTransition {
 /// The known pods by name, and the pending calls about them.
 #[derive(Debug, Default)]
 pub(super) struct PodCache {
-    slots: BTreeMap<String, CachedPod>,
+    by_name: BTreeMap<String, CachedPod>,
 }
 
 impl PodCache {
     /// The pod of a member, if it is known.
     pub(super) fn pod(&self, node: NodeId, incarnation: u32) -> Option<&Pod> {
-        let slots = self.slots.values();
-        slots
-            .filter(|slot| slot.node == node && slot.incarnation == incarnation)
-            .find_map(|slot| slot.pod.as_ref())
+        self.by_name
+            .values()
+            .filter(|cached| cached.node == node && cached.incarnation == incarnation)
+            .find_map(|cached| cached.pod.as_ref())
     }
 
     /// Member and incarnation of every pod that exists, or may exist because a call is in flight.
     pub(super) fn occupants(&self) -> Vec<(NodeId, u32)> {
-        self.slots
+        self.by_name
             .values()
-            .map(|slot| (slot.node, slot.incarnation))
+            .map(|cached| (cached.node, cached.incarnation))
             .collect()
     }
 
     /// True if a pod of the set exists or may come to exist.
     pub(super) fn has_pods_of(&self, set: SetId) -> bool {
-        self.slots.values().any(|slot| slot.node.set() == Some(set))
+        self.by_name.values().any(|cached| cached.node.set() == Some(set))
     }
 
     /// Creates a pod that does not exist yet. Called again and again until it does.
@@ -77,15 +79,15 @@ impl PodCache {
         spec: PodSpec,
         requeue: &mut RequeueTimer,
     ) -> Option<PortCommand> {
-        let slot = self.slots.entry(spec.name()).or_insert_with(|| CachedPod {
+        let cached = self.by_name.entry(spec.name()).or_insert_with(|| CachedPod {
             node: spec.node,
             incarnation: spec.incarnation,
             pod: None,
             create: None,
             delete: None,
         });
-        let attempt = slot.create.get_or_insert_default();
-        let start = attempt.may_start(now, requeue, "create a pod again");
+        let attempt = cached.create.get_or_insert_default();
+        let start = attempt.try_start(now, requeue, "create a pod again");
         start.then_some(PortCommand::CreatePod(spec))
     }
 
@@ -97,45 +99,45 @@ impl PodCache {
         requeue: &mut RequeueTimer,
         out: &mut Vec<PortCommand>,
     ) {
-        for (name, slot) in &mut self.slots {
-            if owned(slot.node, slot.incarnation) {
+        for (name, cached) in &mut self.by_name {
+            if owned(cached.node, cached.incarnation) {
                 continue;
             }
             // A creation in flight may still produce the pod; one that waits for a retry is dropped.
-            slot.create.take_if(|create| !create.in_flight);
-            if slot.pod.is_some()
-                && slot
+            cached.create.take_if(|create| !create.in_flight);
+            if cached.pod.is_some()
+                && cached
                     .delete
                     .get_or_insert_default()
-                    .may_start(now, requeue, "delete a pod again")
+                    .try_start(now, requeue, "delete a pod again")
             {
                 out.push(PortCommand::DeletePod(name.clone()));
             }
         }
 
-        self.slots
-            .retain(|_, slot| slot.pod.is_some() || slot.create.is_some() || slot.delete.is_some());
+        self.by_name
+            .retain(|_, cached| cached.pod.is_some() || cached.create.is_some() || cached.delete.is_some());
     }
 
     /// Handles a change that the watch reports. A pod that is gone is remembered only if it is `owned` or was known.
     pub(super) fn on_watch_event(&mut self, pod: Pod, owned: bool) -> PodTransition {
         let gone = pod.phase == PodPhase::Gone;
-        if gone && !owned && !self.slots.contains_key(&pod.name) {
+        if gone && !owned && !self.by_name.contains_key(&pod.name) {
             return PodTransition::Unchanged;
         }
 
-        let slot = self.slots.entry(pod.name.clone()).or_insert_with(|| CachedPod {
+        let cached = self.by_name.entry(pod.name.clone()).or_insert_with(|| CachedPod {
             node: pod.node,
             incarnation: pod.incarnation,
             pod: None,
             create: None,
             delete: None,
         });
-        let was_there = slot
+        let was_there = cached
             .pod
             .as_ref()
             .is_some_and(|known| known.phase != PodPhase::Gone);
-        slot.pod = Some(pod);
+        cached.pod = Some(pod);
         if gone && was_there {
             PodTransition::Gone
         } else {
@@ -150,16 +152,16 @@ impl PodCache {
         name: &str,
         result: Result<Pod, PortError>,
     ) -> Option<NodeId> {
-        let slot = self.slots.get_mut(name)?;
+        let cached = self.by_name.get_mut(name)?;
         match result {
             Ok(pod) => {
-                slot.create = None;
+                cached.create = None;
                 // If the watch was faster, it has the newer state.
-                slot.pod.get_or_insert(pod);
-                Some(slot.node)
+                cached.pod.get_or_insert(pod);
+                Some(cached.node)
             }
             Err(error) => {
-                let attempt = slot.create.get_or_insert_default();
+                let attempt = cached.create.get_or_insert_default();
                 attempt.in_flight = false;
                 postpone(&mut attempt.backoff, now, &error);
                 None
@@ -169,16 +171,16 @@ impl PodCache {
 
     /// Handles the result of a deletion.
     pub(super) fn on_deleted(&mut self, now: Instant, name: &str, result: Result<(), PortError>) {
-        let Some(slot) = self.slots.get_mut(name) else {
+        let Some(cached) = self.by_name.get_mut(name) else {
             return;
         };
         match result {
             Ok(()) => {
-                slot.pod = None;
-                slot.delete = None;
+                cached.pod = None;
+                cached.delete = None;
             }
             Err(error) => {
-                let attempt = slot.delete.get_or_insert_default();
+                let attempt = cached.delete.get_or_insert_default();
                 attempt.in_flight = false;
                 postpone(&mut attempt.backoff, now, &error);
             }

@@ -1,4 +1,10 @@
-//! One worker set from its creation to its end.
+//! The life cycle of one worker set (a worker and its replicas) in the fleet controller.
+//!
+//! A set is *starting* until all members are up, and then *ready*. It is *fenced*, and gets no tasks, while an
+//! essential member is missing or hangs. A *draining* set finishes its tasks and is then deleted.
+//!
+//! Each member has a *slot*, whose *incarnation* number grows with every replacement. The *record* is the stored list
+//! of members that other roles read. Its *epoch* grows whenever a member joins.
 
 use tally_model::{Epoch, Instant, Member, NodeId, Observation, PodPhase, SetId, SetRecord, SetState, Step};
 
@@ -74,16 +80,16 @@ impl Set {
         set_config: &SetConfig,
         cx: &ReconcileContext<'_>,
     ) -> Self {
-        let mut all = incarnations.clone().unwrap_or_else(|| Incarnations {
+        let mut slot_incarnations = incarnations.clone().unwrap_or_else(|| Incarnations {
             worker: 0,
             replicas: vec![0; usize::from(set_config.replicas)],
         });
-        if all.replicas.len() < record.replicas.len() {
-            all.replicas.resize(record.replicas.len(), 0);
+        if slot_incarnations.replicas.len() < record.replicas.len() {
+            slot_incarnations.replicas.resize(record.replicas.len(), 0);
         }
 
         let mut set = Self {
-            slots: all.slots(record.id, set_config.has_worker),
+            slots: slot_incarnations.slots(record.id, set_config.has_worker),
             deletion: DeletionStage::NotStarted(now),
             dirty: false,
             announced: (record.epoch, record.state),
@@ -128,13 +134,15 @@ impl Set {
         self.record.members().find(|member| member.node == node)
     }
 
+    /// Whether the current incarnation of a slot has joined the record.
     fn is_up(&self, index: usize) -> bool {
         let slot = &self.slots[index];
         self.member(slot.node)
             .is_some_and(|member| member.incarnation == slot.incarnation)
     }
 
-    /// Replaces a member. True when that is done or outdated, false while it is in progress.
+    /// Handles a request to replace one incarnation of a member. Returns true if the request can be deleted, because it
+    /// is fulfilled or does not apply, and false while the replacement is starting.
     pub(super) fn repair(&mut self, node: NodeId, incarnation: u32, max_faulty: usize) -> bool {
         let Some(index) = self.slots.iter().position(|slot| slot.node == node) else {
             return true;
@@ -143,6 +151,7 @@ impl Set {
             return true;
         }
         if self.slots[index].incarnation > incarnation {
+            // The replacement has already begun.
             return self.is_up(index);
         }
         self.slots[index].vacate();
@@ -154,7 +163,7 @@ impl Set {
     }
 
     /// Replicas that are not up.
-    fn missing(&self) -> usize {
+    fn missing_replica_count(&self) -> usize {
         (0..self.slots.len())
             .filter(|&index| matches!(self.slots[index].node, NodeId::Replica(..)) && !self.is_up(index))
             .count()
@@ -163,15 +172,15 @@ impl Set {
     /// Whether it takes tasks: all members are up, or it was complete once and no more replicas are missing than the
     /// protocol tolerates.
     fn is_available(&self, max_faulty: usize) -> bool {
-        let all = (0..self.slots.len()).all(|index| self.is_up(index));
+        let are_all_up = (0..self.slots.len()).all(|index| self.is_up(index));
         let worker = self
             .slots
             .iter()
             .position(|slot| matches!(slot.node, NodeId::Worker(_)));
         let are_losses_tolerated = self.record.founded.is_some()
             && worker.is_none_or(|index| self.is_up(index))
-            && self.missing() <= max_faulty;
-        all || are_losses_tolerated
+            && self.missing_replica_count() <= max_faulty;
+        are_all_up || are_losses_tolerated
     }
 
     /// Adopts the leader that the replicas elected.
@@ -220,6 +229,7 @@ impl Set {
         self.record.epoch = Epoch(self.record.epoch.0.saturating_add(1));
         let needs_election = set_config.redraws_leader
             && matches!(node, NodeId::Replica(_, index) if index == self.record.leader);
+        // Only a replaced leader causes an election; the first holder of the slot is not in the record yet.
         if needs_election && self.member(node).is_some() {
             let id = self.record.id;
             let epoch = self.record.epoch;
@@ -228,7 +238,7 @@ impl Set {
             self.record.leader = draw_leader(set_config.seed, id, epoch, replicas, Some(failed));
         }
 
-        self.join(Member {
+        self.add_to_record(Member {
             node,
             incarnation,
             address,
@@ -238,7 +248,7 @@ impl Set {
         cx.observe(Observation::new(cx.now, Step::PodReady).with_node(node));
     }
 
-    fn join(&mut self, member: Member) {
+    fn add_to_record(&mut self, member: Member) {
         if matches!(member.node, NodeId::Worker(_)) {
             self.record.worker = Some(member);
             return;
@@ -253,9 +263,9 @@ impl Set {
     /// Takes one step towards the desired state.
     pub(super) fn reconcile(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         if self.record.state == SetState::Draining {
-            self.finalize(drained, set_config, cx);
+            self.advance_deletion(drained, set_config, cx);
         } else {
-            self.fill(set_config, cx);
+            self.fill_slots(set_config, cx);
         }
         if self.acquire_leader_lock(set_config, cx) {
             self.persist(cx);
@@ -282,7 +292,7 @@ impl Set {
     }
 
     /// Takes the next step for each member that is not up, and drains a set that has lost too many.
-    fn fill(&mut self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
+    fn fill_slots(&mut self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         let id = self.record.id;
         let incomplete = (0..self.slots.len()).any(|index| !self.is_up(index));
         // A pod is created only when its number, record and incarnation are stored, so that a restarted fleet knows of it.
@@ -309,7 +319,7 @@ impl Set {
 
         if set_config.max_faulty > 0
             && self.record.founded.is_some()
-            && self.missing() > set_config.max_faulty
+            && self.missing_replica_count() > set_config.max_faulty
         {
             // More members are gone than the protocol tolerates, and with them what the set agreed on. Another set takes
             // over its tasks.
@@ -340,7 +350,7 @@ impl Set {
     }
 
     /// Takes the next step in deleting a draining set: waits for its tasks, deletes its pods, then deletes its record.
-    fn finalize(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
+    fn advance_deletion(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         let id = self.record.id;
         if let DeletionStage::NotStarted(since) = self.deletion {
             // A set that was never ready has no tasks to wait for.

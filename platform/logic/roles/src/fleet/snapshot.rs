@@ -1,4 +1,5 @@
-//! What exists when a fleet starts, read once before it acts.
+//! The stored keys and the pods that a starting fleet controller finds. It reads all of them before it acts, so that it
+//! takes over the worker sets of its predecessor and reuses no set number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,15 +82,19 @@ impl Snapshot {
         {
             self.mark_number_used(id);
             let record = serde_json::from_str::<SetRecord>(value).ok();
-            let record = record.filter(|record| record.id == id);
-            return record.map(|record| self.records.insert(id, record)).is_some();
+            let Some(record) = record.filter(|record| record.id == id) else {
+                return false;
+            };
+            self.records.insert(id, record);
+            return true;
         }
         if let Some(id) = parse_places_key(key) {
             self.mark_number_used(id);
-            let incarnations = serde_json::from_str(value).ok();
-            return incarnations
-                .map(|all| self.incarnations.insert(id, all))
-                .is_some();
+            let Ok(incarnations) = serde_json::from_str(value) else {
+                return false;
+            };
+            self.incarnations.insert(id, incarnations);
+            return true;
         }
         if let Some(id) = lock_of(key) {
             self.locks.insert(id);

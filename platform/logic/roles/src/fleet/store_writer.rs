@@ -32,7 +32,7 @@ impl Entry {
     }
 
     /// The next write. A lock that somebody else holds has to be released first.
-    fn next(&self) -> (Option<String>, Precondition) {
+    fn next_write(&self) -> (Option<String>, Precondition) {
         let is_held_by_another = self.stored.is_some() && self.stored != self.wanted;
         match (self.is_lock, is_held_by_another) {
             (false, _) => (self.wanted.clone(), Precondition::Any),
@@ -42,7 +42,7 @@ impl Entry {
     }
 
     /// Handles a refused write: the lock is held, through an unconfirmed earlier write of this fleet or by somebody else.
-    fn refused(&mut self, holder: Option<&Versioned>) {
+    fn on_lock_refused(&mut self, holder: Option<&Versioned>) {
         self.in_flight = None;
         self.indeterminate = false;
         self.stored = holder.map(|holder| holder.value.clone());
@@ -126,7 +126,7 @@ impl StoreWriter {
             }
 
             self.last_token += 1;
-            let (value, when) = entry.next();
+            let (value, when) = entry.next_write();
             entry.in_flight = Some((self.last_token, value.clone()));
             let token = self.last_token;
             let key = key.clone();
@@ -165,8 +165,8 @@ impl StoreWriter {
         match event {
             PortEvent::PutDone(token, Ok(Put::Written(_))) => self.on_write_result(now, *token, None),
             PortEvent::PutDone(token, Ok(Put::Refused(holder))) => match self.entry_by_token(*token) {
-                Some(entry) if entry.is_lock => entry.refused(holder.as_ref()),
-                _ => self.on_write_result(now, *token, Some(&Self::refused())),
+                Some(entry) if entry.is_lock => entry.on_lock_refused(holder.as_ref()),
+                _ => self.on_write_result(now, *token, Some(&Self::unexpected_refusal())),
             },
             PortEvent::PutDone(token, Err(error)) => self.on_write_result(now, *token, Some(error)),
             PortEvent::KeyDeleted(token, result) => {
@@ -191,7 +191,7 @@ impl StoreWriter {
         None
     }
 
-    fn refused() -> PortError {
+    fn unexpected_refusal() -> PortError {
         PortError {
             transient: true,
             message: "an unconditional write was refused".to_owned(),

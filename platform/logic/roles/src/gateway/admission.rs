@@ -3,6 +3,9 @@
 //! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed although
 //! the client then gets 409. Messages are sent in batches: while enough sends are in flight, the next batch accumulates. Where one
 //! backend holds both store and queue, record and message are one write ([`Admission::enable_atomic_writes`]).
+//!
+//! The *record* is the key `request/<id>` in the metadata store, and the *message* goes to the scheduler's `inbound`
+//! queue. A retry with the same idempotency key has the same id, so it finds the record of the first attempt.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -33,7 +36,7 @@ enum Stage {
     /// Not counted here: the store is asked whether it was accepted before.
     LookingUp,
     /// Counted in [`Admission::unsent`]: its record is being written.
-    New,
+    WritingRecord,
     /// Counted in [`Ledger::pending`]: its message is being sent.
     Sending,
 }
@@ -51,7 +54,8 @@ struct Admitting {
     refusal: Option<Response>,
     /// Its answer came before the store confirmed its record.
     answered: bool,
-    /// It was one of [`Ledger::inherited`].
+    /// Whether an earlier gateway process accepted it, so that it was counted in [`Ledger::inherited`] until this
+    /// retry.
     inherited: bool,
     failed_sends: u32,
 }
@@ -69,7 +73,7 @@ const fn key_conflict(id: RequestId, same_expression: bool) -> Response {
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     admitting: BTreeMap<RequestId, Admitting>,
-    /// The submissions in `admitting` that are in [`Stage::New`].
+    /// The submissions in `admitting` that are in [`Stage::WritingRecord`].
     unsent: Pending,
     /// Lookups in flight for submissions that cannot be admitted now.
     lookups: usize,
@@ -154,7 +158,7 @@ impl Admission {
         let Some(admitting) = self.admitting.get_mut(&id) else {
             return;
         };
-        admitting.stage = Stage::New;
+        admitting.stage = Stage::WritingRecord;
         self.unsent.insert(id, admitting.message.bytes());
         let record = RequestRecord {
             digest: admitting.digest.clone(),
@@ -190,7 +194,7 @@ impl Admission {
         out.push(GatewayCommand::Port(command));
 
         if self.atomic_writes && mutant::is(Mutant::AckBeforeDurable) {
-            self.finish(id, &Response::Accepted { id }, out);
+            self.respond_and_remove(id, &Response::Accepted { id }, out);
         }
     }
 
@@ -202,9 +206,13 @@ impl Admission {
     /// A request was answered. True if it is still being accepted and not counted as pending: a message may be received,
     /// and answered, before its acceptance is confirmed.
     pub(crate) fn mark_answered(&mut self, id: RequestId) -> bool {
-        let admitting = self.admitting.get_mut(&id);
-        let admitting = admitting.filter(|admitting| admitting.stage == Stage::New);
-        admitting.map(|admitting| admitting.answered = true).is_some()
+        match self.admitting.get_mut(&id) {
+            Some(admitting) if admitting.stage == Stage::WritingRecord => {
+                admitting.answered = true;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Handles the result of writing record and message.
@@ -224,7 +232,7 @@ impl Admission {
         {
             ledger.pending.insert(id, admitting.message.bytes());
         }
-        self.finish(id, &Response::Accepted { id }, out);
+        self.respond_and_remove(id, &Response::Accepted { id }, out);
     }
 
     /// Handles the result of writing the record.
@@ -240,7 +248,7 @@ impl Admission {
             Ok(Put::Refused(earlier)) => self.on_existing_record(id, earlier, ledger, out),
             Err(error) => {
                 let response = ledger.unavailable(&error);
-                self.finish(id, &response, out);
+                self.respond_and_remove(id, &response, out);
             }
         }
     }
@@ -277,7 +285,7 @@ impl Admission {
 
             if mutant::is(Mutant::AckBeforeDurable) {
                 for &id in &ids {
-                    self.finish(id, &Response::Accepted { id }, out);
+                    self.respond_and_remove(id, &Response::Accepted { id }, out);
                 }
             }
             self.sends_in_flight += 1;
@@ -303,7 +311,7 @@ impl Admission {
             Ok(()) => {
                 for id in ids {
                     ledger.gauge.accepted += 1;
-                    self.finish(id, &Response::Accepted { id }, out);
+                    self.respond_and_remove(id, &Response::Accepted { id }, out);
                 }
             }
             Err(error) => {
@@ -338,10 +346,10 @@ impl Admission {
         if ledger.pending.remove(id) && admitting.inherited {
             ledger.inherited += 1;
         }
-        self.finish(id, failure, out);
+        self.respond_and_remove(id, failure, out);
     }
 
-    fn finish(&mut self, id: RequestId, response: &Response, out: &mut Vec<GatewayCommand>) {
+    fn respond_and_remove(&mut self, id: RequestId, response: &Response, out: &mut Vec<GatewayCommand>) {
         if let Some(admitting) = self.admitting.remove(&id) {
             self.unsent.remove(id);
             respond_all(admitting.calls, response, out);
@@ -431,7 +439,7 @@ impl Admission {
                 .get_mut(&id)
                 .and_then(|admitting| admitting.refusal.take())
         {
-            return self.finish(id, &refusal, out);
+            return self.respond_and_remove(id, &refusal, out);
         }
 
         match result {
@@ -440,12 +448,12 @@ impl Admission {
                 let busy = Response::Busy {
                     retry_after: RETRY_AFTER,
                 };
-                self.finish(id, &busy, out);
+                self.respond_and_remove(id, &busy, out);
             }
             Ok(None) => self.write_record(id, ledger, out),
             Err(error) => {
                 let response = ledger.unavailable(&error);
-                self.finish(id, &response, out);
+                self.respond_and_remove(id, &response, out);
             }
         }
     }
@@ -461,7 +469,7 @@ impl Admission {
         let Some(admitting) = self.admitting.get_mut(&id) else {
             return;
         };
-        if admitting.stage == Stage::New {
+        if admitting.stage == Stage::WritingRecord {
             self.unsent.remove(id);
             admitting.stage = Stage::LookingUp;
             if std::mem::take(&mut admitting.answered) {
@@ -477,13 +485,14 @@ impl Admission {
                 message: "the record of the request changed meanwhile".into(),
             };
             let response = ledger.unavailable(&error);
-            return self.finish(id, &response, out);
+            return self.respond_and_remove(id, &response, out);
         };
         if record.digest != admitting.digest {
             let same_expression = record.text == Some(text_digest(&admitting.message.expression));
-            return self.finish(id, &key_conflict(id, same_expression), out);
+            return self.respond_and_remove(id, &key_conflict(id, same_expression), out);
         }
 
+        // This is a retry. It must run with the time, function versions and headers of the first attempt.
         admitting.message.accepted = record.accepted;
         admitting.message.functions = record.functions;
         if let (Some(http), Some(first)) = (&mut admitting.message.http, record.http) {
@@ -491,9 +500,9 @@ impl Admission {
             **http = first.with_body(body);
         }
         if let Some(answer) = ledger.recent.get(id).cloned() {
-            self.finish(id, &Response::Answered { answer }, out);
+            self.respond_and_remove(id, &Response::Answered { answer }, out);
         } else if ledger.pending.contains(id) {
-            self.finish(id, &Response::Accepted { id }, out);
+            self.respond_and_remove(id, &Response::Accepted { id }, out);
         } else {
             ledger.get(answer_key(id), PendingCall::LookUpAnswer(id), out);
         }
@@ -518,10 +527,11 @@ impl Admission {
         match result.map(|stored| collected.or(stored)) {
             // An answer to an earlier request with the same key is about to be removed.
             Ok(Some(answer)) if accepted <= answer.accepted => {
-                self.finish(id, &Response::Answered { answer }, out);
+                self.respond_and_remove(id, &Response::Answered { answer }, out);
             }
             Ok(_) => {
                 if ledger.started.is_some_and(|started| accepted < started) && ledger.inherited > 0 {
+                    // An earlier process accepted it. `enqueue` counts it as pending, and it must not count twice.
                     ledger.inherited -= 1;
                     admitting.inherited = true;
                 }
@@ -529,7 +539,7 @@ impl Admission {
             }
             Err(error) => {
                 let response = ledger.unavailable(&error);
-                self.finish(id, &response, out);
+                self.respond_and_remove(id, &response, out);
             }
         }
     }

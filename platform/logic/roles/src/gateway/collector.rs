@@ -26,7 +26,7 @@ const MAX_DELETE_ATTEMPTS: u32 = 5;
 
 /// An answer that is being stored.
 #[derive(Debug)]
-struct Held {
+struct HeldAnswer {
     answer: Arc<AnswerMessage>,
     receipt: Receipt,
     leased_until: Instant,
@@ -53,7 +53,7 @@ pub(crate) struct Collector {
     receive_failures: u32,
     /// Each received message gets a number, because several messages may answer the same request.
     last_number: u64,
-    held: BTreeMap<u64, Held>,
+    held: BTreeMap<u64, HeldAnswer>,
     /// Total size of the held answers.
     bytes: usize,
     /// When to repeat a failed write, and the number of its message.
@@ -89,6 +89,7 @@ impl Collector {
         }
     }
 
+    /// How many more answers may be received.
     fn room(&self) -> usize {
         if self.bytes < MAX_HELD_BYTES {
             MAX_HELD.saturating_sub(self.held.len())
@@ -97,7 +98,7 @@ impl Collector {
         }
     }
 
-    fn take(&mut self, number: u64) -> Option<Held> {
+    fn remove_held(&mut self, number: u64) -> Option<HeldAnswer> {
         let held = self.held.remove(&number)?;
         self.bytes -= held.bytes;
         Some(held)
@@ -116,7 +117,7 @@ impl Collector {
             Ok(deliveries) => {
                 self.receive_failures = 0;
                 for delivery in deliveries {
-                    self.hold(now, delivery, ledger, out);
+                    self.hold_and_store(now, delivery, ledger, out);
                 }
             }
             Err(_) => {
@@ -127,7 +128,13 @@ impl Collector {
         }
     }
 
-    fn hold(&mut self, now: Instant, delivery: Delivery, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
+    fn hold_and_store(
+        &mut self,
+        now: Instant,
+        delivery: Delivery,
+        ledger: &mut Ledger,
+        out: &mut Vec<GatewayCommand>,
+    ) {
         let Ok(answer) = serde_json::from_str::<AnswerMessage>(&delivery.body) else {
             // Not an answer. It is left to the dead-letter queue, where it arrives after five receives.
             ledger.gauge.unreadable += 1;
@@ -136,7 +143,7 @@ impl Collector {
 
         self.last_number += 1;
         let id = answer.id;
-        let held = Held {
+        let held = HeldAnswer {
             answer: Arc::new(answer),
             receipt: delivery.receipt,
             leased_until: now + ledger.timing.visibility,
@@ -183,7 +190,7 @@ impl Collector {
                 Some(Collected::Expired(earlier.id))
             }
             Ok(earlier) => {
-                let held = self.take(number)?;
+                let held = self.remove_held(number)?;
                 self.receipts_to_delete.push(held.receipt);
                 Some(match earlier {
                     None => Collected::Stored(held.answer),
@@ -196,7 +203,7 @@ impl Collector {
                     self.schedule_retry(now, number)?;
                 } else {
                     // Left in the queue: it comes again, and is dead-lettered after five receives.
-                    self.take(number);
+                    self.remove_held(number);
                 }
                 None
             }

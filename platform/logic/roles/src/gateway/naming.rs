@@ -8,7 +8,8 @@ use tally_model::{Instant, RequestId};
 
 use super::interface::Submission;
 
-/// Domain of ids. A key must always give the same id, so this text never changes.
+/// The BLAKE3 context of ids, which keeps them apart from other hashes. An idempotency key must always give the same
+/// id, so this text never changes.
 const ID_DOMAIN: &str = "tally 2026 request id of an idempotency key";
 /// Domain of the ids of HTTP requests.
 const HTTP_ID_DOMAIN: &str = "tally 2027 request id of an HTTP request";
@@ -91,7 +92,7 @@ pub(crate) fn text_digest(expression: &str) -> String {
     blake3::Hash::from_bytes(hash).to_hex()[..16].to_owned()
 }
 
-/// The work key of a request whose client chose none.
+/// The seed of a request's simulated service times, if its client chose none.
 pub(crate) const fn default_work_key(id: RequestId) -> u64 {
     (id.0 >> 64) as u64
 }

@@ -6,6 +6,10 @@
 //! Removals are scheduled in memory, so that they happen on time and nothing has to be searched. Answers of earlier
 //! processes, and those beyond the schedule's capacity, are found by a sweep, at most one retention later, or when they
 //! are read. If a process died between record and message, the record stays.
+//!
+//! *Retention* is how long an answer stays readable. A removal has four steps: read the answer, read the request's
+//! record, delete the record, delete the answer. A *sweep* is a scan of all stored answers. The *sample* is one page of
+//! their timestamps, which shows whether the clock was set back (see [`Ledger::retention_start`]).
 
 use std::collections::VecDeque;
 
@@ -36,6 +40,7 @@ pub(crate) struct Retention {
 struct RetentionFields {
     id: RequestId,
     accepted: Instant,
+    /// When the scheduler completed the answer.
     folded: Instant,
 }
 
@@ -136,7 +141,7 @@ impl Retention {
         let waiting = std::mem::take(&mut self.awaiting_sample);
         let Ok(page) = result else {
             for id in waiting {
-                self.failed(now, id, admission, ledger, out);
+                self.on_removal_failed(now, id, admission, ledger, out);
             }
             return;
         };
@@ -164,7 +169,7 @@ impl Retention {
                         self.await_sample(id, ledger, out);
                     }
                     Some(expired) => read_record(expired, ledger, out),
-                    None => self.end(now, id, admission, ledger, out),
+                    None => self.end_removal(now, id, admission, ledger, out),
                 }
             }
             (PendingCall::ReadExpiredRecord(expired), Ok(found)) => {
@@ -183,7 +188,7 @@ impl Retention {
                 PendingCall::ReadBeforeExpiry(id) | PendingCall::ReadExpiredRecord(Expired { id, .. }),
                 Err(_),
             ) => {
-                self.failed(now, id, admission, ledger, out);
+                self.on_removal_failed(now, id, admission, ledger, out);
             }
             (_, _) => {}
         }
@@ -202,18 +207,18 @@ impl Retention {
         match (purpose, result) {
             (PendingCall::DeleteRecord(expired), Ok(_)) => delete_answer(expired, ledger, out),
             (PendingCall::DeleteRecord(Expired { id, .. }) | PendingCall::DeleteAnswer(id), Err(_)) => {
-                self.failed(now, id, admission, ledger, out);
+                self.on_removal_failed(now, id, admission, ledger, out);
             }
             (PendingCall::DeleteAnswer(id), Ok(deleted)) => {
                 ledger.gauge.expired += u64::from(deleted);
-                self.end(now, id, admission, ledger, out);
+                self.end_removal(now, id, admission, ledger, out);
             }
             (_, _) => {}
         }
     }
 
     /// Handles a failed removal: it is retried one retention period later, which is soon enough.
-    fn failed(
+    fn on_removal_failed(
         &mut self,
         now: Instant,
         id: RequestId,
@@ -223,11 +228,11 @@ impl Retention {
     ) {
         ledger.gauge.port_errors += 1;
         self.schedule(now, id, ledger);
-        self.end(now, id, admission, ledger, out);
+        self.end_removal(now, id, admission, ledger, out);
     }
 
     /// Ends the removal of one answer, which makes room for the next.
-    fn end(
+    fn end_removal(
         &mut self,
         now: Instant,
         id: RequestId,

@@ -1,5 +1,5 @@
-//! Searches the store for answers to remove that are not remembered: those of earlier processes, and those beyond the
-//! number that is remembered.
+//! Scans the store for expired answers whose removal is not scheduled in memory: those of earlier gateway processes,
+//! and those that did not fit into the schedule.
 //!
 //! The store lists keys by prefix, so answers are read in the order of their ids: a prefix with too many answers for one
 //! page is divided into its sixteen longer ones, and only the current prefix is kept. There is a second sweep after the
@@ -102,7 +102,7 @@ impl Sweep {
     }
 }
 
-/// The next prefix in order that does not start with this one.
+/// The next hexadecimal prefix that does not start with `digits`: `3a` gives `3b`, `3f` gives `4`, and `ff` gives none.
 fn next_prefix(mut digits: String) -> Option<String> {
     while let Some(last) = digits.pop() {
         let next = char::from_digit(last.to_digit(16)? + 1, 16);

@@ -1,6 +1,9 @@
 //! A replica that an experiment can make lie, for a while.
 //!
 //! The replica inside is the normal one. While no lie is active, its messages pass unchanged.
+//!
+//! A *lie* is a kind of Byzantine behaviour, such as forging or delaying messages. For [`Lie::Twin`], a second state
+//! machine with the same identity, the *twin*, runs beside the replica and talks to some of its peers.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -111,8 +114,8 @@ impl ByzantineReplica {
         })
     }
 
-    fn begin(&mut self, now: Instant, spec: LieSpec, out: &mut Vec<Command>) {
-        self.end(now, out);
+    fn begin_lie(&mut self, now: Instant, spec: LieSpec, out: &mut Vec<Command>) {
+        self.end_lie(now, out);
         let twin = match (spec.lie, &self.record) {
             (Lie::Twin(_), Some(record)) => new_replica(&self.identity).ok().map(|mut twin| {
                 let packet = Packet::Configure(record.clone());
@@ -141,7 +144,7 @@ impl ByzantineReplica {
     }
 
     /// Ends the active lie, if any.
-    fn end(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn end_lie(&mut self, now: Instant, out: &mut Vec<Command>) {
         let Some(fault) = self.fault.as_mut().filter(|fault| !fault.is_over) else {
             return;
         };
@@ -219,7 +222,7 @@ impl ByzantineReplica {
     }
 
     /// Runs one of the machines, and passes its output through the liar.
-    fn step(
+    fn run_machine(
         &mut self,
         now: Instant,
         from_twin: bool,
@@ -246,7 +249,7 @@ impl Machine for ByzantineReplica {
 
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
         let event = match event {
-            Event::Lie(spec) => return self.begin(now, spec, out),
+            Event::Lie(spec) => return self.begin_lie(now, spec, out),
             Event::Replica(event) => event,
         };
 
@@ -266,12 +269,12 @@ impl Machine for ByzantineReplica {
 
         if to_twin {
             let event = event.clone();
-            self.step(now, true, out, |twin, output| {
+            self.run_machine(now, true, out, |twin, output| {
                 twin.handle(now, event, output);
             });
         }
         if to_replica {
-            self.step(now, false, out, |replica, output| {
+            self.run_machine(now, false, out, |replica, output| {
                 replica.handle(now, event, output);
             });
         }
@@ -284,10 +287,10 @@ impl Machine for ByzantineReplica {
             }
         }
         if self.fault.as_ref().is_some_and(|fault| fault.until <= now) {
-            self.end(now, out);
+            self.end_lie(now, out);
         }
         for from_twin in [false, true] {
-            self.step(now, from_twin, out, |machine, output| {
+            self.run_machine(now, from_twin, out, |machine, output| {
                 if is_due(machine, now) {
                     machine.wake(now, output);
                 }
@@ -304,8 +307,8 @@ impl Machine for ByzantineReplica {
         let fault = self.fault.as_ref().filter(|fault| !fault.is_over);
         let end = fault.map(|fault| due(fault.until, "a lie ends"));
         let twin = fault.and_then(|fault| fault.twin.as_ref()?.deadline());
-        let own = Deadline::earlier(self.replica.deadline(), twin);
-        Deadline::earlier(own, Deadline::earlier(late, end))
+        let machines_deadline = Deadline::earlier(self.replica.deadline(), twin);
+        Deadline::earlier(machines_deadline, Deadline::earlier(late, end))
     }
 }
 

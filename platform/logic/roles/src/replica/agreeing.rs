@@ -26,7 +26,7 @@ pub(super) struct AgreeingReplica {
     node: NodeId,
     inner: Box<dyn Replica>,
     /// The messages that wait for the service times of their jobs, in the order in which they are due.
-    held: VecDeque<Held>,
+    held: VecDeque<HeldMessage>,
     computed: Computed,
     /// The view that was observed last.
     view: Option<(Epoch, u32)>,
@@ -35,7 +35,7 @@ pub(super) struct AgreeingReplica {
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldMessage {
     until: Instant,
     from: NodeId,
     message: Message,
@@ -59,7 +59,7 @@ impl AgreeingReplica {
     }
 
     /// Begins a task that the worker has begun, ahead of the message that proposes it.
-    fn begin(&mut self, now: Instant, task: &TaskMessage, out: &mut Vec<ReplicaCommand>) {
+    fn begin_task(&mut self, now: Instant, task: &TaskMessage, out: &mut Vec<ReplicaCommand>) {
         let Some(service) = replica_service(&self.config, &task.job, task.work_key) else {
             return;
         };
@@ -74,6 +74,8 @@ impl AgreeingReplica {
         }
     }
 
+    /// Delivers a message to the protocol once the service times of its jobs have passed. A message with jobs is
+    /// dropped if a copy is already held back, or if the buffer is full.
     fn on_message(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
         let repeated = self.held.iter().any(|held| held.message == message);
         let until = match items_to_compute(&message) {
@@ -91,7 +93,7 @@ impl AgreeingReplica {
 
         if until > now {
             let index = self.held.partition_point(|held| held.until <= until);
-            self.held.insert(index, Held { until, from, message });
+            self.held.insert(index, HeldMessage { until, from, message });
         } else {
             self.deliver(now, from, message, out);
         }
@@ -99,10 +101,10 @@ impl AgreeingReplica {
 
     fn deliver(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
         self.inner.handle(now, from, message, &mut self.outgoing);
-        self.send(out);
+        self.flush_outgoing(out);
     }
 
-    fn send(&mut self, out: &mut Vec<ReplicaCommand>) {
+    fn flush_outgoing(&mut self, out: &mut Vec<ReplicaCommand>) {
         let sent = self.outgoing.drain(..);
         out.extend(sent.map(|Outgoing { to, message }| ReplicaCommand::Send {
             to,
@@ -156,7 +158,7 @@ impl Machine for AgreeingReplica {
             ReplicaEvent::SpinDone { .. } => return,
             ReplicaEvent::PeerLost { node } => {
                 self.inner.peer_lost(now, node, &mut self.outgoing);
-                self.send(out);
+                self.flush_outgoing(out);
                 self.observe_view(now, out);
                 return;
             }
@@ -171,10 +173,10 @@ impl Machine for AgreeingReplica {
                             .with_note(error.to_string()),
                     ));
                 }
-                self.send(out);
+                self.flush_outgoing(out);
             }
             Packet::Assign(task) if self.node.set().map(NodeId::Worker) == Some(from) => {
-                self.begin(now, &task, out);
+                self.begin_task(now, &task, out);
             }
             Packet::Set(message) => self.on_message(now, from, message, out),
             Packet::Configure(_)
@@ -190,12 +192,12 @@ impl Machine for AgreeingReplica {
 
     fn wake(&mut self, now: Instant, out: &mut Vec<ReplicaCommand>) {
         while self.held.front().is_some_and(|held| held.until <= now) {
-            if let Some(Held { from, message, .. }) = self.held.pop_front() {
+            if let Some(HeldMessage { from, message, .. }) = self.held.pop_front() {
                 self.deliver(now, from, message, out);
             }
         }
         self.inner.wake(now, &mut self.outgoing);
-        self.send(out);
+        self.flush_outgoing(out);
         self.observe_view(now, out);
     }
 

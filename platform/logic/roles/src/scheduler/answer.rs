@@ -39,8 +39,8 @@ impl Answer {
         self.short.as_ref().unwrap_or(&self.full)
     }
 
-    /// The queue refused it permanently. True if there is a shorter form, to be sent at once; false if its size cannot be the
-    /// reason, so that it has to be tried later.
+    /// Handles a permanent refusal by the queue: drops the logs first, and then shortens the answer. Returns true if
+    /// there is now a smaller form to send at once, and false if the send should be retried later.
     pub(super) fn refused(&mut self) -> bool {
         if std::mem::take(&mut self.has_logs)
             && let Some(full) = without_logs(&self.full)

@@ -1,4 +1,7 @@
 //! Assigns tasks to workers, verifies their answers, and sends tasks elsewhere if needed.
+//!
+//! Tasks go to a *set*: a worker with replicas, whose signatures on a result form its *certificate*. A *layer* is the
+//! pool of sets for one kind of task. Branches on `mutant::is` are planted bugs, which test the simulation's checks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -128,7 +131,7 @@ impl Scheduler {
         let Some(assignment) = self.tasks.complete(task) else {
             return;
         };
-        self.count(now, &done, &assignment);
+        self.count_answered_task(now, &done, &assignment);
         assignment
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
@@ -150,23 +153,23 @@ impl Scheduler {
         self.requests.fold(task, certified, done.output);
 
         // In the report's mode, dependent tasks wait for the next poll, but a finished request is answered at once.
-        if !self.report_mode() || self.requests.is_complete(task.request) {
-            self.progress(now, task.request, out);
+        if !self.uses_report_dispatch() || self.requests.is_complete(task.request) {
+            self.advance_request(now, task.request, out);
         }
         self.on_capacity_freed(now, set, out);
     }
 
-    /// Reports the worker: a correct one verifies what it passes on (fault type I, Byzantine).
-    fn blame(&mut self, now: Instant, set: SetId, what: &str, out: &mut Vec<Command>) {
+    /// Reports the worker of a set as Byzantine. A correct worker verifies each result before it passes it on.
+    fn blame(&mut self, now: Instant, set: SetId, reason: &str, out: &mut Vec<Command>) {
         if let Some(incarnation) = self.sets.blame(now, set) {
             let event = FaultEvent {
                 kind: FaultType::Worker,
                 node: NodeId::Worker(set),
                 incarnation,
-                source: format!("scheduler: {what}"),
+                source: format!("scheduler: {reason}"),
                 noticed: now,
             };
-            self.raise(&event, now, out);
+            self.raise_fault(&event, now, out);
         }
     }
 
@@ -176,9 +179,10 @@ impl Scheduler {
         self.report_drained(set, out);
     }
 
+    /// Tells the fleet, once, that a draining set has no tasks left and can be deleted.
     pub(super) fn report_drained(&mut self, set: SetId, out: &mut Vec<Command>) {
         if self.tasks.in_flight_at(set) == 0 && self.sets.take_drained(set) {
-            let token = self.token();
+            let token = self.new_token();
             out.push(Command::Port(PortCommand::Put {
                 token,
                 key: format!("drained/{set}"),
@@ -232,6 +236,7 @@ impl Scheduler {
         }
     }
 
+    /// Takes back the tasks that have timed out, dispatches them again, and avoids their sets for a while.
     pub(super) fn expire_assignments(&mut self, now: Instant, out: &mut Vec<Command>) {
         let expired = self.tasks.expired(now);
         let sets: BTreeSet<SetId> = expired.iter().map(|(_, set)| *set).collect();

@@ -1,4 +1,7 @@
-//! Receives messages: requests become tasks on their layers, and tasks wait for room at a set.
+//! Receives the scheduler's queue messages, and turns requests into tasks that wait for a worker set.
+//!
+//! Each task belongs to a *layer*, the pool of sets for its kind. Ready tasks normally wait in memory. With `dispatch =
+//! report` ("the report's mode") they first pass through their layer's queue, which is polled periodically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,7 +72,7 @@ impl Scheduler {
     }
 
     pub(super) fn receive(&mut self, queue: QueueName, limit: usize, out: &mut Vec<Command>) {
-        let is_short_poll = self.report_mode() && matches!(queue, QueueName::Layer(_));
+        let is_short_poll = self.uses_report_dispatch() && matches!(queue, QueueName::Layer(_));
         let outstanding = &mut self.receiving[queue.index()];
         if !*outstanding {
             *outstanding = true;
@@ -131,7 +134,7 @@ impl Scheduler {
             dead: Receipts::default(),
         };
         match self.requests.admit(message, held) {
-            Admitted::New(id) => self.progress(now, id, out),
+            Admitted::New(id) => self.advance_request(now, id, out),
             Admitted::Duplicate => {}
             Admitted::Finished => {
                 out.push(delete(QueueName::Inbound, delivery.receipt));
@@ -140,7 +143,7 @@ impl Scheduler {
     }
 
     /// Enqueues the tasks of a request that became ready, or answers the request.
-    pub(super) fn progress(&mut self, now: Instant, id: RequestId, out: &mut Vec<Command>) {
+    pub(super) fn advance_request(&mut self, now: Instant, id: RequestId, out: &mut Vec<Command>) {
         match self.requests.progress(now, id) {
             Progress::Ready(tasks) if self.config.queues_tasks() => self.enqueue(tasks, out),
             Progress::Ready(tasks) => self.dispatch_from_memory(now, tasks, out),
@@ -151,7 +154,7 @@ impl Scheduler {
                 }
                 self.send(PendingSend::Answer(id, answer), out);
             }
-            Progress::Nothing => {}
+            Progress::Waiting => {}
         }
     }
 
@@ -161,7 +164,7 @@ impl Scheduler {
         for id in self.requests.calling(version) {
             self.requests
                 .end(id, Outcome::Error(Failure::DeadLettered), &detail);
-            self.progress(now, id, out);
+            self.advance_request(now, id, out);
         }
     }
 

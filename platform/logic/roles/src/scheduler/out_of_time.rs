@@ -38,12 +38,12 @@ impl Scheduler {
 
         self.silence.responded(set);
         self.sets.responded(set);
-        self.count(now, done, &assignment);
+        self.count_answered_task(now, done, &assignment);
         assignment
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
         self.requests.end_out_of_time(done);
-        self.progress(now, task.request, out);
+        self.advance_request(now, task.request, out);
         self.on_capacity_freed(now, set, out);
     }
 }

@@ -1,4 +1,5 @@
-//! Reads the fault bus and requests repairs (report, section 1.4.1, steps e to h).
+//! Turns events from the fault queue into repair requests (report, section 1.4.1, steps e to h), and handles the
+//! messages of the dead-letter queue.
 //!
 //! The fleet does the repair; the scheduler writes `repair/<node>` and goes on. In the report's mode it stops dispatching
 //! for a fixed time instead, which is kept for comparison.
@@ -68,7 +69,7 @@ impl Scheduler {
                 .with_note(format!("type {}", event.kind.numeral())),
         ));
 
-        if self.report_mode() && !self.recovery.is_paused(now) {
+        if self.uses_report_dispatch() && !self.recovery.is_paused(now) {
             self.recovery.paused_until = Some(now + self.config.timing.report_sleep);
             out.push(Command::Observe(
                 Observation::new(now, Step::DispatchPaused).with_node(event.node),
@@ -80,7 +81,7 @@ impl Scheduler {
             kind: event.kind,
             noticed: event.noticed,
         };
-        let token = self.token();
+        let token = self.new_token();
         self.recovery.storing.insert(token, delivery.receipt);
         out.push(Command::Observe(
             Observation::new(now, Step::ReplacementRequested)
@@ -132,7 +133,7 @@ impl Scheduler {
         self.send(PendingSend::Redriven(queue, delivery.body, delivery.receipt), out);
     }
 
-    pub(super) fn raise(&mut self, event: &FaultEvent, now: Instant, out: &mut Vec<Command>) {
+    pub(super) fn raise_fault(&mut self, event: &FaultEvent, now: Instant, out: &mut Vec<Command>) {
         let body = serde_json::to_string(event).unwrap_or_default();
         out.push(Command::Observe(
             Observation::new(now, Step::FaultRaised)

@@ -1,4 +1,5 @@
-//! Pending requests: each with its DAG, its finished tasks and its inbound receipt.
+//! The requests that the scheduler is working on. Each has a DAG of tasks, the results so far, and the receipts with
+//! which its queue messages are deleted once the answer is durable.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ const FINISHED_MAX: usize = 65_536;
 struct Request {
     message: RequestMessage,
     held: Held,
+    /// Tracks which tasks can run next; none if the expression does not parse.
     frontier: Option<Frontier>,
     /// The expression, if it is not split.
     whole_expression: Option<String>,
@@ -68,7 +70,7 @@ pub(super) enum Progress {
     /// It is finished. Returned once.
     Answered(AnswerMessage),
     /// It waits.
-    Nothing,
+    Waiting,
 }
 
 /// The table of requests.
@@ -163,12 +165,13 @@ impl Requests {
             .is_some_and(|request| !request.answered && request.open_tasks.contains(&task.index))
     }
 
+    /// Returns the answer of a request if it is decided, or else the tasks that have become ready since the last call.
     pub(super) fn progress(&mut self, now: Instant, id: RequestId) -> Progress {
         let Some(request) = self.table.get_mut(&id) else {
-            return Progress::Nothing;
+            return Progress::Waiting;
         };
         if request.answered {
-            return Progress::Nothing;
+            return Progress::Waiting;
         }
         if let Some((outcome, detail)) = request.outcome() {
             request.answered = true;
@@ -177,7 +180,7 @@ impl Requests {
         }
 
         let Some(frontier) = &mut request.frontier else {
-            return Progress::Nothing;
+            return Progress::Waiting;
         };
         let mut tasks = Vec::new();
         for ready in frontier.ready() {
@@ -204,7 +207,7 @@ impl Requests {
         }
 
         if tasks.is_empty() {
-            Progress::Nothing
+            Progress::Waiting
         } else {
             Progress::Ready(tasks)
         }
@@ -372,6 +375,7 @@ impl Request {
             .map_or(0, |frontier| frontier.dag().tasks.len())
     }
 
+    /// The outcome, once it is decided, with the explanation of a failure.
     fn outcome(&self) -> Option<(Outcome, Option<String>)> {
         if let Some((outcome, detail)) = &self.forced_outcome {
             return Some((outcome.clone(), Some(detail.clone())));

@@ -1,6 +1,11 @@
-//! How much work a set is given: what it can run, and a little more so that it never waits for the scheduler.
+//! Limits how many tasks a worker set is given: as many as it can run, and a few more so that it never waits for the
+//! scheduler.
 //!
 //! Everything else stays with the scheduler, from where a new set can take it at once.
+//!
+//! A worker has a fixed number of *slots*, each of which holds one task for its simulated service time. Calls of
+//! deployed functions use real CPU time, and are limited by their measured duration. A *lane* is one operator or one
+//! function.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -79,6 +84,7 @@ impl SetLoad {
             Cost::Negligible => true,
             // Functions differ so much in duration that a task which waited at a full set could wait for minutes.
             Cost::Slot if !config.functions.is_empty() => self.slot_tasks < config.slots as usize,
+            // One task more than there are slots, so that a freed slot is refilled at once.
             Cost::Slot => self.slot_tasks <= config.slots as usize,
             Cost::Call(expected) => self.has_room_for_call(lane, expected),
         }
@@ -113,7 +119,9 @@ impl SetLoad {
             Cost::Slot => self.slot_tasks -= 1,
             Cost::Call(expected) => {
                 let mut calls = self.calls.iter();
-                if let Some(position) = calls.position(|call| call.0 == *lane && call.1 == expected) {
+                if let Some(position) =
+                    calls.position(|(function, duration)| function == lane && *duration == expected)
+                {
                     self.calls.swap_remove(position);
                 }
             }

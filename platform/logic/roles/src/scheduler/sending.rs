@@ -20,13 +20,13 @@ pub(super) enum PendingSend {
 }
 
 impl Scheduler {
-    pub(super) fn token(&mut self) -> u64 {
+    pub(super) fn new_token(&mut self) -> u64 {
         self.next_token += 1;
         self.next_token
     }
 
     pub(super) fn send(&mut self, sending: PendingSend, out: &mut Vec<Command>) {
-        let token = self.token();
+        let token = self.new_token();
         let (queue, bodies) = match &sending {
             PendingSend::Tasks(layer, bodies) => (QueueName::Layer(*layer), bodies.clone()),
             PendingSend::Answer(_, answer) => (QueueName::Outbound, vec![answer.body().to_owned()]),

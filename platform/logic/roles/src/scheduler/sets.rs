@@ -1,4 +1,8 @@
-//! The sets: their records, load, and the keys that verify their certificates.
+//! The scheduler's view of the worker sets (each a worker with its replicas): which can take tasks, which is least
+//! loaded, and the keys that verify their results.
+//!
+//! A set that let a task time out is *avoided* for a while, unless all others are too. A set whose worker is *blamed*
+//! for an invalid answer is *quarantined*, and gets no tasks at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -149,11 +153,11 @@ impl Sets {
     pub(super) fn blame(&mut self, now: Instant, id: SetId) -> Option<u32> {
         let set = self.table.get_mut(&id)?;
         let incarnation = set.record.worker.as_ref()?.incarnation;
-        let due = !set.is_quarantined(now);
-        due.then(|| {
-            set.blamed = Some((incarnation, now));
-            incarnation
-        })
+        if set.is_quarantined(now) {
+            return None;
+        }
+        set.blamed = Some((incarnation, now));
+        Some(incarnation)
     }
 
     /// True the first time a set answers.
@@ -350,7 +354,7 @@ impl Scheduler {
             return;
         }
         if let Ok(value) = serde_json::to_string(&led) {
-            let token = self.token();
+            let token = self.new_token();
             out.push(Command::Port(PortCommand::Put {
                 token,
                 key: leader_key(set),

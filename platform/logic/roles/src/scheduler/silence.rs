@@ -81,7 +81,7 @@ impl Scheduler {
             .collect();
 
         for event in &events {
-            self.raise(event, now, out);
+            self.raise_fault(event, now, out);
         }
     }
 }

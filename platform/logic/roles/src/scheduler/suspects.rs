@@ -137,7 +137,7 @@ impl Scheduler {
     }
 
     fn record_test_run(&mut self, suspect: Suspect, when: Precondition, out: &mut Vec<Command>) {
-        let token = self.token();
+        let token = self.new_token();
         out.push(Command::Port(PortCommand::Put {
             token,
             key: key_of_test_run(suspect.message.id),
@@ -172,7 +172,7 @@ impl Scheduler {
                 dry_run(self.config.dispatch, now, &suspect.message);
                 self.delete_test_run_record(suspect.message.id, out);
                 if let Some(id) = self.admit_dead_letter(suspect.message, suspect.receipts, out) {
-                    self.progress(now, id, out);
+                    self.advance_request(now, id, out);
                 }
             }
             Ok(Put::Refused(Some(earlier))) => {
@@ -212,13 +212,13 @@ impl Scheduler {
             out.push(Command::Observe(
                 Observation::new(now, Step::DeadLettered).with_request(id),
             ));
-            self.progress(now, id, out);
+            self.advance_request(now, id, out);
         }
     }
 
     /// Deletes the record of a request's test runs.
     pub(super) fn delete_test_run_record(&mut self, id: RequestId, out: &mut Vec<Command>) {
-        let token = self.token();
+        let token = self.new_token();
         out.push(Command::Port(PortCommand::DeleteKey {
             token,
             key: key_of_test_run(id),
@@ -239,7 +239,7 @@ fn dry_run(dispatch: Dispatch, now: Instant, message: &RequestMessage) -> Option
         let tasks = match requests.progress(now, message.id) {
             Progress::Ready(tasks) => tasks,
             Progress::Answered(answer) => return Some(Answer::of(&answer)),
-            Progress::Nothing => return None,
+            Progress::Waiting => return None,
         };
         for task in tasks {
             let certified = CertifiedTask {

@@ -107,6 +107,8 @@ impl Scheduler {
         }));
     }
 
+    /// Verifies one replica's signed result and adds it to its round. Accepts the outcome once a quorum matches, and
+    /// reports the replicas that signed a different one.
     pub(super) fn on_vote(&mut self, now: Instant, from: NodeId, mut done: TaskDone, out: &mut Vec<Command>) {
         let Some(set) = from.set() else { return };
         let Some(votes) = self.votes.get_mut(&set) else {
@@ -160,7 +162,7 @@ impl Scheduler {
         if let Some(certificate) = certificate
             && !self.tasks.has_different_job(&done.job)
         {
-            self.note_absent(now, &certificate, out);
+            self.report_absent_replicas(now, &certificate, out);
             done.certificate = Some(certificate.encode());
             self.accept(now, set, done, out);
         }
@@ -197,7 +199,7 @@ impl Scheduler {
     }
 
     /// Reports the replicas that have sent no result for a quorum timeout, while the others did.
-    fn note_absent(&mut self, now: Instant, certificate: &Certificate, out: &mut Vec<Command>) {
+    fn report_absent_replicas(&mut self, now: Instant, certificate: &Certificate, out: &mut Vec<Command>) {
         let set = certificate.set;
         let timeout =
             self.config.timing_of(set.layer).quorum_timeout + longest_service(&self.config, set.layer);
@@ -249,6 +251,6 @@ impl Scheduler {
             .to_string(),
             noticed: now,
         };
-        self.raise(&event, now, out);
+        self.raise_fault(&event, now, out);
     }
 }
