@@ -1,4 +1,7 @@
-//! The arms of a comparison on the platform: `--against hpa,protocol=none`.
+//! Parses the arms of a comparison on the platform, as in `--against hpa,protocol=none`.
+//!
+//! An arm is one of the configurations being compared: a label, and overrides of the experiment's settings. A baseline
+//! is a predefined arm that stands for ordinary Kubernetes, with plain pods: workers that no replicas check.
 
 use tally_config::Experiment;
 use tally_model::{Protocol, Scaler};
@@ -13,15 +16,22 @@ struct Baseline {
     /// Values of the experiment that it changes, as for `--set`. Baselines are plain pods.
     changes: &'static [(&'static str, &'static str)],
     /// For arms that need a cluster: which objects they use, and what to use instead elsewhere.
-    cluster: Option<(&'static str, &'static str)>,
+    cluster: Option<ClusterRequirement>,
     /// The reason why other arms have no replicas unless they ask for them; none if they may have them.
     unreplicated_reason: Option<&'static str>,
 }
 
-const HPA: (&str, &str) = (
-    "a live HorizontalPodAutoscaler",
-    "or compare with `hpa`, its model",
-);
+/// The parts of the error message for a baseline that is run without the cluster that it needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct ClusterRequirement {
+    description: &'static str,
+    alternative: &'static str,
+}
+
+const HPA: ClusterRequirement = ClusterRequirement {
+    description: "a live HorizontalPodAutoscaler",
+    alternative: "or compare with `hpa`, its model",
+};
 const HPA_IS_PLAIN: &str = "the pods of a live HorizontalPodAutoscaler have no replicas";
 const PLAIN_PODS: (&str, &str) = ("platform.protocol", "none");
 /// Plain pods that a live autoscaler scales. The platform's own policy is only recorded.
@@ -43,10 +53,10 @@ const BASELINES: [Baseline; 4] = [
     Baseline {
         name: "kubelet",
         changes: DEPLOYMENT_CHANGES,
-        cluster: Some((
-            "recovery by the kubelet's restarts",
-            "nothing stands in for it here",
-        )),
+        cluster: Some(ClusterRequirement {
+            description: "recovery by the kubelet's restarts",
+            alternative: "nothing stands in for it here",
+        }),
         unreplicated_reason: None,
     },
     Baseline {
@@ -105,14 +115,14 @@ fn without_replicas(mut arm: Arm) -> Arm {
 }
 
 /// Gives the `kubelet` arm as many pods as the fixed policy of the experiment.
-fn match_fixed_size(mut arm: Arm, own: Scaler) -> Arm {
+fn match_fixed_size(mut arm: Arm, scaler: Scaler) -> Arm {
     let is_kubelet = arm.label.split('+').any(|part| part.trim() == "kubelet");
-    if is_kubelet && matches!(own, Scaler::Fixed(_)) {
-        let scaler = arm
-            .changes
-            .iter_mut()
-            .filter(|(key, _)| key == DEPLOYMENT_CHANGES[1].0);
-        scaler.for_each(|(_, value)| *value = own.to_string());
+    if is_kubelet && matches!(scaler, Scaler::Fixed(_)) {
+        for (key, value) in &mut arm.changes {
+            if key == "platform.scaler" {
+                *value = scaler.to_string();
+            }
+        }
     }
     arm
 }
@@ -139,9 +149,12 @@ impl Baseline {
     /// Rejects an arm that cannot run on `target`.
     fn check_target(&self, target: &str) -> Result<(), ArmError> {
         match self.cluster {
-            Some((what, alternative)) if !matches!(target, "kind" | "kube") => Err(ArmError::new(
+            Some(ClusterRequirement {
+                description,
+                alternative,
+            }) if !matches!(target, "kind" | "kube") => Err(ArmError::new(
                 format!(
-                    "arm `{}` is {what} and needs a cluster; the target is `{target}`",
+                    "arm `{}` is {description} and needs a cluster; the target is `{target}`",
                     self.name
                 ),
                 format!("run it with `--target kind`, {alternative}"),
@@ -152,8 +165,8 @@ impl Baseline {
 }
 
 /// Adds the file's own settings, named after their scaler, unless they are among the arms.
-pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, own: &Experiment) -> Vec<Arm> {
-    let scaler = serde_json::to_value(own.platform().scaler).unwrap_or_default();
+pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, experiment: &Experiment) -> Vec<Arm> {
+    let scaler = serde_json::to_value(experiment.platform().scaler).unwrap_or_default();
     let own = Arm::own(tally_platform_reports::scaler_name(&scaler));
     if arms.iter().all(|arm| arm.label != own.label) {
         arms.push(own);
@@ -164,10 +177,10 @@ pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, own: &Experiment) -> Vec<A
 /// Makes arms comparable. `kubelet` keeps as many pods as the fixed policy beside it. Baselines are plain pods without
 /// replicas, so beside them other arms have replicas only if they ask for them; otherwise the comparison would measure the
 /// cost of replication.
-pub(crate) fn make_comparable(arms: Vec<Arm>, own: &Experiment, output: &Output) -> Vec<Arm> {
-    let resize = |arm| match_fixed_size(arm, own.platform().scaler);
+pub(crate) fn make_comparable(arms: Vec<Arm>, experiment: &Experiment, output: &Output) -> Vec<Arm> {
+    let resize = |arm| match_fixed_size(arm, experiment.platform().scaler);
     let arms: Vec<Arm> = arms.into_iter().map(resize).collect();
-    if own.platform().protocol == Protocol::None {
+    if experiment.platform().protocol == Protocol::None {
         return arms;
     }
     let Some(reason) = arms.iter().find_map(unreplicated_reason) else {

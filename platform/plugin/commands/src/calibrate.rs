@@ -1,4 +1,7 @@
 //! `tally sim --calibrate`: fits the simulation's costs to this machine, and measures the error that remains.
+//!
+//! The costs are the durations that the simulation assumes, such as that of a commit. Experiments run on real processes
+//! with several seeds. Half of the runs train the fit, and the other half are held out to test it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,8 +21,8 @@ use crate::launcher::Platform;
 use crate::simulate::{Calibration, Measured, fit, predict};
 use crate::unsupported;
 
-const EXPERIMENTS: [&str; 3] = ["burst", "dependent", "chaos-leader"];
-const SEEDS: u64 = 3;
+const DEFAULT_EXPERIMENTS: [&str; 3] = ["burst", "dependent", "chaos-leader"];
+const DEFAULT_SEEDS: u64 = 3;
 const MAX_SEEDS: u64 = 100;
 /// The relative error up to which a calibration passes.
 const TOLERANCE: f64 = 0.25;
@@ -37,9 +40,9 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
     let mut training = Vec::new();
     let mut held_out = Vec::new();
     for trials in &experiments {
-        let [first, second] = measure(trials, &settings, interrupt, output)?;
-        training.extend(first);
-        held_out.extend(second);
+        let [training_runs, held_out_runs] = measure(trials, &settings, interrupt, output)?;
+        training.extend(training_runs);
+        held_out.extend(held_out_runs);
     }
 
     let failed = |problem: String| {
@@ -88,13 +91,13 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         .predictions
         .iter()
         .all(|prediction| (prediction.ratio() - 1.0).abs() <= TOLERANCE);
-    let (exit, which) = if is_close {
+    let (exit, quantifier) = if is_close {
         (Exit::Pass, "all")
     } else {
         (Exit::Fail, "not all")
     };
     output.line(&format!(
-        "{}  {which} latencies are within {:.0} % on seeds that were not fitted",
+        "{}  {quantifier} latencies are within {:.0} % on seeds that were not fitted",
         exit.word(),
         TOLERANCE * 100.0
     ));
@@ -113,7 +116,7 @@ fn read_experiments(
     set: &[(String, String)],
     output: &Output,
 ) -> Result<Vec<Vec<(String, Experiment)>>, Exit> {
-    let seeds = args.seeds.unwrap_or(SEEDS);
+    let seeds = args.seeds.unwrap_or(DEFAULT_SEEDS);
     if seeds > MAX_SEEDS {
         output.error(
             &format!("--calibrate takes at most {MAX_SEEDS} seeds"),
@@ -121,7 +124,7 @@ fn read_experiments(
         );
         return Err(Exit::BadInput);
     }
-    let defaults = EXPERIMENTS.map(PathBuf::from);
+    let defaults = DEFAULT_EXPERIMENTS.map(PathBuf::from);
     let files = if args.files.is_empty() {
         &defaults[..]
     } else {

@@ -1,4 +1,7 @@
 //! `tally evaluate`: the platform beside its Kubernetes baselines, as one report.
+//!
+//! The report has a section for each topic, such as bursts or recovery. A topic compares several configurations, its
+//! arms. The venue is where they run: in the simulation, as local processes, or on a cluster.
 
 use crate::evaluation::{
     Remaining, Schedule, TOPICS, Topic, check_output_dir, format_estimate, venue, write,
@@ -23,11 +26,11 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         let is_named = args.only.iter().any(|name| name == topic.name);
         is_named || (args.only.is_empty() && !(skips_extras && topic.is_extra))
     };
-    let (topics, impossible): (Vec<&Topic>, Vec<&Topic>) = TOPICS
+    let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
         .partition(|topic| topic.arms(venue(target)).is_some());
-    if let Some(topic) = impossible.first()
+    if let Some(topic) = unavailable.first()
         && !args.only.is_empty()
     {
         output.error(
@@ -55,7 +58,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         output.line(&format!("Further topics run with --only {}.", extras.join(",")));
     }
     if args.dry_run {
-        let topic = |left: &Remaining| json!({ "name": left.topic, "arms": left.arms, "trials": left.trials, "done": left.done, "seconds": left.time.as_secs() });
+        let topic = |progress: &Remaining| json!({ "name": progress.topic, "arms": progress.arms, "trials": progress.trials, "done": progress.done, "seconds": progress.time.as_secs() });
         output
             .document(&json!({ "dry_run": true, "topics": remaining.iter().map(topic).collect::<Value>() }));
         return Exit::Pass;
@@ -74,17 +77,18 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
 
     let unfinished = remaining
         .iter()
-        .filter(|left| left.done < left.trials && left.venue == Venue::Cluster);
+        .filter(|progress| progress.done < progress.trials && progress.venue == Venue::Cluster);
     let arms: Vec<Arm> = unfinished
-        .flat_map(|left| &left.arms)
+        .flat_map(|progress| &progress.arms)
         .map(|label| Arm::of_label(label))
         .collect();
-    let needs_cluster = !arms.is_empty();
-    let installed =
-        needs_cluster.then(|| install_for_runs(bundle, &args.target, &args.cluster, &arms, output));
-    let cluster = match installed.transpose() {
-        Ok(cluster) => cluster,
-        Err(exit) => return exit,
+    let cluster = if arms.is_empty() {
+        None
+    } else {
+        match install_for_runs(bundle, &args.target, &args.cluster, &arms, output) {
+            Ok(cluster) => Some(cluster),
+            Err(exit) => return exit,
+        }
     };
     let platform = Platform {
         cluster: cluster.clone().map(|cluster| (cluster, Arm::Own)),
@@ -113,20 +117,20 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
 
 /// Prints what will run and how long it will take.
 fn print_plan(remaining: &[Remaining], schedule: &Schedule, output: &Output) {
-    for left in remaining {
-        let arms = left.arms.join(", ");
+    for progress in remaining {
+        let arms = progress.arms.join(", ");
         output.line(&format!(
             "{}: {} of {} trials to run ({arms})",
-            left.topic,
-            left.trials - left.done,
-            left.trials
+            progress.topic,
+            progress.trials - progress.done,
+            progress.trials
         ));
     }
     let root = schedule.root().display();
-    output.line(&if remaining.iter().all(|left| left.done == left.trials) {
+    output.line(&if remaining.iter().all(|progress| progress.done == progress.trials) {
         format!("All trials are in {root} already; remove it to measure again.")
     } else {
-        let time = format_estimate(remaining.iter().map(|left| left.time).sum());
+        let time = format_estimate(remaining.iter().map(|progress| progress.time).sum());
         format!("This takes {time}. Trials are saved in {root}, so the same command resumes after an interruption.")
     });
 }

@@ -2,6 +2,10 @@
 //!
 //! Each topic is an ordinary comparison. All of them are recorded below one directory, where a later call finds the trials that
 //! are done.
+//!
+//! A topic's arms are the configurations that it compares, and its venue is where they run: in the simulation, as local
+//! processes, or on a cluster. The recovery topic makes a worker return wrong results (lie). The baseline has no
+//! replicas to mask that, so its wrong answers are expected and do not decide the exit code.
 
 mod functions;
 mod merge;
@@ -126,26 +130,27 @@ impl Schedule {
         let mut exit = Exit::Pass;
         let mut sections = Vec::new();
         for (index, (topic, plan)) in self.plans.iter().enumerate() {
-            let past: Duration = estimates[..index].iter().sum();
-            let future: Duration = estimates[index..].iter().sum();
+            let estimated_so_far: Duration = estimates[..index].iter().sum();
+            let estimated_remaining: Duration = estimates[index..].iter().sum();
             // The topics so far show how far off the estimate is on this machine.
-            let correction = if past.is_zero() {
+            let correction = if estimated_so_far.is_zero() {
                 1.0
             } else {
-                started.elapsed().div_duration_f64(past)
+                started.elapsed().div_duration_f64(estimated_so_far)
             };
             if !estimates[index].is_zero() {
                 output.note(&format!(
                     "{}: {} left in all",
                     topic.title,
-                    format_estimate(future.mul_f64(correction))
+                    format_estimate(estimated_remaining.mul_f64(correction))
                 ));
             }
 
             let result = resume_all(plan, &settings, interrupt, output);
             let worst = exit.worse(result.exit);
             let is_complete = finished_trials(plan, &self.root) == plan.slots().len();
-            let Some(directory) = result.directory.filter(|_| is_complete && !interrupt.is_set()) else {
+            let is_usable = is_complete && !interrupt.is_set();
+            let (true, Some(directory)) = (is_usable, result.directory) else {
                 // Only the finished comparison tells the baseline's expected wrong answers from a violation.
                 let unfinished = if topic.is_recovery() && result.exit == Exit::Unsafe {
                     exit.worse(interrupt.exit().unwrap_or(Exit::Inconclusive))
@@ -159,13 +164,7 @@ impl Schedule {
                 Ok(section) => {
                     exit = if result.exit == Exit::Unsafe && topic.is_recovery() {
                         // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
-                        let exits = Exit::ALL.into_iter().filter(|exit| {
-                            section
-                                .recoveries
-                                .iter()
-                                .any(|arm| arm.exit_codes().contains(&exit.code()))
-                        });
-                        exits.fold(exit, Exit::worse)
+                        worst_recovery_exit(exit, &section)
                     } else {
                         worst
                     };
@@ -194,6 +193,7 @@ impl Schedule {
             comparison.numbers.push(metric);
         }
 
+        // Each arm is compared with the first, which is the baseline.
         let recovering = if topic.is_recovery() {
             arms.get(1..).unwrap_or_default()
         } else {
@@ -225,6 +225,17 @@ impl Schedule {
             },
         })
     }
+}
+
+/// The worst of `so_far` and the exit codes of the section's recoveries.
+fn worst_recovery_exit(so_far: Exit, section: &EvaluationSection) -> Exit {
+    let occurred = Exit::ALL.into_iter().filter(|exit| {
+        section
+            .recoveries
+            .iter()
+            .any(|arm| arm.exit_codes().contains(&exit.code()))
+    });
+    occurred.fold(so_far, Exit::worse)
 }
 
 /// The expectations that use the metric `wrong`, by the text that identifies them in reports.

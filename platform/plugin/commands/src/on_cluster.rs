@@ -44,13 +44,14 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
         Ok(platform) => platform,
         Err(exit) => return exit,
     };
+    let rebuild = true;
     if !args.no_build
-        && let Err(exit) = require_image(&target, true, output)
+        && let Err(exit) = require_image(&target, rebuild, output)
     {
         return exit;
     }
     let progress = tally_trial::Foreground::new(output.progress());
-    let started = install(&target, &[], true, !args.no_build, &progress)
+    let started = install(&target, &[], rebuild, !args.no_build, &progress)
         .and_then(|()| start(&target, platform, Arm::Own, &progress));
     drop(progress);
     match started {
@@ -94,9 +95,12 @@ pub(crate) fn install_for_runs(
     output: &Output,
 ) -> Result<ClusterTarget, Exit> {
     let target = selected_cluster(bundle, name, cluster, output)?;
-    require_image(&target, false, output)?;
+    // Runs reuse the installed images, and build them only if they are missing or outdated.
+    let rebuild = false;
+    let build = true;
+    require_image(&target, rebuild, output)?;
     let progress = tally_trial::Foreground::new(output.progress());
-    let installed = install(&target, arms, false, true, &progress);
+    let installed = install(&target, arms, rebuild, build, &progress);
     drop(progress);
     if let Err(problem) = installed {
         let exit = report_error(&problem, Exit::Environment, output);

@@ -1,4 +1,7 @@
 //! `tally sim FILE... --policies a,b`: compares policies on the same arrivals in virtual time, in one report.
+//!
+//! The policies are autoscaling policies. Each runs on every case with every seed. A case is one experiment with one
+//! combination of the values of `--sweep`, which is called a point.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -20,6 +23,8 @@ use tally_runner::run::Interrupt;
 
 /// The page of a comparison of policies.
 const PAGE: &str = "policies.html";
+/// The width of the text report, in columns.
+const TEXT_WIDTH: usize = 130;
 
 /// One experiment at one point of a sweep, once per seed.
 pub(super) struct Case {
@@ -111,7 +116,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         effort: usage.describe(started.elapsed().as_secs_f64(), options.threads),
         repro: plan.repro.clone(),
     };
-    output.line(&policies_text(&comparison, 130, output.is_colored()));
+    output.line(&policies_text(&comparison, TEXT_WIDTH, output.is_colored()));
 
     let page = match write_comparison(&comparison, runs_dir) {
         Ok(page) => page,
@@ -197,6 +202,7 @@ fn simulate_case(
         options.threads,
         total as u64,
         |job| {
+            // Jobs are numbered by policy first, then by seed.
             let policy = policies[job as usize / seeds];
             let seed = job as usize % seeds;
             let platform = PlatformConfig {
@@ -287,7 +293,7 @@ fn describe_setting(experiment: &Experiment) -> String {
 fn write_comparison(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, String> {
     let page = policies_html(comparison).map_err(|error| error.to_string())?;
     let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
-    let text = policies_text(comparison, 130, false);
+    let text = policies_text(comparison, TEXT_WIDTH, false);
     let directory =
         tally_history::comparison_directory(runs_dir, "policies").map_err(|error| error.to_string())?;
     let documents = [

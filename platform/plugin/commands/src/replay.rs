@@ -1,5 +1,7 @@
 //! `tally replay RUN` and `tally replay --seed N`: repeat a simulation, print one line per event, and compare the trace
 //! with the recorded one.
+//!
+//! A trace is the hash of all events of a simulation, so equal traces show that the run was repeated exactly.
 
 use std::sync::Arc;
 
@@ -94,7 +96,7 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
             )
         })?;
     let facts: Facts = recorded.simulation().map_err(unreadable)?;
-    let recorded: Plan = plan_of(&run, recorded).map_err(unreadable)?;
+    let recorded_plan: Plan = plan_of(&run, recorded).map_err(unreadable)?;
 
     let mut stored = run.resolved().map_err(unreadable)?;
     tally_platform_config::format()
@@ -106,9 +108,9 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
                 None,
             )
         })?;
-    let experiment = tally_platform_config::format().with_seed(&stored, recorded.seed);
+    let experiment = tally_platform_config::format().with_seed(&stored, recorded_plan.seed);
 
-    let replayed = rerun(&run, &experiment, &recorded, number, &facts, output)
+    let replayed = rerun(&run, &experiment, &recorded_plan, number, &facts, output)
         .map_err(|problem| (Exit::Setup, problem, None))?;
     Ok(Replayed {
         label: format!("{} trial {number}", run.id()),

@@ -1,4 +1,5 @@
-//! What the platform adds to `tally run`: `--target`, `--attach`, and its arms.
+//! What the platform adds to `tally run`: `--target`, `--attach`, and the configurations (arms) that `--against` can
+//! compare.
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
@@ -83,11 +84,13 @@ impl RunPlugin for PlatformRun<'_> {
         all
     }
 
+    /// Parses the arms, and adds the experiment's own settings as an arm unless the list `is_complete`. Also returns
+    /// whether any arm uses a live autoscaler.
     fn arms(
         &self,
         names: &[String],
         is_complete: bool,
-        own: &Experiment,
+        experiment: &Experiment,
         output: &Output,
     ) -> Result<(Vec<Arm>, bool), Vec<ArmError>> {
         if self.flags.attach {
@@ -96,7 +99,7 @@ impl RunPlugin for PlatformRun<'_> {
                 "leave out --attach: every trial of every arm gets a platform of its own".to_owned(),
             )]);
         }
-        let named = Arm::parse_all(names, own, &|text| arms::parse(text, self.target.name()))?;
+        let named = Arm::parse_all(names, experiment, &|text| arms::parse(text, self.target.name()))?;
         let on_cluster = named.iter().filter(|arm| !arm.is_simulated);
         self.live_arms
             .borrow_mut()
@@ -106,9 +109,9 @@ impl RunPlugin for PlatformRun<'_> {
         let all = if is_complete {
             named
         } else {
-            arms::with_experiment_arm(named, own)
+            arms::with_experiment_arm(named, experiment)
         };
-        Ok((arms::make_comparable(all, own, output), is_live))
+        Ok((arms::make_comparable(all, experiment, output), is_live))
     }
 
     /// An experiment with default settings attaches to a plain `tally up`, and is recorded with the pool that it ran on.
@@ -119,15 +122,18 @@ impl RunPlugin for PlatformRun<'_> {
         output: &Output,
     ) -> Vec<(String, String)> {
         let shared = PlatformConfig::shared_pool();
-        let asks_for_another_pool = experiments.iter().any(|(text, one)| {
+        let asks_for_another_pool = experiments.iter().any(|(text, experiment)| {
             let states = |key: &str| states_key(text, overrides, "platform", key);
             (states("pools") || states("slots"))
-                && (one.platform().pools, one.platform().slots) != (shared.pools, shared.slots)
+                && (experiment.platform().pools, experiment.platform().slots) != (shared.pools, shared.slots)
         });
         if !self.flags.attach || asks_for_another_pool {
             return Vec::new();
         }
-        let platforms: Vec<_> = experiments.iter().map(|(_, one)| one.platform()).collect();
+        let platforms: Vec<_> = experiments
+            .iter()
+            .map(|(_, experiment)| experiment.platform())
+            .collect();
         let mut changes = changes_for_shared_pool(&platforms);
         if changes.is_empty() {
             return changes;
@@ -140,9 +146,12 @@ impl RunPlugin for PlatformRun<'_> {
         // A change applies to every file, so it takes the longest drain and shortens none.
         if experiments
             .iter()
-            .any(|(_, one)| drain_on_shared_pool(one) > one.phases.drain)
+            .any(|(_, experiment)| drain_on_shared_pool(experiment) > experiment.phases.drain)
         {
-            let longest = experiments.iter().map(|(_, one)| drain_on_shared_pool(one)).max();
+            let longest = experiments
+                .iter()
+                .map(|(_, experiment)| drain_on_shared_pool(experiment))
+                .max();
             let seconds = longest.unwrap_or_default().as_nanos().div_ceil(1_000_000_000);
             output.note(&format!(
                 "it drains for up to {seconds} s, because a shared pool waits four times `task_timeout` for a silent member"

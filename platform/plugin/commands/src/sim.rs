@@ -1,4 +1,8 @@
-//! `tally sim [FILE...]`: experiments in virtual time, swarms, twins.
+//! `tally sim [FILE...]`: runs the platform in a deterministic simulation with virtual time.
+//!
+//! With files, it runs those experiments or compares scaling policies on them. Without files, it runs a swarm: each
+//! seed draws a random platform, load and faults. `--twins` runs every scenario in which two replicas share one
+//! identity.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The cases of a comparison of policies: every file, at every point of the sweep, with every seed.
+//!
+//! A point is one combination of the swept values: `--sweep a=1,2 --sweep b=3,4` has four. The policies are autoscaling
+//! policies.
 
 use std::path::Path;
 
@@ -24,7 +27,7 @@ pub(super) struct PolicyChoice {
     /// The user's own scaling program, if it is among the policies.
     program: Option<String>,
     grid: Vec<Changes>,
-    sweeps: bool,
+    has_sweep: bool,
 }
 
 impl PolicyChoice {
@@ -66,7 +69,7 @@ impl PolicyChoice {
                 policies,
                 program: programs.into_iter().next(),
                 grid,
-                sweeps: !args.sweep.is_empty(),
+                has_sweep: !args.sweep.is_empty(),
             })
         } else {
             Err(problems)
@@ -78,26 +81,26 @@ impl PolicyChoice {
         &self.grid
     }
 
-    /// The comparison that flags or files ask for; none if every file is to be run as it is. `read` has the experiments
+    /// The comparison that flags or files ask for; none if every file is to be run as it is. `loaded` has the experiments
     /// with every seed at every point.
     ///
     /// # Errors
     /// A file with faults, or nothing in common.
     pub(super) fn plan(
         &self,
-        read: &[(&Changes, Vec<Experiment>)],
+        loaded: &[(&Changes, Vec<Experiment>)],
         args: &Sim,
         output: &Output,
     ) -> Result<Option<PolicyPlan>, Exit> {
         let mut policies = self.policies.clone();
-        let experiments = || read.iter().filter_map(|(_, seeds)| seeds.first());
+        let experiments = || loaded.iter().filter_map(|(_, seeds)| seeds.first());
         if policies.is_empty() {
             let mut from_files: Vec<Scaler> = experiments()
                 .flat_map(|experiment| experiment.policies())
                 .copied()
                 .collect();
             // A sweep is always a comparison, so without any list of policies it uses the scaler of each file.
-            if from_files.is_empty() && self.sweeps {
+            if from_files.is_empty() && self.has_sweep {
                 from_files.extend(experiments().map(|experiment| experiment.platform().scaler));
             }
             for policy in from_files {
@@ -150,7 +153,7 @@ impl PolicyChoice {
             Case::new(point, seeds)
         };
         Ok(Some(PolicyPlan {
-            cases: read.iter().map(case).collect(),
+            cases: loaded.iter().map(case).collect(),
             policies,
             repro: reproduction_command(args),
         }))

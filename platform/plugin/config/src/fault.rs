@@ -1,4 +1,8 @@
-//! Faults of the platform: its capabilities, its own kinds, the members that a fault selects, and the settings that faults need.
+//! Reads and validates `[[fault]]` tables that target Tally's own platform: which kinds of fault it supports, and whom
+//! they hit.
+//!
+//! A member is a worker or a replica, and a set is a worker with its replicas. A layer is a pool of sets, such as those
+//! for additions. Despite its name, a `FaultType` is the role of the victim.
 
 mod clock;
 mod corrupt;
@@ -217,8 +221,8 @@ impl FaultTarget for Members {
         }
         check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
 
-        let of_member = member.and_then(NodeId::set).map(|set| set.layer);
-        let operation = keys.operation.and_then(Layer::from_name).or(of_member);
+        let layer_of_member = member.and_then(NodeId::set).map(|set| set.layer);
+        let operation = keys.operation.and_then(Layer::from_name).or(layer_of_member);
         let Value::Object(plugin) = json!(MemberSelector {
             role: role?,
             operation,
@@ -369,12 +373,14 @@ pub(crate) fn validate(
         return;
     };
     let may_hit_calls = operation.is_none() && !calling_expressions(experiment).is_empty();
-    let operation = operation
-        .and_then(Layer::operation)
-        .or(may_hit_calls.then_some(Operation::Call));
-    let layer = experiment
-        .platform()
-        .layer_of(operation.unwrap_or(Operation::Add));
+    // Timeouts depend on the layer. Without a named operation, use that of calls if the fault may hit them.
+    let default_operation = if may_hit_calls {
+        Operation::Call
+    } else {
+        Operation::Add
+    };
+    let operation = operation.and_then(Layer::operation).unwrap_or(default_operation);
+    let layer = experiment.platform().layer_of(operation);
     let platform = experiment.platform().of_layer(layer);
 
     let (redelivery_timeout, key) = match role {

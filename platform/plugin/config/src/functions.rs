@@ -1,4 +1,6 @@
-//! The expressions of an experiment that call functions.
+//! Finds out which functions an experiment's expressions call, and which layers (pools of workers) they use.
+//!
+//! A function is either a WebAssembly module or synthetic, which means that it has only a service time.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +35,7 @@ pub fn calls_modules(experiment: &Experiment) -> bool {
     let synthetic = &experiment.platform().functions;
     calling_expressions(experiment)
         .iter()
-        .flat_map(|one| one.expression.calls())
+        .flat_map(|calling| calling.expression.calls())
         .any(|(name, _)| !synthetic.contains_key(name))
 }
 
@@ -59,7 +61,7 @@ pub fn layers_in_use(experiment: &Experiment) -> BTreeSet<Layer> {
         };
         for expression in list
             .iter()
-            .filter_map(|one| tally_expression::parse_with_calls(&one.text).ok())
+            .filter_map(|listed| tally_expression::parse_with_calls(&listed.text).ok())
         {
             used.extend(
                 expression
@@ -111,7 +113,7 @@ fn parse_if_calling(text: &str) -> Option<Expression> {
 /// Reports the first function that a load calls and the file does not declare.
 pub(crate) fn validate(experiment: &Experiment, load: &Load, table: &Reader, diagnostics: &mut Diagnostics) {
     let calling = calling_expressions_of(load);
-    let mut calls = calling.iter().flat_map(|one| one.expression.calls());
+    let mut calls = calling.iter().flat_map(|calling| calling.expression.calls());
 
     if let Some((name, _)) = calls.find(|(name, _)| !is_declared(experiment, name)) {
         table

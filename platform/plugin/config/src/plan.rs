@@ -29,12 +29,13 @@ pub(crate) fn requests(experiment: &Experiment, load: &Load) -> impl FnMut(u64) 
     let mut expressions = ExpressionStream::new(shape_of(&load.extension), stream("expressions"));
     let mut work = stream("work");
     let drift = experiment.platform().scaling.drift;
-    let drift = drift.map(|drift| nanos(experiment.phases.warmup.saturating_add(drift.at)));
+    // `drift` changes the service times from a given time on. The seed of a request says whether it is affected.
+    let drift_start = drift.map(|drift| nanos(experiment.phases.warmup.saturating_add(drift.at)));
     move |due| {
         let key = work.word();
         payload(
             expressions.draw(),
-            drift.map_or(key, |from| Drift::mark(key, due >= from)),
+            drift_start.map_or(key, |from| Drift::mark(key, due >= from)),
         )
     }
 }
@@ -106,8 +107,12 @@ fn tasks_of(dag: &Dag, platform: &PlatformConfig) -> Vec<(Operation, f64)> {
             .work_of(operation)
             .map_or(0.0, |work| work.mean.as_secs_f64())
     };
-    let all: f64 = operations.map(mean).sum();
-    let tasks = if mean(root) > 0.0 { all / mean(root) } else { 1.0 };
+    let total_service_time: f64 = operations.map(mean).sum();
+    let tasks = if mean(root) > 0.0 {
+        total_service_time / mean(root)
+    } else {
+        1.0
+    };
     vec![(root, tasks)]
 }
 

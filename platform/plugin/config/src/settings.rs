@@ -369,6 +369,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
 
 /// Refuses keys that have no effect with the chosen `protocol` or `dispatch`.
 fn check_choices(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagnostics) {
+    // Each row has the dependent keys, the key that they depend on, its value, and the value that they need.
     let rules: [(&[&str], _, _, _); 2] = [
         (
             &["count_leader_vote"],

@@ -106,7 +106,7 @@ impl Audit {
             }
             .to_owned(),
             severity: Safety::Unsafe,
-            // After a crash, each file ends at its own last complete frame.
+            // Missing certificates alone prove nothing: after a crash, their file may end earlier than the history.
             is_proven: self.flaws.keys().any(|name| name != "missing"),
             findings: self.flaws,
         });
@@ -174,7 +174,7 @@ pub(crate) struct PlatformChecker {
 impl Checker for PlatformChecker {
     fn observe(&mut self, line: Line<'_>) {
         match line.downcast() {
-            Some(HistoryLine::Op(op)) => self.operation(op),
+            Some(HistoryLine::Op(op)) => self.check_request(op),
             Some(HistoryLine::Read(read)) => self.reads.push(LaterRead::of(read)),
             Some(HistoryLine::Stray(stray)) => self.strays.answer(stray),
             None => {}
@@ -193,7 +193,7 @@ impl Checker for PlatformChecker {
         self.reads.sort_unstable();
         let keys = trial.reader.keys()?;
         self.retention = keys.as_ref().map(|keys| keys.config.timing.retention);
-        self.audit(trial, keys.as_ref(), report);
+        self.audit_certificates(trial, keys.as_ref(), report);
         let (entries, reads) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.reads));
         report.requests += self.cross_check(&entries, &reads, &trial.reader.events()?.0);
         self.strays
@@ -253,7 +253,7 @@ impl PlatformChecker {
     }
 
     /// Audits the sampled answers; the entries must be sorted.
-    fn audit(&mut self, trial: &Trial<'_>, keys: Option<&TrialKeys>, report: &mut CheckReport) {
+    fn audit_certificates(&mut self, trial: &Trial<'_>, keys: Option<&TrialKeys>, report: &mut CheckReport) {
         let sample = &mut self.sample;
         if report.gaps.torn_history {
             // The certificates are in another file, which may have lines whose history line was lost in a crash.
@@ -290,12 +290,12 @@ impl PlatformChecker {
         audit.add_to(report);
     }
 
-    fn operation(&mut self, op: &Operation) {
+    fn check_request(&mut self, op: &Operation) {
         self.entries.push(Entry::of(op));
         self.accepted += u64::from(op.accepted);
         match &op.outcome {
-            Some(outcome) => self.answer(op, outcome),
-            None => self.unanswered(op),
+            Some(outcome) => self.check_answered(op, outcome),
+            None => self.check_unanswered(op),
         }
         for other in op.other_ids.iter().filter(|other| Some(**other) != op.id) {
             self.duplicated
@@ -313,7 +313,7 @@ impl PlatformChecker {
         }
     }
 
-    fn answer(&mut self, op: &Operation, outcome: &Outcome) {
+    fn check_answered(&mut self, op: &Operation, outcome: &Outcome) {
         self.answered += 1;
         if op.fate == RequestOutcome::Fail {
             self.unexpected.note_id(op.n, op.id, || {
@@ -366,7 +366,7 @@ impl PlatformChecker {
         }
     }
 
-    fn unanswered(&mut self, op: &Operation) {
+    fn check_unanswered(&mut self, op: &Operation) {
         if op.accepted && op.overdue {
             self.overdue.note_id(op.n, op.id, || {
                 format!(

@@ -8,10 +8,12 @@ use tally_model::{Failure, Job, Outcome, RequestId, TaskId};
 
 use crate::reference::{self, Reference, ReferenceTask};
 
-/// The reference evaluator, and the expressions that it cannot evaluate because they call functions.
+/// Gives the correct answer to an expression: from the reference evaluator or, if it calls functions, from a stored
+/// table.
 ///
-/// Those are computed before the load, with the platform's own parser and engine, and stored with the trial. So a check needs no
-/// module, and finds what goes wrong between the members but no bug of the engine.
+/// The table is computed before the load, with the platform's own parser and WebAssembly engine, and stored with the
+/// trial. A later check therefore needs no module. It finds results that the platform mixed up or corrupted, but not
+/// bugs of the engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Oracle {
     expressions: BTreeMap<String, Reference>,

@@ -5,6 +5,9 @@
 //! It is listed if the depth rose above the threshold or the policy asked for more sets. A set belongs to it if the first
 //! call for the set was accepted after the episode's first decision; of several, the one that answered first gives the
 //! times of the stages.
+//!
+//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. A layer's
+//! depth is its number of unfinished tasks. A call is the request to create a member (worker or replica) of a set.
 
 use std::collections::BTreeMap;
 
@@ -142,29 +145,42 @@ pub fn scale_ups(events: &[Observation]) -> Vec<ScaleUp> {
     tracker.finish()
 }
 
+/// When a member of a new set was requested, and when it was last seen to start.
+#[derive(Clone, Debug)]
+struct MemberTimes {
+    call_accepted: u64,
+    started: Option<u64>,
+}
+
 /// What happened to one new set so far.
 #[derive(Clone, Debug, Default)]
 struct NewSet {
-    /// The members it had before it was ready: when the call was accepted, and when each was last seen to start.
-    members: BTreeMap<Option<NodeId>, (u64, Option<u64>)>,
+    /// The members that it had before it was ready.
+    members: BTreeMap<Option<NodeId>, MemberTimes>,
     ready: Option<u64>,
     answered: Option<u64>,
 }
 
 impl NewSet {
     /// A running member proves that its call was accepted, even if the call's response is recorded later.
-    fn called(&mut self, node: Option<NodeId>, at: u64) -> &mut (u64, Option<u64>) {
-        self.members.entry(node).or_insert((at, None))
+    fn record_member(&mut self, node: Option<NodeId>, at: u64) -> &mut MemberTimes {
+        self.members.entry(node).or_insert(MemberTimes {
+            call_accepted: at,
+            started: None,
+        })
     }
 
     /// When each stage from the accepted call to the first answer was reached.
     fn reached(&self) -> [(Stage, Option<u64>); 4] {
         let members = || self.members.values();
         [
-            (Stage::CallAccepted, members().map(|(called, _)| *called).max()),
+            (
+                Stage::CallAccepted,
+                members().map(|member| member.call_accepted).max(),
+            ),
             (
                 Stage::Started,
-                members().filter_map(|(_, started)| *started).max(),
+                members().filter_map(|member| member.started).max(),
             ),
             (Stage::Ready, self.ready),
             (Stage::FirstAnswer, self.answered),
@@ -201,16 +217,16 @@ impl EpisodeTracker {
         match event.step {
             Step::Onset => {
                 self.open[layer] = None;
-                self.episode(layer).reach(Stage::Onset, at);
+                self.open_episode(layer).reach(Stage::Onset, at);
             }
-            Step::OverThreshold => self.episode(layer).reach(Stage::OverThreshold, at),
-            Step::MetricVisible => self.episode(layer).reach(Stage::MetricVisible, at),
+            Step::OverThreshold => self.open_episode(layer).reach(Stage::OverThreshold, at),
+            Step::MetricVisible => self.open_episode(layer).reach(Stage::MetricVisible, at),
             Step::MetricSampled => {
                 let age = event.value.map(|seconds| (seconds * 1e9) as u64);
-                let episode = self.episode(layer);
+                let episode = self.open_episode(layer);
                 episode.metric_age = episode.metric_age.or(age);
             }
-            Step::Decision => self.decision(layer, event.value.unwrap_or(0.0), at),
+            Step::Decision => self.on_decision(layer, event.value.unwrap_or(0.0), at),
             Step::BacklogDrained => {
                 if let Some(open) = self.open[layer].take() {
                     self.episodes[open].reach(Stage::BacklogDrained, at);
@@ -220,13 +236,13 @@ impl EpisodeTracker {
         }
     }
 
-    fn decision(&mut self, layer: Layer, desired: f64, at: u64) {
+    fn on_decision(&mut self, layer: Layer, desired: f64, at: u64) {
         let previous_desired = self.desired[layer].replace(desired);
         let Some(previous_desired) = previous_desired.filter(|previous_desired| desired > *previous_desired)
         else {
             return;
         };
-        let episode = self.episode(layer);
+        let episode = self.open_episode(layer);
         episode.reach(Stage::Decision, at);
         episode.from.get_or_insert(previous_desired as u32);
         episode.to = episode.to.max(Some(desired as u32));
@@ -234,7 +250,7 @@ impl EpisodeTracker {
     }
 
     /// The open episode of a layer; opens one if there is none.
-    fn episode(&mut self, layer: Layer) -> &mut ScaleUp {
+    fn open_episode(&mut self, layer: Layer) -> &mut ScaleUp {
         let next = self.episodes.len();
         let open = *self.open[layer].get_or_insert(next);
         if open == next {
@@ -250,9 +266,9 @@ impl EpisodeTracker {
                 let (_, new_set) = self.sets.entry(set).or_insert((episode_index, NewSet::default()));
                 // Later members are repairs.
                 if new_set.ready.is_none() {
-                    let (_, started) = new_set.called(event.node, at);
+                    let member = new_set.record_member(event.node, at);
                     if event.step == Step::PodStarted {
-                        *started = Some(at);
+                        member.started = Some(at);
                     }
                 }
             }

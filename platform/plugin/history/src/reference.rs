@@ -106,18 +106,20 @@ impl<'t> Reader<'t> {
         }
     }
 
+    /// The outer error means that the text is invalid. The inner error is a failure of the arithmetic, such as division
+    /// by zero.
     fn read(mut self) -> Result<Value, Failure> {
         if self.text.len() > TEXT_LIMIT {
             return Err(Failure::TooLarge);
         }
         let mut expects_operand = true;
         loop {
-            while self.byte().is_some_and(|b| b.is_ascii_whitespace()) {
+            while self.peek().is_some_and(|b| b.is_ascii_whitespace()) {
                 self.at += 1;
             }
-            let Some(byte) = self.byte() else { break };
+            let Some(byte) = self.peek() else { break };
             expects_operand = match byte {
-                b'0'..=b'9' | b'.' => self.number(expects_operand)?,
+                b'0'..=b'9' | b'.' => self.read_number(expects_operand)?,
                 b'+' | b'-' | b'*' | b'/' | b'(' | b')' => {
                     self.at += 1;
                     if expects_operand {
@@ -126,7 +128,7 @@ impl<'t> Reader<'t> {
                         self.after_operand(byte)?
                     }
                 }
-                _ => return Err(self.word()),
+                _ => return Err(self.error_for_word()),
             };
         }
         if expects_operand {
@@ -141,7 +143,7 @@ impl<'t> Reader<'t> {
         self.values.pop().ok_or(Failure::Internal)
     }
 
-    fn byte(&self) -> Option<u8> {
+    fn peek(&self) -> Option<u8> {
         self.text.get(self.at).copied()
     }
 
@@ -234,10 +236,10 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    /// Parses a run of digits and points as a number, or returns its error.
-    fn number(&mut self, expects_operand: bool) -> Result<bool, Failure> {
+    /// Reads a run of digits and points as a number. Returns whether an operand must follow, which is never the case.
+    fn read_number(&mut self, expects_operand: bool) -> Result<bool, Failure> {
         let start = self.at;
-        while self.byte().is_some_and(|b| b.is_ascii_digit() || b == b'.') {
+        while self.peek().is_some_and(|b| b.is_ascii_digit() || b == b'.') {
             self.at += 1;
         }
         if self.is_unsupported_notation(start) {
@@ -268,7 +270,7 @@ impl<'t> Reader<'t> {
     }
 
     /// The error for a word, which is never a valid token: `unsupported_number` for NaN and infinity, otherwise `syntax`.
-    fn word(&self) -> Failure {
+    fn error_for_word(&self) -> Failure {
         let rest = &self.text[self.at..];
         let length = rest
             .iter()

@@ -1,4 +1,6 @@
 //! The platform's scaling metrics, from its samples and observations.
+//!
+//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks.
 
 use tally_history::{Function, Metric, Sample, Scaling, Summary, Window};
 use tally_model::{Observation, Step};
@@ -94,6 +96,7 @@ impl PlatformScaling {
     /// The time with queued tasks, summed over all overloads. A median over overloads would
     /// improve with every further short one.
     fn backlog(&self, spans: &[Window]) -> Option<f64> {
+        // The platform reported no events, so the backlog is unknown rather than zero.
         if self.common.reversals.is_none() && self.scale_ups.is_empty() {
             return None;
         }
@@ -120,10 +123,10 @@ impl PlatformScaling {
         while from < end {
             let next = samples.next();
             let to = next.map_or(end, |sample| sample.at.clamp(from, end));
-            if next
+            let has_queued_tasks = next
                 .or(self.samples.last())
-                .is_none_or(|sample| sample.visible[LayerSample::position(overload.operation)] > 0)
-            {
+                .is_none_or(|sample| sample.visible[LayerSample::position(overload.operation)] > 0);
+            if has_queued_tasks {
                 periods.push(Window { from, to });
             }
             from = to;

@@ -1,4 +1,6 @@
 //! How long tasks waited and how long they took, per layer and per request, from the times in the certificates.
+//!
+//! A task is one operation of a request's expression, and a layer is the pool of workers that computes it.
 
 mod dependencies;
 mod skim;
@@ -32,16 +34,17 @@ pub struct LayerTimes {
 }
 
 /// One thread's partial result.
-struct Part {
+struct PartialTimes {
     /// For each layer, the histograms of queue wait and of service time.
     layers: [[Histogram<u64>; 2]; Layer::NAMED.len()],
     /// Operation counts by kind, in unsplit expressions.
     operations: [u64; 4],
     waits: Vec<Waits>,
+    /// The tasks of the current line; the buffer is reused.
     tasks: Vec<TaskTimes>,
 }
 
-impl Part {
+impl PartialTimes {
     fn new() -> Self {
         Self {
             layers: std::array::from_fn(|_| [histogram(), histogram()]),
@@ -54,24 +57,22 @@ impl Part {
 
 /// Reads the certificates of a trial: how long tasks waited and took, per layer and per request.
 pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<Waits>)> {
-    let mut total = Part::new();
+    let mut total = PartialTimes::new();
     if path.exists() {
-        let (parts, _) = fold_frames(path, threads, Part::new, |part, line, frame| {
+        let (parts, _) = fold_frames(path, threads, PartialTimes::new, |part, line, frame| {
             let head = read_tasks(line, &mut part.tasks, frame, path)?;
             if part.tasks.iter().any(|task| task.whole) {
-                let more = operations(&head.expression);
-                part.operations
-                    .iter_mut()
-                    .zip(more)
-                    .for_each(|(sum, more)| *sum += more);
+                for (sum, count) in part.operations.iter_mut().zip(operations(&head.expression)) {
+                    *sum += count;
+                }
             }
 
             for task in &part.tasks {
-                let Some(layer) = part.layers.get_mut(task.layer.index()) else {
+                let Some([queue_wait, service_time]) = part.layers.get_mut(task.layer.index()) else {
                     continue;
                 };
-                layer[0].saturating_record(task.wait());
-                layer[1].saturating_record(task.service());
+                queue_wait.saturating_record(task.wait());
+                service_time.saturating_record(task.service());
             }
             part.waits.extend(Waits::of(&head, &part.tasks));
             Ok(())
@@ -87,8 +88,9 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
                 // All histograms have the same bounds, so adding cannot fail.
                 let _ = sum.add(partial);
             }
-            let operations = total.operations.iter_mut().zip(part.operations);
-            operations.for_each(|(sum, more)| *sum += more);
+            for (sum, count) in total.operations.iter_mut().zip(part.operations) {
+                *sum += count;
+            }
             if total.waits.is_empty() {
                 total.waits = part.waits;
             } else {

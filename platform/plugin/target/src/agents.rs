@@ -1,4 +1,7 @@
-//! An agent that sends its share of a plan to the platform's gateway.
+//! The work of an agent: one of several processes that generate a trial's load together.
+//!
+//! It sends its share of the planned requests to the platform's gateway, receives their answers on an event stream, and
+//! forwards both to the harness, which records them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,9 +41,10 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let (_stream, answers) =
         open_before_start(trial_start.start, || driver.subscribe(trial_start, share.index()))?;
-    let (is_sending_over, emit) = (&AtomicBool::new(false), &|event: Event| {
+    let is_sending_over = &AtomicBool::new(false);
+    let emit = &|event: Event| {
         harness.emit(event.encode());
-    });
+    };
     std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, is_sending_over, emit));
         let sent = harness.run(trial_start, |cx| driver.send(trial_start, cx, emit));

@@ -1,10 +1,12 @@
 //! Decides how long to wait for missing answers after the last request.
 //!
-//! A late answer cannot be told from a lost one without waiting long enough. The drain phase is the minimum. The platform
-//! may itself wait longer before it tries again: for the visibility timeout if a process with a task died, and for a set
-//! that does not start. So an answer is lost if none at all came for all of that together. If answers keep coming too
-//! slowly, the wait ends as well, and those that the platform still works on are late. A silence that the configured
-//! service times explain proves nothing.
+//! Only waiting long enough tells a late answer from a lost one. After a crash, the platform may need the queue's
+//! visibility timeout to redeliver a task, plus the start timeout to replace a worker. The idle timeout is that sum, or
+//! the drain phase if that is longer.
+//!
+//! If no answer arrives for a whole idle timeout, the missing answers count as lost, unless the configured service
+//! times explain the silence. If answers keep trickling in, a hard deadline ends the wait, and the requests that are
+//! still in progress count as overdue.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! Sends requests and receives their answers; used by this process and by agents with their share of a plan.
+//! Sends the planned requests to the platform's gateway, and receives their answers on a separate event stream.
+//!
+//! The harness uses it for the whole plan. With `--agents`, each agent process uses it for its share of the requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,6 +31,11 @@ const LEAD_TIME: Duration = Duration::from_millis(150);
 /// How long to keep trying to open the answer stream.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
+// The kinds of frame in which an agent sends an event to the harness.
+const SENT_FRAME: u8 = 1;
+const ANSWER_FRAME: u8 = 2;
+const MISSED_FRAME: u8 = 3;
+
 /// Something that happened to a request, in this process or at an agent.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Event {
@@ -40,24 +47,24 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// The frame that an agent sends to the harness. Kind 1 is `Sent` as JSON; kind 2 is the time, id and JSON of an answer;
-    /// kind 3 is the number of dropped answers. Numbers outside JSON are little-endian.
+    /// The frame that an agent sends to the harness. Numbers outside JSON are little-endian.
     pub(crate) fn encode(&self) -> Data {
         let (kind, body) = match self {
             // It has only numbers, which always serialise.
-            Self::Sent(sent) => (1, serde_json::to_vec(sent).unwrap_or_default()),
-            Self::Answer(Answer { id, at_ns, json }) => {
-                (2, [&at_ns.to_le_bytes()[..], &id.0.to_le_bytes(), json].concat())
-            }
-            Self::Missed(dropped) => (3, dropped.to_le_bytes().to_vec()),
+            Self::Sent(sent) => (SENT_FRAME, serde_json::to_vec(sent).unwrap_or_default()),
+            Self::Answer(Answer { id, at_ns, json }) => (
+                ANSWER_FRAME,
+                [&at_ns.to_le_bytes()[..], &id.0.to_le_bytes(), json].concat(),
+            ),
+            Self::Missed(dropped) => (MISSED_FRAME, dropped.to_le_bytes().to_vec()),
         };
         Data { kind, body }
     }
 
     pub(crate) fn decode(Data { kind, body }: &Data) -> Option<Self> {
-        match kind {
-            1 => serde_json::from_slice(body).ok().map(Self::Sent),
-            2 => {
+        match *kind {
+            SENT_FRAME => serde_json::from_slice(body).ok().map(Self::Sent),
+            ANSWER_FRAME => {
                 let (at, rest) = body.split_first_chunk()?;
                 let (id, json) = rest.split_first_chunk()?;
                 Some(Self::Answer(Answer {

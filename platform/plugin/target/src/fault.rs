@@ -1,4 +1,5 @@
-//! The capabilities of the platform, on this host and on a cluster.
+//! Builds the faults that the platform supports, on this host and on a cluster. Most of them hit its members: the workers
+//! and their replicas.
 //!
 //! The platform ends each fault itself, so a fault ends even if the harness is gone. This side chooses the victims, requests the
 //! fault, and watches it.
@@ -73,7 +74,7 @@ impl<'w> PlatformFaults<'w> {
     }
 
     /// Builds the fault that applies `action` to the selected members; `None` stands for an unsupported action.
-    fn members<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
+    fn member_fault<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
         let action = action.ok_or_else(|| injection.unsupported())?;
         let victims = self.victims(&injection)?;
         let observations = &*self.observations;
@@ -82,9 +83,9 @@ impl<'w> PlatformFaults<'w> {
                 let supervisor = Supervisor::new(*supervisor, self.gateway)?;
                 Ok(Box::new(LocalFault::new(supervisor, signal, victims, injection)))
             }
-            (Action::Signal(Signal::Kill), _) => self.pods(PodAction::Kill, injection),
-            (Action::Signal(Signal::Pause), _) => self.pods(PodAction::Pause, injection),
-            (Action::Signal(Signal::Corrupt), _) => self.pods(PodAction::Corrupt, injection),
+            (Action::Signal(Signal::Kill), _) => self.pod_fault(PodAction::Kill, injection),
+            (Action::Signal(Signal::Pause), _) => self.pod_fault(PodAction::Pause, injection),
+            (Action::Signal(Signal::Corrupt), _) => self.pod_fault(PodAction::Corrupt, injection),
             (Action::Messages(fault), Site::Local(supervisor)) => {
                 let members = Supervisor::new(*supervisor, self.gateway)?;
                 Ok(Box::new(MemberFault::new(
@@ -109,7 +110,7 @@ impl<'w> PlatformFaults<'w> {
     }
 
     /// Builds a fault of pods or nodes, which only a cluster supports.
-    fn pods<'a>(&'a self, action: PodAction, injection: Injection<'a>) -> Built<'a> {
+    fn pod_fault<'a>(&'a self, action: PodAction, injection: Injection<'a>) -> Built<'a> {
         let Site::Cluster(operator) = &self.site else {
             return Err(injection.unsupported());
         };
@@ -124,7 +125,7 @@ impl<'w> PlatformFaults<'w> {
     }
 
     /// Builds a fault of the control plane's disk or clock, which only a local platform supports.
-    fn control_plane<'a>(&self, fault: DiskOrClockFault, injection: Injection<'a>) -> Built<'a> {
+    fn control_plane_fault<'a>(&self, fault: DiskOrClockFault, injection: Injection<'a>) -> Built<'a> {
         let Site::Local(supervisor) = self.site else {
             return Err(injection.unsupported());
         };
@@ -135,21 +136,21 @@ impl<'w> PlatformFaults<'w> {
 
 impl Injector<ProcessFault> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
-        self.members(Action::process(*fault), injection)
+        self.member_fault(Action::process(*fault), injection)
     }
 }
 
 impl Injector<NetworkFault> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
-        self.members(Action::network(fault), injection)
+        self.member_fault(Action::network(fault), injection)
     }
 }
 
 impl Injector<PodFault> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
         match fault {
-            PodFault::PodDelete => self.pods(PodAction::Delete, injection),
-            PodFault::NodeKill => self.pods(PodAction::KillNode, injection),
+            PodFault::PodDelete => self.pod_fault(PodAction::Delete, injection),
+            PodFault::NodeKill => self.pod_fault(PodAction::KillNode, injection),
             PodFault::Evict | PodFault::Rollout => Err(injection.unsupported()),
         }
     }
@@ -168,19 +169,19 @@ impl Injector<DiskFault> for PlatformFaults<'_> {
                 seed: injection.seed,
             },
         };
-        self.control_plane(DiskOrClockFault::Disk(fault), injection)
+        self.control_plane_fault(DiskOrClockFault::Disk(fault), injection)
     }
 }
 
 impl Injector<dyn Any> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
         if let Some(Clock { ahead }) = fault.downcast_ref() {
-            return self.control_plane(DiskOrClockFault::Clock(*ahead), injection);
+            return self.control_plane_fault(DiskOrClockFault::Clock(*ahead), injection);
         }
         let role = self.victims(&injection)?.members.role;
         let action = fault
             .downcast_ref()
             .map(|Corrupt { how }| Action::corrupt(*how, role));
-        self.members(action, injection)
+        self.member_fault(action, injection)
     }
 }

@@ -1,4 +1,8 @@
-//! The functions of an experiment: runs them here to know their answers, and deploys them.
+//! Prepares the WebAssembly functions that an experiment's expressions call.
+//!
+//! Before the load, each such expression is computed in this process. The results form the oracle against which the
+//! platform's answers are checked. The modules are then deployed. A synthetic function has only a service time, and no
+//! module.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! The platform's load. It is asynchronous: a request is accepted at once, and its answer arrives on a stream.
+//!
+//! The stream can miss answers, so outstanding requests are also polled by id (reread). After the last request, the
+//! drain waits for the remaining answers, and marks the requests that are merely late so that they do not count as
+//! lost.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -36,6 +40,7 @@ pub(crate) struct PlatformLoad<'a> {
     driver: LoadDriver,
     recorder: Recorder,
     missed: Missed,
+    /// Whether any expression calls a function.
     has_calls: bool,
     /// None if agents receive the answers.
     subscription: Mutex<Option<Subscription>>,
@@ -194,6 +199,7 @@ impl Load for PlatformLoad<'_> {
             self.recorder
                 .for_each_open(&pending, |request| request.overdue = true);
         } else {
+            // If the service times of the pending requests explain the silence, record how long a drain they need.
             let mut work = PendingWork::default();
             self.recorder
                 .for_each_open(&pending, |request| work.include(platform, &request.expression));
@@ -210,6 +216,7 @@ impl Load for PlatformLoad<'_> {
         ));
     }
 
+    /// Writes the platform's events, shifted to trial time, and uses them to add detection and recovery to `faults`.
     fn complete(&self, faults: &mut [FaultRecord]) {
         let (trial, trial_start) = (self.trial, self.trial.start().wall);
         let mut observations = self.world.observations();

@@ -1,11 +1,13 @@
-//! How long the configured service times alone can keep the platform from answering.
+//! Estimates how long a healthy platform may go without answering, given the service times of its pending requests.
+//!
+//! For example, if a task is configured to take a minute, 30 s of silence do not show that its request is lost.
 
 use std::time::Duration;
 
 use tally_model::{PlatformConfig, Work, WorkDistribution};
 
 /// A worker draws a service time of at most this multiple of its mean.
-const LONGEST_DRAW: u32 = 20;
+const MAX_SERVICE_TIME_FACTOR: u32 = 20;
 
 /// The service times of the requests that the platform still works on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,18 +29,20 @@ impl PendingWork {
         let calls = expression
             .calls()
             .filter_map(|(name, _)| platform.functions.get(name).copied());
-        let works: Vec<Work> = operators.chain(calls).collect();
+        let service_times: Vec<Work> = operators.chain(calls).collect();
 
         let drift = platform.scaling.drift.map_or(1.0, |drift| drift.factor.max(1.0));
+        // If the replicas repeat the work (`work.replicas`), it counts twice.
         let mean = |work: &Work| work.mean.mul_f64(drift) * (1 + u32::from(work.replicas));
-        let total: Duration = works.iter().map(mean).sum();
-        let shortest = works.iter().map(mean).min().unwrap_or_default();
-        let random = works
+        let total: Duration = service_times.iter().map(mean).sum();
+        let shortest = service_times.iter().map(mean).min().unwrap_or_default();
+        let random = service_times
             .iter()
             .filter(|work| !matches!(work.distribution, WorkDistribution::Fixed));
-        let tail = random.map(mean).max().unwrap_or_default() * (LONGEST_DRAW - 1);
+        let longest_draw_excess = random.map(mean).max().unwrap_or_default() * (MAX_SERVICE_TIME_FACTOR - 1);
 
-        self.longest_request = self.longest_request.max(total + tail);
+        self.longest_request = self.longest_request.max(total + longest_draw_excess);
+        // One task completes the request. Assuming that it is the shortest gives the longest silence.
         self.intermediate_tasks += total.saturating_sub(shortest) / platform.slots.max(1);
     }
 

@@ -1,4 +1,8 @@
 //! Matches requests with their answers, and writes each request to the record when it is finished.
+//!
+//! The gateway accepts a request with a 202 response that carries an id. The answer arrives under that id on a separate
+//! stream, possibly before the 202. Throughout, `n` is a request's number in the plan, and an `Operation` is its line
+//! in the record.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -20,7 +24,7 @@ pub(super) mod tests;
 /// has a few KiB.
 const MAX_EARLY_ANSWERS: usize = 8_192;
 /// The most answers kept for one id; two different ones are enough to prove a conflict.
-const MAX_COPIES: usize = 4;
+const MAX_EARLY_ANSWERS_PER_ID: usize = 4;
 
 /// What is known of a request before it is sent.
 #[derive(Clone, Debug)]
@@ -35,7 +39,7 @@ pub(crate) struct PlannedRequest {
 /// Maps a request number to its planned request.
 pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<PlannedRequest> + Send>;
 
-struct Table {
+struct RequestTable {
     writer: SharedWriter,
     lookup: Lookup,
     /// Requests that were sent and are not finished.
@@ -62,13 +66,13 @@ pub(super) struct Counts {
 
 /// The recorder of one trial, shared by all threads that send and receive.
 pub(crate) struct Recorder {
-    table: Mutex<Table>,
+    table: Mutex<RequestTable>,
 }
 
 impl Recorder {
     /// Writes into `writer`. If there are faults, `impact` gets the requests too.
     pub(crate) fn new(writer: SharedWriter, lookup: Lookup, impact: Option<Impact>) -> Self {
-        let table = Table {
+        let table = RequestTable {
             writer,
             lookup,
             open: HashMap::new(),
@@ -83,7 +87,7 @@ impl Recorder {
         }
     }
 
-    fn with_table<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+    fn with_table<T>(&self, act: impl FnOnce(&mut RequestTable) -> T) -> T {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -161,7 +165,7 @@ impl Recorder {
                     operation.id = Some(id);
                     operation.accepted = true;
                     table.counts.accepted += 1;
-                    table.open(id, operation);
+                    table.track_accepted(id, operation);
                 }
                 None => {
                     operation.fate = RequestOutcome::Fail;
@@ -198,7 +202,7 @@ impl Recorder {
     }
 }
 
-impl Table {
+impl RequestTable {
     fn sent(&mut self, sent: &Sent) {
         // The expression is looked up in the plan when the line is written, which saves memory.
         let mut operation = Operation::planned(sent.n, 0, "", sent.intended_ns);
@@ -220,7 +224,7 @@ impl Table {
         if operation.accepted
             && let Some(id) = id
         {
-            self.open(id, operation);
+            self.track_accepted(id, operation);
             return;
         }
         match outcome {
@@ -231,7 +235,7 @@ impl Table {
     }
 
     /// Records an accepted request, whose answer may have come before.
-    fn open(&mut self, id: RequestId, operation: Operation) {
+    fn track_accepted(&mut self, id: RequestId, operation: Operation) {
         self.ids.insert(id, operation.n as u32);
         self.open.insert(operation.n, operation);
         for (at, message) in self.early.remove(&id).unwrap_or_default() {
@@ -244,7 +248,7 @@ impl Table {
     fn answer(&mut self, at: u64, message: AnswerMessage, sight: Sight) {
         let Some(n) = self.ids.get(message.id).map(u64::from) else {
             let copy_count = self.early.get(&message.id).map_or(0, Vec::len);
-            if self.early.len() < MAX_EARLY_ANSWERS && copy_count < MAX_COPIES {
+            if self.early.len() < MAX_EARLY_ANSWERS && copy_count < MAX_EARLY_ANSWERS_PER_ID {
                 self.early.entry(message.id).or_default().push((at, message));
             }
             return;

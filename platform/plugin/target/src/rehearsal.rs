@@ -58,7 +58,8 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         Event::Missed(_) => {}
     };
 
-    let ((start, (_stream, answers)), done) = (driver.connect()?, &AtomicBool::new(false));
+    let (start, (_stream, answers)) = driver.connect()?;
+    let done = &AtomicBool::new(false);
     let lanes = std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, done, record));
         let lanes = driver.send(start, &Silent(|| start.elapsed(), || false), record);

@@ -17,7 +17,7 @@ mod tests;
 /// Timeout of one read.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A round ends after this many failed reads in a row.
-const MAX_FAILURES: u32 = 2;
+const MAX_CONSECUTIVE_FAILURES: u32 = 2;
 /// The number of requests read in one round.
 const BATCH_SIZE: usize = 256;
 
@@ -29,10 +29,11 @@ struct SubmitResponse {
 
 /// The gateway's response to a read of a request.
 #[derive(Debug, Deserialize)]
-struct Page {
+struct ReadResponse {
     status: String,
     outcome: Option<Outcome>,
     accepted: Option<Moment>,
+    /// When the platform computed the final answer.
     folded: Option<Moment>,
     #[serde(default)]
     tasks: Vec<CertifiedTask>,
@@ -150,7 +151,7 @@ impl<'a> Rereader<'a> {
     }
 
     fn should_stop(&self) -> bool {
-        self.failures >= MAX_FAILURES || self.cx.is_cancelled()
+        self.failures >= MAX_CONSECUTIVE_FAILURES || self.cx.is_cancelled()
     }
 
     fn read(&mut self, id: RequestId) -> ReadResult {
@@ -169,7 +170,7 @@ impl<'a> Rereader<'a> {
         if reply.status == 404 {
             return ReadResult::NotFound;
         }
-        let Ok(page) = serde_json::from_slice::<Page>(&reply.body) else {
+        let Ok(page) = serde_json::from_slice::<ReadResponse>(&reply.body) else {
             return ReadResult::Failure;
         };
         match (page.status.as_str(), page.outcome, page.accepted, page.folded) {

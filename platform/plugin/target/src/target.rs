@@ -102,11 +102,14 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, OwnedPlatform), TrialError
 
 struct RunningPlatform<'a> {
     trial: &'a Trial<'a>,
+    /// Access to the platform, wherever it runs.
     world: Box<dyn World>,
+    /// The correct answers to the expressions that call functions.
     oracle: Oracle,
     sampler: Mutex<Sampler<'a>>,
     /// None if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
+    /// Whether the platform's processes descend from this process.
     is_descendant: bool,
     cluster: Option<&'a (ClusterTarget, Arm)>,
 }

@@ -1,4 +1,7 @@
-//! When the platform's flags have no effect.
+//! Rules that refuse a flag where it would have no effect.
+//!
+//! The arguments of `rule` are the command, the flags, the condition under which they have no effect, and the hint for
+//! the user.
 
 use clap::ArgMatches;
 use tally_commands::unused_flags::{Rule, is_given, rule};

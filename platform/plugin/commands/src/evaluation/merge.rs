@@ -1,8 +1,8 @@
-//! Replaces some topics of a Markdown report. The trials of the others are usually gone, so their text is kept.
+//! Merges a partial evaluation (`tally evaluate --only`) into an earlier Markdown report. The trials of the other
+//! topics are usually gone, so their text is kept.
 //!
-//! An earlier evaluation survives only as its Markdown, so [`keep_other_topics`] has to parse that. It moves text
-//! and computes no result. A topic appears in three places, each starting with its title: a finding (`Bursts: ...`)
-//! and summary rows (`| Bursts ...`) in the opening, and a section (`## Bursts`).
+//! A topic appears in up to three places: a finding (`Title: ...`) and a table row in the report's opening, and its own
+//! `## Title` section.
 
 use tally_platform_reports::Venue;
 
@@ -65,8 +65,8 @@ pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
         }
         sections.push(text.to_owned());
     }
-    // The merged rows take the place of the first new row. `append` empties them, so later rows add nothing. The
-    // findings below are replaced in the same way.
+    // `append` empties its argument, so all merged rows take the place of the first row. The same goes for the
+    // findings.
     let mut lines = Vec::new();
     for line in opening(new).trim_end().lines() {
         if TOPICS.iter().any(|topic| is_row_of(line, topic.title)) {

@@ -1,4 +1,7 @@
-//! One comparison of the evaluation, and its experiments for each arm and pair.
+//! A topic of `tally evaluate`: one comparison, such as bursts or recovery, and the experiments that it expands to.
+//!
+//! An arm is one of the configurations being compared. A pair is one trial of every arm, all with the same seed. The
+//! venue is where they run: in the simulation, as local processes, or on a cluster.
 
 use std::time::Duration;
 
@@ -32,9 +35,10 @@ pub(crate) struct Topic {
     pub(super) second_baseline: Option<SecondBaseline>,
     /// What is run.
     pub(super) description: &'static str,
-    /// Without them, the topic is simulated on every target.
+    /// The arms on a cluster. With `None`, the topic is simulated on every target.
     pub(super) on_cluster: Option<Arms>,
-    /// In virtual time and on local processes. Without them, the topic needs a cluster.
+    /// The arms in the simulation and on local processes, where Kubernetes is modelled. With `None`, the topic needs a
+    /// cluster.
     pub(super) modelled: Option<Arms>,
     /// Whether a cluster runs it only if `--only` names it. With these topics, the whole would take over two hours.
     pub is_extra: bool,
@@ -46,6 +50,7 @@ pub(crate) struct Topic {
     pub(super) summarized: usize,
 }
 
+/// What a topic measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Question {
     Latency,

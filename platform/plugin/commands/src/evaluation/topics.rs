@@ -1,11 +1,15 @@
 //! What the evaluation compares. docs/platform/evaluation.md says how the baselines were tuned.
+//!
+//! Each topic is an experiment with several arms, the configurations being compared. An arm is a label and a list of
+//! (key, value) overrides, as for `--set`. KPA is Knative's autoscaler, and `kalman` and `threshold` are the platform's
+//! own policies.
 
 use tally_platform_reports::SecondBaseline;
 
 use super::functions;
 use super::topic::{ArmSpec, Arms, Question, Topic};
 
-/// The fewest that give an interval. With more, all topics together would take over two hours on kind.
+/// The fewest trials that give a confidence interval. With more, all topics together would take over two hours on kind.
 const TRIALS: u32 = 6;
 
 const SCALER: &str = "platform.scaler";
@@ -29,9 +33,9 @@ const TUNED_WINDOW: (&str, &str) = (DOWN_WINDOW, "60s");
 const EAGER: (&str, &str) = (TARGET, "1");
 
 // The results of tests/benchmarks/tune.py.
-const EACH_MAX: (&str, &str) = (MAX, "2");
-const EACH_THRESHOLD: (&str, &str) = (THRESHOLD_KEY, "1");
-const KPA_FOR_EACH: ArmSpec = (
+const PER_FUNCTION_MAX: (&str, &str) = (MAX, "2");
+const PER_FUNCTION_THRESHOLD: (&str, &str) = (THRESHOLD_KEY, "1");
+const KPA_PER_FUNCTION: ArmSpec = (
     "kpa+per-function",
     &[
         (SCALER, "kpa"),
@@ -64,9 +68,9 @@ const SLOTS_MAX: (&str, &str) = (MAX, "2");
 const SLOTS_TARGET: (&str, &str) = (TARGET, "16");
 const SLOTS_KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman"), (MAX, "1")]);
 
-const HPA_FOR_EACH: ArmSpec = (
+const HPA_PER_FUNCTION: ArmSpec = (
     "hpa+per-function",
-    &[HPA_MODEL, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+    &[HPA_MODEL, PER_FUNCTION, PER_FUNCTION_MAX, PER_FUNCTION_THRESHOLD],
 );
 const KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman")]);
 const THRESHOLD: ArmSpec = ("threshold", &[(SCALER, "threshold")]);
@@ -150,16 +154,16 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 (
                     "hpa-queue+per-function",
-                    &[LIVE_HPA, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+                    &[LIVE_HPA, PER_FUNCTION, PER_FUNCTION_MAX, PER_FUNCTION_THRESHOLD],
                 ),
                 POOL_OF_TWENTY,
-                KPA_FOR_EACH,
+                KPA_PER_FUNCTION,
             ],
             description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
                 pods of the second are created and probed by the platform, which is quicker than a Deployment.",
         }),
         modelled: Some(Arms {
-            all: &[HPA_FOR_EACH, POOL_OF_TWENTY, KPA_FOR_EACH],
+            all: &[HPA_PER_FUNCTION, POOL_OF_TWENTY, KPA_PER_FUNCTION],
             description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
         }),
         trials: TRIALS,
@@ -179,7 +183,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             one. The pool may grow five times as large.",
         on_cluster: None,
         modelled: Some(Arms {
-            all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, KPA_FOR_EACH],
+            all: &[HPA_PER_FUNCTION, POOL_OF_HUNDRED, KPA_PER_FUNCTION],
             description: "This topic runs in virtual time on every target, against models of both autoscalers.",
         }),
         trials: TRIALS,

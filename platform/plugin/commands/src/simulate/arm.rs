@@ -1,4 +1,8 @@
 //! Runs one policy on one plan in virtual time and keeps the results in memory, for comparisons of policies.
+//!
+//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. The policy
+//! decides how many sets each layer has. It is scored by comparing that supply with the demand: the fewest sets that
+//! would have met the latency objective.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,8 +111,8 @@ impl Scenario {
         while trial_start.at(world.now()) < end {
             world.advance(COLLECT_INTERVAL);
             samples.collect_from(&mut world);
-            let sent = trial_start.at(world.now()) >= plan.measure_end();
-            if sent && world.open_requests() == 0 && !world.has_more_requests() {
+            let is_load_over = trial_start.at(world.now()) >= plan.measure_end();
+            if is_load_over && world.open_requests() == 0 && !world.has_more_requests() {
                 break;
             }
         }
@@ -120,6 +124,7 @@ impl Scenario {
                 .then_some(InvalidReason::NoMoreRequests),
         );
 
+        // After a long enough silence, pending requests count as lost rather than overdue.
         let mut deadline = DrainDeadline::new(samples.last_answer, plan.phases.drain, &platform.timing);
         let is_idle = deadline.check(world.now(), 0) == Some(DrainEnd::Idle)
             && deadline.needed_drain(samples.pending_work).is_none();
@@ -136,10 +141,12 @@ impl Scenario {
     }
 }
 
+/// The measurements collected while one policy runs.
 struct ArmSamples<'a> {
     scenario: &'a Scenario,
     platform: &'a PlatformConfig,
     trial_start: TrialStart,
+    /// The served tasks of each arithmetic operation.
     tasks: [Vec<ServedTask>; 4],
     observations: Vec<Observation>,
     unanswered: u64,
@@ -172,7 +179,7 @@ impl<'a> ArmSamples<'a> {
 
     fn collect_from(&mut self, world: &mut World) {
         for request in world.take_finished() {
-            self.request(&request);
+            self.record_request(&request);
         }
         // Other observations are not used, and there are many.
         let reported = world.take_observations().into_iter();
@@ -181,7 +188,7 @@ impl<'a> ArmSamples<'a> {
         }));
     }
 
-    fn request(&mut self, request: &Request) {
+    fn record_request(&mut self, request: &Request) {
         self.refused += u64::from(!request.accepted);
         let Some(answer) = &request.answer else {
             self.unanswered += u64::from(request.accepted);
@@ -232,7 +239,7 @@ impl<'a> ArmSamples<'a> {
             overhead: nanos(TASK_OVERHEAD),
             max_sets: self.platform.bounds.max,
         };
-        let layers = self.layers();
+        let layers = self.take_layer_traces();
         let demands: Vec<StepCurve> = layers.iter().map(|layer| layer.demand(&criteria)).collect();
         let scored = layers.iter().zip(&demands);
         let scores: Vec<Scores> = scored
@@ -255,7 +262,7 @@ impl<'a> ArmSamples<'a> {
     }
 
     /// The layers that had tasks, scored over the measure phase.
-    fn layers(&mut self) -> Vec<LayerTrace> {
+    fn take_layer_traces(&mut self) -> Vec<LayerTrace> {
         let plan = &self.scenario.plan;
         let mut layers = Vec::new();
         for layer in Layer::OPERATORS {
@@ -266,9 +273,9 @@ impl<'a> ArmSamples<'a> {
             tasks.sort_unstable_by_key(|task| task.ready);
             layers.push(LayerTrace {
                 tasks,
-                supply: self.sets(layer, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
-                existing: self.sets(layer, Step::CallAccepted, &[Step::SetDeleted]),
-                desired: self.wanted(layer),
+                supply: self.set_count_curve(layer, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
+                existing: self.set_count_curve(layer, Step::CallAccepted, &[Step::SetDeleted]),
+                desired: self.desired_sets_curve(layer),
                 time: (plan.measure_start(), plan.measure_end()),
             });
         }
@@ -289,15 +296,15 @@ impl<'a> ArmSamples<'a> {
     }
 
     /// The number of sets between their first `begin` and their first event in `ends`, over time.
-    fn sets(&self, layer: Layer, begin: Step, ends: &[Step]) -> StepCurve {
+    fn set_count_curve(&self, layer: Layer, begin: Step, ends: &[Step]) -> StepCurve {
         let mut lifetimes: BTreeMap<SetId, (Option<u64>, Option<u64>)> = BTreeMap::new();
         for (time, observation) in self.layer_events(layer) {
             let Some(set) = observation.set else { continue };
-            let lifetime = lifetimes.entry(set).or_default();
+            let (began_at, ended_at) = lifetimes.entry(set).or_default();
             if observation.step == begin {
-                lifetime.0.get_or_insert(time);
+                began_at.get_or_insert(time);
             } else if ends.contains(&observation.step) {
-                lifetime.1.get_or_insert(time);
+                ended_at.get_or_insert(time);
             }
         }
         let begun = lifetimes
@@ -316,7 +323,7 @@ impl<'a> ArmSamples<'a> {
         changes.into_iter().map(sum).collect()
     }
 
-    fn wanted(&self, layer: Layer) -> StepCurve {
+    fn desired_sets_curve(&self, layer: Layer) -> StepCurve {
         self.layer_events(layer)
             .filter(|(_, observation)| observation.step == Step::Decision)
             .filter_map(|(time, observation)| observation.value.map(|sets| (time, sets)))

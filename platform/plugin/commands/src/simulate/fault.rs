@@ -1,4 +1,8 @@
 //! Injects the faults of a plan in the simulation, and records when each was injected, took effect and ended.
+//!
+//! A fault hits the control plane, or members. A member is a worker or a replica, and a set is a worker with its
+//! replicas. A restarted or replaced process has a higher incarnation number. Times are nanoseconds since the trial
+//! began.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -66,11 +70,11 @@ impl Fault {
     /// When it must be checked next, in nanoseconds of the trial; none once it is finished.
     pub(super) fn due(&self, now: u64) -> Option<u64> {
         /// Interval for polling whether the fault is over.
-        const POLL_INTERVAL: u64 = 5_000_000;
+        const POLL_INTERVAL_NS: u64 = 5_000_000;
         match self.state {
             State::Waiting => Some(self.spec.start),
-            State::Active => Some(self.end().min(now + POLL_INTERVAL)),
-            State::Recovering => Some(now + POLL_INTERVAL),
+            State::Active => Some(self.end().min(now + POLL_INTERVAL_NS)),
+            State::Recovering => Some(now + POLL_INTERVAL_NS),
             State::Done => None,
         }
     }
@@ -101,12 +105,12 @@ impl Fault {
     pub(super) fn advance_all(faults: &mut [Self], world: &mut World, trial_start: TrialStart) {
         for index in 0..faults.len() {
             let fault = &faults[index];
-            let open = faults
+            let ongoing = faults
                 .iter()
                 .filter(|other| matches!(other.state, State::Active | State::Recovering));
             if fault.is_waiting()
                 && trial_start.at(world.now()) >= fault.spec.start
-                && let Err(problem) = fault.spec.may_begin(open.map(|other| &other.spec))
+                && let Err(problem) = fault.spec.may_begin(ongoing.map(|other| &other.spec))
             {
                 faults[index].fail(problem.0);
             }
@@ -134,9 +138,10 @@ impl Fault {
         if matches!(self.state, State::Recovering) && self.record.effective.is_none() {
             self.fail("none of its messages was affected".to_owned());
         }
+        // A kill has nothing to undo, so it can heal before its duration is over.
         let killed = matches!(self.state, State::Active) && !self.needs_undo();
         if (killed || matches!(self.state, State::Recovering))
-            && let Some(evidence) = self.healed(world)
+            && let Some(evidence) = self.healing_evidence(world)
         {
             self.record.healed = Some(Effect { at: now, evidence });
             self.state = State::Done;
@@ -198,7 +203,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Checks whether the fault has affected a message of every victim.
+    /// Marks the fault as effective once it has affected a message of every victim.
     fn count_messages(&mut self, world: &World, now: u64) {
         let Ok((_, Action::Messages(fault))) = &self.resolved else {
             return;
@@ -218,18 +223,18 @@ impl Fault {
             MessageFault::Network { .. } => network_counts.collect(),
             MessageFault::Lie(_) => byzantine_counts.collect(),
         };
-        let add_affected = |all: Count, count: Option<Count>| {
-            count.filter(|count| count.affected > 0).map(|count| Count {
-                seen: all.seen + count.seen,
-                affected: all.affected + count.affected,
-            })
-        };
-        if let Some(all) = counts.into_iter().try_fold(Count::default(), add_affected) {
-            self.record.effective = Some(Effect {
-                at: self.record.requested.unwrap_or(now),
-                evidence: fault.evidence(all),
-            });
+        let mut total = Count::default();
+        for count in counts {
+            let Some(count) = count.filter(|count| count.affected > 0) else {
+                return;
+            };
+            total.seen += count.seen;
+            total.affected += count.affected;
         }
+        self.record.effective = Some(Effect {
+            at: self.record.requested.unwrap_or(now),
+            evidence: fault.evidence(total),
+        });
     }
 
     fn fail(&mut self, problem: String) {
@@ -259,7 +264,7 @@ impl Fault {
     }
 
     /// Evidence that the fault is healed; none while it is not.
-    fn healed(&self, world: &World) -> Option<String> {
+    fn healing_evidence(&self, world: &World) -> Option<String> {
         if self.victims.iter().any(|victim| victim.node == NodeId::Control) {
             let (up, control_incarnation) = world.control();
             let is_restored = up && (self.needs_undo() || control_incarnation > self.control_incarnation);

@@ -1,4 +1,8 @@
 //! Fits the simulation's costs to the latencies of local runs.
+//!
+//! The costs are the durations that the simulation assumes for an event, a commit, a network hop and a process start.
+//! The search scales one cost at a time, and keeps a change if the simulated latencies come closer to the measured
+//! ones.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -26,7 +30,7 @@ const SEARCH_FACTORS: [f64; 3] = [2.0, 1.4, 1.15];
 /// The most passes over all costs with one factor.
 const MAX_PASSES: usize = 6;
 /// A change must reduce the error to this share; a smaller gain is chance.
-const MIN_GAIN: f64 = 0.98;
+const MAX_ERROR_RATIO: f64 = 0.98;
 
 /// One local trial.
 #[derive(Debug)]
@@ -152,7 +156,7 @@ pub(crate) fn fit(
                     let cost = field(&mut candidate);
                     *cost = (f64::from(*cost) * factor).ceil() as u32;
                     let error = error_of(candidate)?;
-                    if error < least_error * MIN_GAIN {
+                    if error < least_error * MAX_ERROR_RATIO {
                         best = candidate;
                         least_error = error;
                         break;

@@ -9,6 +9,7 @@ use tally_simulated::{Missing, Request, Sighting};
 pub(super) struct TrialStart(pub(super) Instant);
 
 impl TrialStart {
+    /// Nanoseconds from the start of the trial to `instant`; 0 for an earlier instant.
     pub(super) const fn at(self, instant: Instant) -> u64 {
         instant.as_nanos().saturating_sub(self.0.as_nanos())
     }

@@ -40,8 +40,9 @@ pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler]
     }
 }
 
-/// Waits until the platform is ready, and then as long as a real harness takes to notice that and to begin. By then the
-/// scheduler knows all sets. On a simulated machine the load then begins anywhere in an autoscaler's period, as on a cluster.
+/// Advances the simulation until the platform is ready, plus the 10 ms that a real harness takes to begin. By then the
+/// scheduler knows all workers. If `cpus` is set, the load is further delayed by a part of the autoscaler's period, as
+/// it would be on a cluster.
 ///
 /// # Errors
 /// The platform does not start.

@@ -1,4 +1,9 @@
-//! Runs swarms and twins on all cores, and prints a verdict with the command that repeats a failing seed.
+//! Searches for violations by running many simulations in parallel, and prints a verdict with the command that repeats
+//! a failing seed.
+//!
+//! In a swarm, each seed draws a random platform, load and faults. Its coverage counts the seeds in which each rare
+//! event (a `Sometimes`) happened. Twins are two replicas with one identity, which act as one Byzantine replica; all
+//! their scenarios are enumerated. A trace is the hash of a simulation's events.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
@@ -132,6 +137,7 @@ fn undercovered_events(swarm: &Swarm, coverage: &Coverage) -> Vec<&'static str> 
 }
 
 fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (Exit, Value) {
+    let (peak_packet_rate, busiest_seed) = total.busiest;
     let cpu = total.cpu.as_secs_f64().max(1e-9);
     for report in &total.failed {
         print_failure(swarm, report, output);
@@ -155,8 +161,8 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         total.simulated.as_secs_f64() / real.as_secs_f64().max(1e-9),
         total.events,
         total.events as f64 / cpu / 1e6,
-        total.busiest.0,
-        total.busiest.1,
+        peak_packet_rate,
+        busiest_seed,
         total.trace
     ));
 
@@ -184,7 +190,7 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
     let document = json!({
         "exit_code": exit.code(), "seeds": total.seeds, "failed": failed, "events": total.events, "turns": total.turns,
         "cpu_seconds": cpu, "simulated_seconds": total.simulated.as_secs_f64(), "trace": format!("{:032x}", total.trace),
-        "rare": missing, "busiest_second": total.busiest.0, "busiest_seed": total.busiest.1,
+        "rare": missing, "busiest_second": peak_packet_rate, "busiest_seed": busiest_seed,
     });
     (exit, document)
 }
@@ -243,7 +249,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     let started = Instant::now();
     let mut finished = 0;
     let mut messages = 0;
-    let mut changes = 0;
+    let mut view_changes = 0;
     let mut failed: Vec<(u64, String)> = Vec::new();
     run_parallel(
         jobs,
@@ -254,7 +260,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
             match result {
                 Ok(result) => {
                     messages += result.messages;
-                    changes += result.view_changes;
+                    view_changes += result.view_changes;
                     if let Some(violation) = result.violation {
                         failed.push((number, violation.to_string()));
                     }
@@ -277,7 +283,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         ));
     }
     output.line(&format!(
-        "twins: {finished} scenario(s), {} violation(s); {messages} messages, {changes} new view(s) sent, {:.1} s",
+        "twins: {finished} scenario(s), {} violation(s); {messages} messages, {view_changes} new view(s) sent, {:.1} s",
         failed.len(),
         started.elapsed().as_secs_f64()
     ));
@@ -288,7 +294,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         Exit::Unsafe
     };
     let document = json!({
-        "exit_code": exit.code(), "scenarios": finished, "failed": failed, "messages": messages, "new_views": changes,
+        "exit_code": exit.code(), "scenarios": finished, "failed": failed, "messages": messages, "new_views": view_changes,
     });
     (exit, document)
 }

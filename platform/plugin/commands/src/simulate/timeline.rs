@@ -7,7 +7,8 @@ use tally_config::{ClosedLoad, Plan};
 use tally_platform_config::MAX_CLOSED;
 use tally_simulated::{Schedule, Timeline, TimelineRequest, Users};
 
-/// The requests of all clients, and the load of each number beyond the plan's own.
+/// The requests of all simulated clients. Open-loop requests keep their numbers from the plan's schedule. After them,
+/// each closed-loop load has a block of `MAX_CLOSED` numbers.
 pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
     let open = Arc::clone(plan);
     let schedule = (0..plan.schedule.len() as u64).filter_map(move |n| {
@@ -39,7 +40,7 @@ fn first_request_number(plan: &Plan, index: usize) -> u64 {
     plan.schedule.len() as u64 + index as u64 * MAX_CLOSED
 }
 
-/// The load of a request.
+/// The index of the `[[load]]` that request number `n` belongs to.
 pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
     match plan.schedule.get(n) {
         Some(request) => request.load as u16,

@@ -1,4 +1,7 @@
 //! Runs one trial in virtual time and writes its files.
+//!
+//! The `World` is the simulated platform with its clients. The loop advances it to the next sample or step of a fault,
+//! and records what happened meanwhile. Times are nanoseconds since the trial began.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,7 +38,7 @@ const REREAD_TIMEOUT: Duration = Duration::from_secs(2);
 const STOP_GRACE_NS: u64 = 2_000_000_000;
 /// The time between two checks of the expectations that can stop a trial: a second, or the elapsed time
 /// divided by `CHECK_INTERVAL_DIVISOR` if that is longer.
-const POLL_INTERVAL: u64 = 1_000_000_000;
+const MIN_CHECK_INTERVAL_NS: u64 = 1_000_000_000;
 const CHECK_INTERVAL_DIVISOR: u64 = 50;
 
 /// The inputs of a simulated trial.
@@ -111,7 +114,7 @@ pub(crate) fn execute(
         written_set_records: 0,
         accepted: 0,
         answered: 0,
-        next_check: POLL_INTERVAL,
+        next_check: MIN_CHECK_INTERVAL_NS,
     };
     runner.run(progress)?;
     let facts = runner.facts(started, cpu);
@@ -243,7 +246,7 @@ impl SimulatedRunner<'_> {
             let ended = self.faults.iter().filter_map(Fault::finished);
             ended.for_each(|record| watch.fault_ended(record));
             watch.check(now)?;
-            self.next_check = now + POLL_INTERVAL.max(now / CHECK_INTERVAL_DIVISOR);
+            self.next_check = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
         }
         if watch.stop().is_some() {
             self.world.stop_requests();
@@ -306,16 +309,17 @@ impl SimulatedRunner<'_> {
                 work.include(self.setup.platform, &request.expression);
             }
         }
-        let needed_drain = deadline
-            .filter(|_| self.drain_end == Some(DrainEnd::Idle))
-            .and_then(|deadline| deadline.needed_drain(work));
+        let needed_drain = match (deadline, self.drain_end) {
+            (Some(deadline), Some(DrainEnd::Idle)) => deadline.needed_drain(work),
+            _ => None,
+        };
 
         for request in requests {
             let load = load_of(self.setup.plan, request.n);
             let is_pending = in_progress(&request);
             let mut operation = operation(self.trial_start, load, request);
             operation.overdue = is_pending && self.drain_end == Some(DrainEnd::StillAnswering);
-            operation.needed_drain = needed_drain.filter(|_| is_pending);
+            operation.needed_drain = if is_pending { needed_drain } else { None };
             self.track(&operation);
             self.writer.operation(operation)?;
         }

@@ -1,5 +1,8 @@
-//! Whether certificates prove an answer: a quorum signed each task, and the tasks link up to the expression. No task is
-//! computed again.
+//! Checks whether the certificates in an answer prove it, without computing anything again.
+//!
+//! A task is one operation of the expression, and its certificate holds the signatures of a quorum of replicas. The
+//! tasks must also link up: for `(1+2)*4`, the certified result of `1+2` must be the left operand of the certified
+//! multiplication, whose result must be the answer.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! Generates the texts of expressions from a shape and a random stream.
+//!
+//! The shape is a single operation, a tree, a chain, a mix or a list. Values are tracked modulo a prime (`Residue`),
+//! only to avoid generating a division by zero.
 
 use tally_model::{Operation, Outcome};
 use tally_workloads::Stream;
@@ -36,12 +39,13 @@ impl Iterator for ExpressionStream {
     }
 }
 
+/// Appends an expression to `out`. Returns its expected answer if the file lists one.
 fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome> {
     match shape {
         Shape::Flat { terms } => {
             write_tree(
                 terms,
-                Level {
+                TreeShape {
                     depth: 1,
                     fanout: 2,
                     dependent: 0,
@@ -56,12 +60,12 @@ fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome>
             dependent,
             terms,
         } => {
-            let level = Level {
+            let tree = TreeShape {
                 depth: *depth,
                 fanout: *fanout,
                 dependent: *dependent,
             };
-            write_tree(terms, level, stream, out);
+            write_tree(terms, tree, stream, out);
         }
         Shape::Chained { length, terms } => write_chain(terms, *length, stream, out),
         Shape::Mixed { parts } => {
@@ -87,22 +91,23 @@ fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome>
 }
 
 #[derive(Clone, Copy)]
-struct Level {
+struct TreeShape {
     depth: u32,
     fanout: u32,
+    /// The probability that an operand is a subtree, in millionths.
     dependent: u32,
 }
 
 /// One parenthesized group with one kind of operation, so that it reads the same with every precedence: `(a-b-c)`.
-fn write_tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> Residue {
+fn write_tree(terms: &Terms, tree: TreeShape, stream: &mut Stream, out: &mut String) -> Residue {
     let operation = terms.operations.draw(stream);
-    let below = Level {
-        depth: level.depth.saturating_sub(1),
-        ..level
+    let subtree = TreeShape {
+        depth: tree.depth.saturating_sub(1),
+        ..tree
     };
-    let fanout = level.fanout.clamp(2, MAX_FANOUT) as usize;
+    let fanout = tree.fanout.clamp(2, MAX_FANOUT) as usize;
     // This operand is always nested, so that the tree reaches its depth.
-    let chosen = if below.depth > 0 {
+    let chosen = if subtree.depth > 0 {
         stream.below(fanout as u64) as usize
     } else {
         0
@@ -116,9 +121,9 @@ fn write_tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String
         if index > 0 {
             out.push(operation.symbol());
         }
-        let nested = below.depth > 0 && (index == chosen || stream.chance(level.dependent));
+        let nested = subtree.depth > 0 && (index == chosen || stream.chance(tree.dependent));
         values[index] = if nested {
-            write_tree(terms, below, stream, out)
+            write_tree(terms, subtree, stream, out)
         } else if index > 0 && operation == Operation::Div {
             write_divisor(terms, stream, out)
         } else {

@@ -15,7 +15,7 @@ use super::shape::{
 };
 
 /// The longest list.
-const MAX_LIST: usize = 10_000;
+const MAX_LISTED_EXPRESSIONS: usize = 10_000;
 /// The largest weight of an operation or of a part.
 const MAX_WEIGHT: i64 = 1_000_000;
 
@@ -94,7 +94,7 @@ impl FromValue for Expressions {
                 let Table { keys, reader } = Table::<ShapeKeys>::from_value(field, diagnostics)?;
                 read_shape(keys.kind?, &keys.parameters.0, &keys.parts, &reader, diagnostics)?
             }
-            Value::Array(items) if (1..=MAX_LIST).contains(&items.len()) => {
+            Value::Array(items) if (1..=MAX_LISTED_EXPRESSIONS).contains(&items.len()) => {
                 let list = items
                     .iter()
                     .filter_map(|item| read_listed_expression(&field.element(item), diagnostics));
@@ -105,7 +105,7 @@ impl FromValue for Expressions {
                 diagnostics
                     .at(&field.node.place, "F0205", message)
                     .label("out of bounds")
-                    .help(format!("write 1 to {MAX_LIST}"));
+                    .help(format!("write 1 to {MAX_LISTED_EXPRESSIONS}"));
                 return None;
             }
             _ => {
@@ -127,7 +127,7 @@ fn read_shape(
     diagnostics: &mut Diagnostics,
 ) -> Option<Shape> {
     let context = format!("for `kind = \"{}\"`", kind.name());
-    // The first key of each is required.
+    // Each row has a shape, the keys that only it takes, and an example value for the first key, which is required.
     let keys_by_shape: [(ShapeKind, &[&str], &str); 3] = [
         (ShapeKind::Tree, &["depth", "fanout", "dependent"], "3"),
         (ShapeKind::Chained, &["length"], "3"),
@@ -397,6 +397,7 @@ fn check_expression(
     let expected = |failure| answer == Some(&Outcome::Error(failure));
     let found: Vec<Diagnostic> = match tally_expression::parse(text) {
         Err(ParseError { failure, .. }) if expected(failure) => return None,
+        // Plain arithmetic has no calls. If the text is valid with calls, there is no error and no known answer.
         Err(_) => tally_expression::parse_with_calls(text).err()?.diagnostics,
         Ok(expression) => match tally_expression::lint(&expression) {
             lints if lints.is_empty() || expected(Failure::DivByZero) => return Some(expression.evaluate()),

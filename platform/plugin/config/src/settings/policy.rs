@@ -14,10 +14,10 @@ pub(super) struct Policy {
     pub(super) program: Option<String>,
 }
 
-/// Distinct policies.
+/// The value of `shadows`: distinct policies whose decisions are recorded but not applied.
 pub(super) struct Shadows(pub(super) Vec<Scaler>);
 
-/// Distinct policies; the first may be `all`.
+/// The value of `policies`: distinct policies that `tally sim` compares. The first entry may be `all`.
 pub(super) struct Policies(pub(super) Vec<Scaler>);
 
 const fn kind(example: &'static str, words: &'static [Word], schema: fn(&[Value]) -> Value) -> CustomKind {

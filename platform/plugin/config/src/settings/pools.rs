@@ -1,4 +1,7 @@
 //! `pools` and `slots`: their defaults, and the settings that do not go with them.
+//!
+//! `pools` says whether there is a pool of workers (a layer) for each operation, one for each function, or a single
+//! shared pool. `slots` is the number of tasks that a worker serves at once.
 
 use tally_config::{Diagnostics, Reader};
 use tally_model::{Layer, PlatformConfig, Pools, WorkKind};
@@ -24,7 +27,8 @@ pub(super) fn apply_defaults(config: &mut PlatformConfig, slots: Option<u32>, ta
     config.slots = slots.unwrap_or(config.slots);
 }
 
-/// A member computes one task at a time, so further slots would stay empty.
+/// How many concurrent tasks one CPU can serve: 4 if the most demanding task spends 25 % of its service time on the
+/// CPU.
 fn slots_of_one_cpu(config: &PlatformConfig) -> u32 {
     let service_times = config.work.iter().flatten().chain(config.functions.values());
     let percentages = service_times.map(|work| match work.kind {

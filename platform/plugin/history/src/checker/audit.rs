@@ -1,4 +1,7 @@
 //! Audits an answer: every certificate is valid, the tasks belong to the expression, and together they give the answer.
+//!
+//! The platform splits an expression into tasks, one for each operation. A task's certificate holds the signed votes of
+//! the replicas that agreed on its result. The expected tasks come from the checker's reference evaluation.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +64,12 @@ pub(super) struct Auditor<'a> {
 
 impl Auditor<'_> {
     /// Checks the line of one answer against what the history says about it; `line` is none if it cannot be read.
-    pub(super) fn answer(&mut self, n: u64, line: Option<CertificateLine>, sampled: Option<&SampledAnswer>) {
+    pub(super) fn audit_answer(
+        &mut self,
+        n: u64,
+        line: Option<CertificateLine>,
+        sampled: Option<&SampledAnswer>,
+    ) {
         self.found.answers += 1;
         self.current = (n, None);
         let Some(line) = line else {
@@ -75,8 +83,8 @@ impl Auditor<'_> {
         // For each task of the expression, whether the answer contains it.
         let mut present = vec![false; reference.tasks.len()];
         for task in &line.tasks {
-            self.task(sampled, &reference, &mut present, task);
-            self.certificate(task);
+            self.check_task(sampled, &reference, &mut present, task);
+            self.verify_certificate(task);
         }
         self.check_answer(sampled, &reference, &present);
     }
@@ -91,7 +99,7 @@ impl Auditor<'_> {
     }
 
     /// Checks that the task belongs to the expression and has the right operands and result.
-    fn task(
+    fn check_task(
         &mut self,
         sampled: &SampledAnswer,
         reference: &Reference,
@@ -113,13 +121,13 @@ impl Auditor<'_> {
         let Some(expected) = expected else {
             let left = quoted(&job.left);
             let right = quoted(&job.right);
-            let what = match job.operation {
+            let description = match job.operation {
                 Operation::Call => format!("a call of {left} with {right}"),
                 operation => format!("{left} {} {right}", operation.symbol()),
             };
             let detail = format!(
                 "task {index} is {}, which is not of {}",
-                what,
+                description,
                 quoted(&sampled.expression)
             );
             return self.report_flaw("other_task", &detail);
@@ -178,7 +186,7 @@ impl Auditor<'_> {
     }
 
     /// Verifies the task's certificate.
-    fn certificate(&mut self, task: &CertifiedTask) {
+    fn verify_certificate(&mut self, task: &CertifiedTask) {
         let index = task.job.task.index;
         let Some(text) = &task.certificate else {
             self.found.uncertified += 1;
@@ -282,7 +290,7 @@ pub(super) fn audit(
         };
         for (n, line) in part {
             let line = serde_json::from_slice::<CertificateLine>(line).ok();
-            auditor.answer(**n, line, sampled.get(n));
+            auditor.audit_answer(**n, line, sampled.get(n));
         }
         auditor.found
     };

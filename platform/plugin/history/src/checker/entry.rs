@@ -1,4 +1,5 @@
-//! The data that the checker keeps of a line, of fixed size whatever the expression.
+//! Fixed-size summaries of the lines of a history. The checker keeps one for every request and reread, to compare them
+//! at the end, so they hold a digest of the outcome and no expression.
 
 use tally_model::{Outcome, RequestId};
 
@@ -45,7 +46,7 @@ impl OutcomeDigest {
     }
 }
 
-/// One operation.
+/// The summary of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     /// The number of the request in the plan.

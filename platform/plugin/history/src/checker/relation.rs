@@ -1,4 +1,7 @@
 //! Problems that show only when lines are compared: repeated ids, second outcomes, later reads that disagree.
+//!
+//! An `Entry` summarizes a request's line in the history, and `n` is the request's number in the plan. `folded` is the
+//! time at which the platform stored an outcome, so two different times mean that it stored two.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,10 +48,10 @@ impl PlatformChecker {
                 self.duplicated.note_id(a.n, a.id(), || {
                     format!("also recorded with the id {}", format_id(b.id()))
                 });
-            } else if matches!((a.outcome, b.outcome), (Some(x), Some(y)) if x != y) {
+            } else if known_to_differ(a.outcome, b.outcome) {
                 self.conflicting
                     .note_id(a.n, a.id(), || "two lines with different outcomes".into());
-            } else if matches!((a.folded, b.folded), (Some(x), Some(y)) if x != y) {
+            } else if known_to_differ(a.folded, b.folded) {
                 self.duplicated
                     .note_id(a.n, a.id(), || "two lines with different outcome records".into());
             } else {
@@ -64,15 +67,25 @@ impl PlatformChecker {
             .zip(0_u32..)
             .filter_map(|(entry, index)| Some((entry.key?.low(), index)))
             .collect();
-        let full_key = |index: u32| {
+        let id_and_number = |index: u32| {
             let entry = &entries[index as usize];
             (entry.key, entry.n)
         };
         // Sorting half of each id with its position takes a third of the memory of whole ids and numbers.
-        ids.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| full_key(a.1).cmp(&full_key(b.1))));
-        for pair in ids.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            let ((id, first), (other, second)) = (full_key(pair[0].1), full_key(pair[1].1));
-            if id == other && first != second {
+        ids.sort_unstable_by(|(low_bits, index), (other_low_bits, other_index)| {
+            low_bits
+                .cmp(other_low_bits)
+                .then_with(|| id_and_number(*index).cmp(&id_and_number(*other_index)))
+        });
+        for pair in ids.windows(2) {
+            let (low_bits, index) = pair[0];
+            let (next_low_bits, next_index) = pair[1];
+            if low_bits != next_low_bits {
+                continue;
+            }
+            let (id, first) = id_and_number(index);
+            let (next_id, second) = id_and_number(next_index);
+            if id == next_id && first != second {
                 let detail = || format!("has the id of request {first}");
                 self.duplicated.note_id(second, id.map(Id::request_id), detail);
             }
@@ -81,7 +94,6 @@ impl PlatformChecker {
 
     /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
     fn check_reads(&mut self, entry: &Entry, reads: &[LaterRead]) {
-        // `folded` is the time at which an outcome record was created, so two different times mean two records.
         let (mut first_outcome, mut first_folded) = (entry.outcome, entry.folded);
         for read in reads {
             let time_label = || format!("at {} ms", read.at / 1_000_000);
@@ -113,7 +125,7 @@ impl PlatformChecker {
                         format!("{}: the answer has changed", time_label())
                     });
                 }
-            } else if matches!((first_folded, read.folded), (Some(x), Some(y)) if x != y) {
+            } else if known_to_differ(first_folded, read.folded) {
                 let detail = || format!("{}: the same outcome in a second outcome record", time_label());
                 self.duplicated.note_id(entry.n, entry.id(), detail);
             }
@@ -147,6 +159,11 @@ impl PlatformChecker {
             });
         }
     }
+}
+
+/// Whether both values are present and unequal.
+fn known_to_differ<T: Copy + PartialEq>(first: Option<T>, second: Option<T>) -> bool {
+    first.zip(second).is_some_and(|(first, second)| first != second)
 }
 
 fn format_id(id: Option<RequestId>) -> String {

@@ -1,4 +1,7 @@
-//! Demand, and where it was not met.
+//! Computes how much capacity a load needed over time, and how often the latency objective was missed.
+//!
+//! Capacity is counted in sets: a set is a worker with its replicas, and here serves one task at a time. Time is
+//! divided into windows of equal length. All times are nanoseconds.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -46,7 +49,7 @@ pub fn needed_sets(
     // The start of each window, and the fewest sets found to be enough for it.
     let mut needed: Vec<(u64, f64)> = Vec::new();
     for sets in 1..=max_sets {
-        let served = serve(tasks, sets, overhead);
+        let served = simulate_queue(tasks, sets, overhead);
         let late = late_windows(served.into_iter(), window, objective);
         if needed.is_empty() {
             needed = late
@@ -54,9 +57,9 @@ pub fn needed_sets(
                 .map(|(start, _)| (*start, f64::from(max_sets)))
                 .collect();
         }
-        for (need, (_, violated)) in needed.iter_mut().zip(&late) {
-            if !violated && need.1 > f64::from(sets) {
-                need.1 = f64::from(sets);
+        for ((_, fewest_sets), (_, violated)) in needed.iter_mut().zip(&late) {
+            if !violated && *fewest_sets > f64::from(sets) {
+                *fewest_sets = f64::from(sets);
             }
         }
     }
@@ -64,7 +67,7 @@ pub fn needed_sets(
 }
 
 /// When each task was ready and how long it took with this many sets.
-fn serve(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u64)> {
+fn simulate_queue(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u64)> {
     let mut set_free_times: BinaryHeap<Reverse<u64>> = (0..sets).map(|_| Reverse(0)).collect();
     let serve_task = |task: &ServedTask| {
         let Reverse(free_at) = set_free_times.pop().unwrap_or(Reverse(0));

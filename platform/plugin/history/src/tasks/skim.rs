@@ -67,9 +67,11 @@ pub(crate) fn read_tasks<'a>(
 
 /// The fast path; none if the line is not laid out as expected.
 fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
-    static READY: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(b"\"ready\":"));
-    // 11 here and 8 below are the lengths of the field names that were searched for, with quotes and colon.
-    let intended = memmem::find(line, b"\"intended\":")? + 11;
+    const INTENDED_KEY: &[u8] = b"\"intended\":";
+    const READY_KEY: &[u8] = b"\"ready\":";
+    static READY: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(READY_KEY));
+
+    let intended = memmem::find(line, INTENDED_KEY)? + INTENDED_KEY.len();
     let (intended, rest) = leading_number(&line[intended..])?;
     let rest = rest.strip_prefix(b",\"expression\":\"")?;
     let expression = text_until_quote(rest)?;
@@ -80,7 +82,7 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
         rest = rest[id.len()..].strip_prefix(b"\",\"operation\":\"")?;
         let layer = text_until_quote(rest)?;
         let whole = rest[layer.len()..].starts_with(b"\",\"expression\":");
-        rest = &rest[READY.find(rest)? + 8..];
+        rest = &rest[READY.find(rest)? + READY_KEY.len()..];
         let (ready, more) = leading_number(rest)?;
         let (dispatched, more) = leading_number(more.strip_prefix(b",\"dispatched\":")?)?;
         let (done, more) = leading_number(more.strip_prefix(b",\"done\":")?)?;
@@ -115,7 +117,10 @@ fn leading_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
 /// A text up to its closing quote; none if anything in it is escaped.
 fn text_until_quote(bytes: &[u8]) -> Option<&str> {
     let end = memchr::memchr2(b'"', b'\\', bytes)?;
-    (bytes[end] == b'"').then(|| std::str::from_utf8(&bytes[..end]).ok())?
+    if bytes[end] != b'"' {
+        return None;
+    }
+    std::str::from_utf8(&bytes[..end]).ok()
 }
 
 /// A line as the JSON parser reads it, where skimming fails.

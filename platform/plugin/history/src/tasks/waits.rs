@@ -1,4 +1,7 @@
 //! How long the tasks of a request waited and worked.
+//!
+//! A task is one operation of the request's expression. In `(1+2)*(3+4)` the additions can run in parallel and the
+//! multiplication needs both, so each addition forms a chain with it.
 
 use super::dependencies::operands;
 use super::skim::{Head, TaskTimes};
@@ -20,6 +23,7 @@ impl Waits {
     /// The times of a request; none if a task is missing, which happens after an error of the arithmetic.
     pub(crate) fn of(head: &Head<'_>, tasks: &[TaskTimes]) -> Option<Self> {
         let intended = head.intended?;
+        // With `dispatch = whole`, the entire expression is a single task.
         if let [whole] = tasks
             && whole.whole
         {

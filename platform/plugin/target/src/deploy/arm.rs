@@ -1,5 +1,7 @@
-//! The arms of a comparison that use live objects of Kubernetes: who creates and scales the worker pods, and the objects
-//! that are needed.
+//! Sets up the Kubernetes objects for one arm of a comparison, that is, for one of the configurations being compared.
+//!
+//! Arms differ in what creates and scales the worker pods: the platform itself, or Deployments with or without an
+//! autoscaler. The manifests for each are an overlay in deploy/.
 
 use tally_model::{HpaMetric, PlatformConfig, Scaler};
 use tally_platform_cluster::{Sets, WORKERS};
@@ -14,7 +16,7 @@ const CPU_PERCENT: u32 = 50;
 /// Which scaling policy an arm uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arm {
-    /// One of the platform's own.
+    /// The platform creates the worker pods and scales them with its own policy.
     Own,
     /// `hpa-cpu`: Deployments under a HorizontalPodAutoscaler on CPU.
     HpaCpu,
@@ -28,13 +30,13 @@ pub enum Arm {
 impl Arm {
     /// From the label of an arm, whose parts are joined by `+`.
     pub fn of_label(label: &str) -> Self {
-        let live = label.split('+').find_map(|part| match part.trim() {
+        let baseline = label.split('+').find_map(|part| match part.trim() {
             "hpa-cpu" => Some(Self::HpaCpu),
             "hpa-queue" => Some(Self::HpaQueue),
             "kubelet" => Some(Self::Kubelet),
             _ => None,
         });
-        live.unwrap_or(Self::Own)
+        baseline.unwrap_or(Self::Own)
     }
 
     /// Checks that the arm can run on a cluster. Changes nothing.
@@ -49,7 +51,8 @@ impl Arm {
         }
     }
 
-    /// Removes what would hinder the cluster's other users once the arm's pods have stopped.
+    /// Unregisters the metrics adapter of `hpa-queue`. Left registered without a pod, it would block the deletion of
+    /// every namespace of the cluster.
     pub(crate) fn release(self, target: &ClusterTarget) -> Result<(), String> {
         if self != Self::HpaQueue {
             return Ok(());

@@ -1,4 +1,7 @@
 //! Starts the platform on a cluster.
+//!
+//! Its roles (gateway, scheduler and so on) run as pods. A set is a worker with its replicas, if it has any; a layer is
+//! a pool of sets with its queue of tasks.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;

@@ -1,4 +1,7 @@
-//! What a fault does to members of the platform, in every world: as processes, as pods and in virtual time.
+//! Translates a fault of an experiment into an action on the platform's members (workers and replicas): a signal, or
+//! interference with their messages.
+//!
+//! Local processes, pods and the simulation share this translation, so a fault means the same for all three.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

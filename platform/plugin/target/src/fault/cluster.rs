@@ -1,5 +1,8 @@
 //! Faults on Kubernetes: kill a container, delete a pod, kill a node. Effects are confirmed by a watch on the API
 //! server.
+//!
+//! The victims are pods of the control plane, or of members. A member is a worker or a replica, and a set is a worker
+//! with its replicas.
 
 mod corrupt;
 mod members;
@@ -86,7 +89,7 @@ impl<'a> ClusterFault<'a> {
     }
 
     /// The pods of the control plane: only those of the selected role, if there is one.
-    fn control_plane(&self) -> Result<Vec<PodVictim>, FaultError> {
+    fn control_plane_victims(&self) -> Result<Vec<PodVictim>, FaultError> {
         let part = self.selection.members.part.as_deref();
         let wanted = |pod: &PodSummary| match part {
             Some(part) => pod.component == part,
@@ -104,7 +107,7 @@ impl<'a> ClusterFault<'a> {
         Ok(targets)
     }
 
-    fn members(&mut self) -> Result<Vec<PodVictim>, FaultError> {
+    fn member_victims(&mut self) -> Result<Vec<PodVictim>, FaultError> {
         let victims = self.selection.choose(&current_sets(self.gateway)?)?;
         let pods = self.operator.pods();
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
@@ -125,7 +128,7 @@ impl<'a> ClusterFault<'a> {
         victims.into_iter().map(find).collect()
     }
 
-    /// Where its process cannot be reached, the pod is deleted without a grace period.
+    /// Kills the pod's container. If its process cannot be reached, deletes the pod without a grace period instead.
     fn kill(&self, pod: &PodSummary) -> Result<(), FaultError> {
         container(pod)
             .kill()
@@ -133,7 +136,7 @@ impl<'a> ClusterFault<'a> {
             .map_err(FaultError::of)
     }
 
-    /// Returns when its process is stopped. A helper process resumes it even if this one ends.
+    /// Returns once the pod's process is stopped. A detached script resumes it even if Tally has exited by then.
     fn pause(&self, pod: &PodSummary) -> Result<(), FaultError> {
         let process = process(pod)?;
         // After the sleep the process id may belong to another process, so the script checks its cgroup first.
@@ -150,7 +153,7 @@ impl<'a> ClusterFault<'a> {
     }
 
     /// Evidence from the `state` of each victim's process.
-    fn processes(
+    fn describe_processes(
         &self,
         state: impl Fn(&PodSummary) -> std::io::Result<&'static str>,
     ) -> Result<String, FaultError> {
@@ -164,6 +167,7 @@ impl<'a> ClusterFault<'a> {
             .join(", "))
     }
 
+    /// Evidence that every victim has recovered; `None` until then. Paused processes are resumed here.
     fn check_recovery(&mut self) -> Result<Option<String>, FaultError> {
         if self.action == PodAction::Corrupt {
             return Ok(self.corrupted.recovery());
@@ -176,7 +180,9 @@ impl<'a> ClusterFault<'a> {
                     "runs again"
                 }
             };
-            return self.processes(|pod| container(pod).resume().map(state)).map(Some);
+            return self
+                .describe_processes(|pod| container(pod).resume().map(state))
+                .map(Some);
         }
 
         if let Some(node) = &self.node {
@@ -193,8 +199,9 @@ impl<'a> ClusterFault<'a> {
         let mut evidence = Vec::new();
         for target in &self.targets {
             let text = match &target.victim {
+                // `pod.node` is a position in a set, not a Kubernetes node. The platform replaces such pods itself.
                 Some(victim) if target.pod.node.is_some() => await_replacement(self.gateway, victim)?,
-                // The platform replaces pods that it made; others are replaced by their kubelet or Deployment.
+                // Other pods are replaced by their kubelet or Deployment.
                 Some(_) => match successor(&mut pods, &target.pod, &self.existing_uids) {
                     Some(next) if serves(&current_sets(self.gateway)?, &next) => Some(describe(&next)),
                     _ => None,
@@ -228,9 +235,9 @@ fn loss_evidence(pods: &[PodSummary], before: &PodSummary) -> Option<String> {
 impl Fault for ClusterFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         self.targets = if self.selection.members.role == FaultType::ControlPlane {
-            self.control_plane()?
+            self.control_plane_victims()?
         } else {
-            self.members()?
+            self.member_victims()?
         };
         if self.action == PodAction::KillNode {
             // Elsewhere, a local container that has the node's name is not known to be that node.
@@ -273,7 +280,7 @@ impl Fault for ClusterFault<'_> {
         } else if self.action == PodAction::Corrupt {
             self.corrupted.effect()
         } else if self.action == PodAction::Pause {
-            self.processes(|_| Ok("is stopped"))?
+            self.describe_processes(|_| Ok("is stopped"))?
         } else {
             let all_lost = |pods: &[PodSummary]| {
                 let evidence_by_pod: Option<Vec<String>> = self

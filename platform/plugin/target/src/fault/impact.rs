@@ -1,4 +1,10 @@
-//! Completes the record of each fault from the observations of platform and clients: symptom, detection, recovery.
+//! Adds three times to the record of each fault: when clients first saw a symptom, when the platform detected the
+//! fault, and when it had recovered. They are derived from the clients' requests and the platform's event log (its
+//! observations).
+//!
+//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. A record's
+//! `effective` and `healed` are already filled in: they say when the injector confirmed the fault's effect and its end.
+//! Times are nanoseconds since the trial began.
 
 use std::ops::Range;
 
@@ -14,7 +20,7 @@ pub struct Impact {
 }
 
 impl Impact {
-    /// For a trial with these promises.
+    /// For a trial whose expectations of availability are `promises`.
     pub fn new(promises: Promises) -> Self {
         Self {
             timeline: Timeline::new(Contract::default(), promises),
@@ -118,12 +124,13 @@ fn first_symptom(
     let until = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
     let impact_at = answered
         .iter()
-        .filter(|request| request.done.is_none_or(|done| done >= effective))
-        .filter(|request| request.intended <= until)
         .filter(|request| {
-            request
+            let overlaps_fault =
+                request.intended <= until && request.done.is_none_or(|done| done >= effective);
+            let is_slow = request
                 .done
-                .is_none_or(|done| done - request.intended.min(done) > limit)
+                .is_none_or(|done| done.saturating_sub(request.intended) > limit);
+            overlaps_fault && is_slow
         })
         .map(|request| request.intended.saturating_add(limit).max(effective))
         .min()?;
@@ -179,6 +186,7 @@ fn explain_member(
         return;
     };
 
+    // All victims are restored. Recovery is dated by the first answer that shows it.
     let sets: Vec<SetId> = nodes.iter().filter_map(|node| node.set()).collect();
     let first_answer_by = |is_relevant: &dyn Fn(&SetId) -> bool| {
         let relevant = answered
@@ -195,8 +203,9 @@ fn explain_member(
     let drained_sets: Vec<SetId> = drained.filter_map(|event| event.set).collect();
     let repaired_set_answer = first_answer_by(&|set| sets.contains(set) && !drained_sets.contains(set));
     // A set that lost too many members becomes ready again but answers nothing: its tasks go to another set of the layer.
-    let is_in_layer =
-        |set: &SetId| sets.iter().any(|own| own.layer == set.layer) && !drained_sets.contains(set);
+    let is_in_layer = |set: &SetId| {
+        sets.iter().any(|victim_set| victim_set.layer == set.layer) && !drained_sets.contains(set)
+    };
     // A spare set may get no task for a long time, which says nothing about its repair.
     let spare_caught_up_at = caught_up_at(answered, &is_in_layer, restored_at)
         .filter(|done| repaired_set_answer.is_some_and(|answer| *done < answer));
@@ -208,6 +217,7 @@ fn explain_member(
         }
         (Some(done), _) => (done, "first answer by the repaired set"),
         (None, Some(done)) => (done, "first answer by another set in its place"),
+        // A request that was due after the repair got no answer, so there is no recovery to record.
         (None, None) if answered.iter().any(is_left_waiting) => return,
         (None, None) => (restored_at, "the set is ready again; no task came its way"),
     };
@@ -259,6 +269,7 @@ fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answer
     } else {
         healed.max(effective.saturating_add(record.duration))
     };
+    // Whether a request that overlapped the fault used a relevant set. An unanswered request may have used any set.
     let may_have_needed = |is_relevant: &dyn Fn(&SetId) -> bool| {
         answered.iter().any(|request| {
             request.intended <= end
@@ -272,21 +283,22 @@ fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answer
     }
 
     // An answer names only the set that finished a task, so a late one may have waited for the victim first.
-    let may_have_moved =
-        record.symptom.is_some() && may_have_needed(&|set| sets.iter().any(|own| own.layer == set.layer));
-    if is_unnoticed_stall && !may_have_moved {
+    let task_may_have_moved = record.symptom.is_some()
+        && may_have_needed(&|set| sets.iter().any(|victim_set| victim_set.layer == set.layer));
+    if is_unnoticed_stall && !task_may_have_moved {
         let problem = format!(
             "the set of {} was idle, and the platform did not notice the fault; \
              raise the load on it, lengthen `for`, or name a busy `member`",
             record.target
         );
         record.problem.get_or_insert(problem);
-    } else if is_unnoticed_stall || !may_have_moved {
+    } else if is_unnoticed_stall || !task_may_have_moved {
         record.note_idle_victim();
     }
 }
 
-/// When those sets had answered the first request that was due since `restored_at`, and all that were due before it.
+/// When the relevant sets had cleared their backlog: they had answered the first request that was due at or after
+/// `restored_at`, and every earlier request.
 fn caught_up_at(
     answered: &[Answered],
     is_relevant: &dyn Fn(&SetId) -> bool,
@@ -334,12 +346,16 @@ fn restored_at(
         return Some(ready);
     }
     match first_time_of(Step::DrainStarted, 0) {
+        // The set was being removed, so the victim needs no replacement.
         Some(drained) => Some(healed?.max(drained)),
+        // No replacement was requested, so the victim simply resumed.
         None if first_time_of(Step::CallAccepted, window.start).is_none() => healed,
         None => None,
     }
 }
 
+/// Fills in detection (a restart) and recovery (the first answer afterwards) for a fault of the control plane or the
+/// host.
 fn explain_control_plane(
     record: &mut FaultRecord,
     effective: u64,

@@ -1,4 +1,7 @@
-//! Kill, pause and corruption of processes on this host, through the supervisor.
+//! Kills, pauses or corrupts processes of a platform on this host. A corrupted worker computes wrong results.
+//!
+//! The supervisor, which starts all of the platform's processes, sends the signals and ends the fault on time. This
+//! file requests the fault, and collects evidence of its effect and of the recovery.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -57,7 +60,7 @@ pub(super) struct LocalFault<'a> {
     signal: Signal,
     selection: Selection,
     injection: Injection<'a>,
-    /// The victims with their process ids.
+    /// The victims with their process ids, which are 0 until the fault is injected.
     victims: Vec<(Victim, u32)>,
     /// Whether the supervisor has accepted the fault.
     is_injected: bool,
@@ -123,13 +126,14 @@ impl<'a> LocalFault<'a> {
 
     fn check_recovery(&mut self) -> Result<Option<String>, FaultError> {
         if self.signal != Signal::Kill {
-            return Ok(self.resumed());
+            return Ok(self.resumption_evidence());
         }
         let status = self.supervisor.status()?;
         let is_control_plane = |(victim, _): &(Victim, u32)| victim.node == NodeId::Control;
         if self.victims.iter().any(is_control_plane) {
-            let (pod, old) = (&status.control_plane.pod, self.victims[0].1);
-            let restarted = pod.phase == PodPhase::Running && pod.process != Some(old);
+            let pod = &status.control_plane.pod;
+            let (_, killed_process) = self.victims[0];
+            let restarted = pod.phase == PodPhase::Running && pod.process != Some(killed_process);
             // A gateway that returns its sets has read its store.
             return Ok((restarted && self.supervisor.sets().is_ok())
                 .then(|| format!("process {} serves in its place", pod.process.unwrap_or(0))));
@@ -144,8 +148,8 @@ impl<'a> LocalFault<'a> {
         Ok(Some(evidence.join(", ")))
     }
 
-    /// A resumed process runs, or was replaced while it was stopped.
-    fn resumed(&self) -> Option<String> {
+    /// Evidence that every paused or corrupted process works normally again or was replaced; `None` until then.
+    fn resumption_evidence(&self) -> Option<String> {
         let mut evidence = Vec::new();
         for (victim, process) in &self.victims {
             match Process::read(*process) {
@@ -189,7 +193,8 @@ impl Fault for LocalFault<'_> {
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
         let mut victims = Vec::new();
-        let (name, mut refused) = (self.name(), None);
+        let name = self.name();
+        let mut refused = None;
         for (victim, _) in std::mem::take(&mut self.victims) {
             match self
                 .supervisor
@@ -242,6 +247,7 @@ impl Fault for LocalFault<'_> {
         if self.is_injected {
             std::thread::sleep(self.injection.remaining());
         }
+        // Waits until the supervisor no longer lists these faults. Any `Some` ends the polling.
         let gone = self.injection.poll(EFFECT_TIMEOUT, || {
             let active = self.supervisor.status()?.faults;
             Ok((!active.iter().any(|fault| own_faults.contains(fault))).then(String::new))

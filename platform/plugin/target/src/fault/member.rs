@@ -1,5 +1,5 @@
-//! Faults of members' messages: network faults and Byzantine behaviour. The members inject and end them
-//! themselves, and count the affected messages.
+//! Faults in the messages of members (workers and replicas): network faults, and Byzantine behaviour, which the code calls
+//! lying. The members inject and end these faults themselves, and count the affected messages.
 //!
 //! A member's count is lost with its process, and the platform can replace a Byzantine member within a millisecond of its
 //! first faulty message. Then the proof is the worker's accusation, which the platform recorded.
@@ -90,10 +90,11 @@ impl<'a, M: Members> MemberFault<'a, M> {
         }
     }
 
+    /// Asks `victim` how many messages this fault has seen and affected (`hurt`).
     fn count(&mut self, victim: &Victim) -> Result<HarmCount, FaultError> {
         let counts = self.members.apply_faults(victim, Vec::new())?;
-        let own = counts.into_iter().find(|count| count.name == self.injection.name);
-        own.ok_or_else(|| FaultError(format!("{} knows nothing of it", victim.node)))
+        let this_fault = counts.into_iter().find(|count| count.name == self.injection.name);
+        this_fault.ok_or_else(|| FaultError(format!("{} knows nothing of it", victim.node)))
     }
 
     /// The report of a false message from `victim` since the injection. Reports of timeouts do not count, nor do
@@ -133,6 +134,7 @@ impl<'a, M: Members> MemberFault<'a, M> {
         }
     }
 
+    /// Evidence that the fault affected every victim; otherwise the reason why a proof is missing.
     fn check_effect(&mut self) -> Result<Option<String>, FaultError> {
         let mut missing = None;
         for victim in self.victims.clone() {
@@ -233,22 +235,17 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                 let count = self.count(&victim)?;
                 // A Byzantine member ends the fault itself and may send no further messages, so none are awaited.
                 let is_honest = count.is_over && matches!(self.fault, MessageFault::Lie(_));
-                match &counts_at_end {
-                    _ if is_honest => {
-                        total.seen += count.seen;
-                        total.affected += count.hurt;
-                        return Ok(Some(String::new()));
-                    }
-                    // Messages have passed since the end, and none of them was affected.
-                    Some(counts_at_end)
-                        if count.seen > counts_at_end.seen && count.hurt == counts_at_end.hurt =>
-                    {
-                        total.seen += count.seen;
-                        total.affected += count.hurt;
-                        return Ok(Some(String::new()));
-                    }
-                    None if count.is_over => counts_at_end = Some(count),
-                    _ => {}
+                // Messages have passed since the end, and none of them was affected.
+                let messages_pass_again = counts_at_end
+                    .as_ref()
+                    .is_some_and(|at_end| count.seen > at_end.seen && count.hurt == at_end.hurt);
+                if is_honest || messages_pass_again {
+                    total.seen += count.seen;
+                    total.affected += count.hurt;
+                    return Ok(Some(String::new()));
+                }
+                if counts_at_end.is_none() && count.is_over {
+                    counts_at_end = Some(count);
                 }
                 Ok(None)
             })?;

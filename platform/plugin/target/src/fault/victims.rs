@@ -1,4 +1,7 @@
 //! Chooses victims among the platform's members, and finds their replacements.
+//!
+//! A member is a worker or a replica, and a set is a worker with its replicas. A layer is a pool of sets, such as
+//! `add`. A replacement takes over the member's position, such as `add-1/replica-2`, with a higher incarnation number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -41,8 +44,8 @@ pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultE
     Ok(newest.into_values().collect())
 }
 
-/// Evidence that `victim` was replaced. Without any it pauses, because frequent reads of all records would slow the repair down.
-/// Times to recover come from the platform's events, not from this.
+/// Checks once for evidence that `victim` was replaced, and sleeps briefly if there is none: frequent reads of all
+/// records would slow the repair down. The sleep does not affect recovery times, which come from the platform's events.
 pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<Option<String>, FaultError> {
     const PAUSE: Duration = Duration::from_millis(100);
     let evidence = replacement_evidence(&current_sets(gateway)?, victim);
@@ -202,8 +205,8 @@ fn is_aimed_at(layer: Layer, wanted: Layer) -> bool {
 
 /// The highest number of a set of that operation.
 fn highest_set_number(layer: Layer, sets: &[SetRecord]) -> u32 {
-    let own = sets.iter().filter(|set| set.id.layer == layer);
-    own.map(|set| set.id.number).max().unwrap_or(0)
+    let in_layer = sets.iter().filter(|set| set.id.layer == layer);
+    in_layer.map(|set| set.id.number).max().unwrap_or(0)
 }
 
 /// The replacement of a victim, once its set is ready again, or once another set is ready in place of one that lost too
@@ -216,15 +219,16 @@ pub(super) fn replacement_evidence(sets: &[SetRecord], victim: &Victim) -> Optio
     let member = set.members().find(|member| member.node == victim.node);
     let member = member.filter(|member| member.incarnation > victim.incarnation);
     let Some(member) = member else {
-        let newer = |other: &&SetRecord| {
+        // The victim has no successor in its set. If that set is being removed, a new set may replace it as a whole.
+        if set.state != SetState::Draining {
+            return None;
+        }
+        let new_set = sets.iter().find(|other| {
             other.id.layer == set.id.layer
                 && other.id.number > victim.newest
                 && other.state == SetState::Ready
-        };
-        let next = (set.state == SetState::Draining).then(|| sets.iter().find(newer));
-        return next
-            .flatten()
-            .map(|next| format!("{} was made in the place of {}", next.id, set.id));
+        })?;
+        return Some(format!("{} was made in the place of {}", new_set.id, set.id));
     };
     let ready = matches!(set.state, SetState::Ready | SetState::Draining);
     ready.then(|| format!("{} is served by incarnation {}", victim.node, member.incarnation))

@@ -279,7 +279,10 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
 
 /// The id in the gateway's response to an accepted request, as a number for the generator.
 pub(crate) fn ticket(status: u16, body: &[u8]) -> Option<u128> {
-    (status == 202).then(|| scan_id(body))?.map(|id| id.0)
+    if status != 202 {
+        return None;
+    }
+    scan_id(body).map(|id| id.0)
 }
 
 /// The first `"id":"<32 hexadecimal digits>"` of a JSON text, found by scanning.

@@ -62,17 +62,17 @@ impl EventStream {
     /// Takes `bytes` as received and calls `on_event` with the data of every event they complete.
     pub(crate) fn feed(&mut self, bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
         match self.framing {
-            Framing::UntilClose => self.text(bytes, on_event),
-            Framing::Chunked => self.chunks(bytes, on_event),
+            Framing::UntilClose => self.feed_body_text(bytes, on_event),
+            Framing::Chunked => self.feed_chunks(bytes, on_event),
         }
     }
 
-    fn chunks(&mut self, mut bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
+    fn feed_chunks(&mut self, mut bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
         while let Some(byte) = bytes.first().copied() {
             match self.chunk {
                 ChunkState::Data(remaining) => {
                     let taken = remaining.min(bytes.len());
-                    self.text(&bytes[..taken], on_event)?;
+                    self.feed_body_text(&bytes[..taken], on_event)?;
                     bytes = &bytes[taken..];
                     self.chunk = if taken == remaining {
                         ChunkState::End
@@ -83,7 +83,9 @@ impl EventStream {
                 }
                 ChunkState::Size(0, _) if byte == b'\n' => self.chunk = ChunkState::Last,
                 ChunkState::Size(size, _) if byte == b'\n' => self.chunk = ChunkState::Data(size),
-                ChunkState::Size(size, in_extension) => self.chunk = size_digit(size, in_extension, byte)?,
+                ChunkState::Size(size, in_extension) => {
+                    self.chunk = advance_size_line(size, in_extension, byte)?;
+                }
                 ChunkState::End if byte == b'\n' => self.chunk = ChunkState::Size(0, false),
                 ChunkState::End if byte == b'\r' => {}
                 ChunkState::End => return Err(StreamError::Framing),
@@ -98,7 +100,11 @@ impl EventStream {
         }
     }
 
-    fn text(&mut self, mut bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
+    fn feed_body_text(
+        &mut self,
+        mut bytes: &[u8],
+        on_event: &mut impl FnMut(&[u8]),
+    ) -> Result<(), StreamError> {
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             self.line.extend_from_slice(&bytes[..end]);
             bytes = &bytes[end + 1..];
@@ -131,7 +137,7 @@ impl EventStream {
 }
 
 /// The state after one more byte of a chunk's size line. Everything after the hexadecimal size is skipped.
-fn size_digit(size: usize, in_extension: bool, byte: u8) -> Result<ChunkState, StreamError> {
+fn advance_size_line(size: usize, in_extension: bool, byte: u8) -> Result<ChunkState, StreamError> {
     match char::from(byte).to_digit(16) {
         Some(digit) if !in_extension => match size.checked_mul(16) {
             Some(shifted) if shifted <= EVENT_LIMIT => Ok(ChunkState::Size(shifted + digit as usize, false)),

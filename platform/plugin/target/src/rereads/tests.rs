@@ -49,9 +49,15 @@ fn rereading_stops_after_consecutive_failures() {
     let fixture = accepted(1_000);
     let (address, requested) = gateway(None);
     let mut rereader = Rereader::new(address, &fixture.recorder, &Silent(|| 0, || false));
-    assert_eq!(rereader.read_outstanding().len(), MAX_FAILURES as usize);
+    assert_eq!(
+        rereader.read_outstanding().len(),
+        MAX_CONSECUTIVE_FAILURES as usize
+    );
     let after_one = requested.load(Ordering::SeqCst);
-    assert!((1..=2 * MAX_FAILURES).contains(&after_one), "{after_one}");
+    assert!(
+        (1..=2 * MAX_CONSECUTIVE_FAILURES).contains(&after_one),
+        "{after_one}"
+    );
     rereader.read_next_batch();
     assert!(
         requested.load(Ordering::SeqCst) > after_one,
@@ -102,7 +108,7 @@ fn resubmission_stops_when_the_platform_is_overloaded() {
     };
     let mut rereader = Rereader::new(target, &fixture.recorder, &Silent(|| 0, || false));
     rereader.resubmit_unresolved(&address);
-    assert_eq!(requested.load(Ordering::SeqCst), MAX_FAILURES);
+    assert_eq!(requested.load(Ordering::SeqCst), MAX_CONSECUTIVE_FAILURES);
     assert_eq!(
         fixture.recorder.unresolved().len(),
         1_000,

@@ -1,4 +1,4 @@
-//! Finds the pod that replaced another.
+//! Finds the pod that Kubernetes started in place of a killed or deleted pod, as evidence of recovery.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -19,8 +19,8 @@ pub(super) fn serves(sets: &[SetRecord], pod: &PodSummary) -> bool {
     ready.any(|set| set.members().any(|member| has_address(pod, &member.address)))
 }
 
-/// Takes the pod that replaced one of a Deployment: the same pod restarted or, if that is gone, another of its kind that
-/// is not in `existing_uids`. It is removed from the list, so that it is not counted twice.
+/// Finds the ready replacement of `victim`: the same pod after a restart or, if that pod is gone, a pod of the same
+/// kind that is not in `existing_uids`. Removes it from `pods`, so that it cannot replace a second victim.
 pub(super) fn successor(
     pods: &mut Vec<PodSummary>,
     victim: &PodSummary,
