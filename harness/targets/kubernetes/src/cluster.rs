@@ -245,25 +245,20 @@ impl Cluster {
         let Some(lock) = held.lock else { return closed };
 
         let retry_hint = "`tally down EXPERIMENT` tries again";
-        let faults_ended = (held.undo.iter()).map(|undo| undo.run());
-        let faults_ended: Result<Vec<String>, String> = faults_ended.collect();
+        let faults_ended = restore::try_all(held.undo.iter().map(Undo::run));
         let restored = held
             .note
             .map(|note| restore::restore(&self.server, &self.workload.object, &note));
-        let not_restored = match restored.transpose() {
+        let not_restored = match faults_ended.and(restored.transpose()) {
             Ok(restored) => restored
                 .filter(|restored| restored.is_still_changed)
                 .map(|restored| restored.text),
             Err(error) => {
-                // The restore note stays for the next run.
+                // The Lease stays, with its notes, for the next run.
                 lock.leave();
                 return Err(format!("{error}; {retry_hint}"));
             }
         };
-        if let Err(error) = faults_ended {
-            lock.leave();
-            return Err(format!("{error}; {retry_hint}"));
-        }
 
         lock.release(&self.server)?;
         not_restored.map_or(closed, Err)

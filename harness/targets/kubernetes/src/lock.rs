@@ -20,7 +20,7 @@ use tally_supervisor::Process;
 use tally_trial::TrialError;
 use tokio::task::JoinHandle;
 
-use crate::restore::{RestoreRecord, Undo, restore};
+use crate::restore::{RestoreRecord, Undo, restore, try_all};
 use crate::server::Server;
 
 /// A holder that has not renewed its Lease for this long is considered dead.
@@ -232,13 +232,15 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         )
         .map_err(|error| TrialError::Setup(format!("{workload} cannot be locked: {error}")))?;
 
-    let mut messages = Vec::new();
-    for undo in read_note::<Vec<Undo>>(&lease, UNDO_ANNOTATION)?.unwrap_or_default() {
-        messages.push(undo.run().map_err(TrialError::Setup)?);
-    }
-    if let Some(note) = read_note::<RestoreRecord>(&lease, RESTORE_ANNOTATION)? {
-        messages.push(restore(server, workload, &note).map_err(TrialError::Setup)?.text);
-    }
+    // The autoscaler is restored even if a fault cannot be ended. Any error keeps the Lease for another attempt.
+    let faults_ended = read_note::<Vec<Undo>>(&lease, UNDO_ANNOTATION)
+        .and_then(|steps| try_all(steps.iter().flatten().map(Undo::run)).map_err(TrialError::Setup));
+    let restored = read_note::<RestoreRecord>(&lease, RESTORE_ANNOTATION).and_then(|note| {
+        let restored = note.map(|note| restore(server, workload, &note));
+        restored.transpose().map_err(TrialError::Setup)
+    });
+    let mut messages = faults_ended?;
+    messages.extend(restored?.map(|restored| restored.text));
 
     delete(server, namespace, &name, lease.metadata.uid).map_err(TrialError::Setup)?;
     Ok((!messages.is_empty()).then(|| messages.join("; ")))

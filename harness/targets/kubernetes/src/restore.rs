@@ -194,6 +194,22 @@ impl Undo {
     }
 }
 
+/// Runs every step, also after one has failed, so that as little as possible stays changed. Returns their messages.
+///
+/// # Errors
+/// The error of the first step that failed.
+pub(crate) fn try_all(steps: impl Iterator<Item = Result<String, String>>) -> Result<Vec<String>, String> {
+    let mut messages = Vec::new();
+    let mut first_error = None;
+    for result in steps {
+        match result {
+            Ok(message) => messages.push(message),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    first_error.map_or(Ok(messages), Err)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -207,6 +223,17 @@ mod tests {
             "spec": { "maxReplicas": max }, "status": { "desiredReplicas": 3 },
         });
         serde_json::from_value(object).unwrap()
+    }
+
+    #[test]
+    fn a_failed_step_does_not_stop_the_others() {
+        let results = [Err("a".to_owned()), Err("b".to_owned()), Ok("c".to_owned())];
+        let mut steps = results.into_iter();
+        assert_eq!(try_all(steps.by_ref()), Err("a".to_owned()));
+        assert_eq!(steps.next(), None);
+
+        let succeeding = std::iter::once(Ok("c".to_owned()));
+        assert_eq!(try_all(succeeding), Ok(vec!["c".to_owned()]));
     }
 
     /// What we changed is restored, what is back already is left, and what someone else wrote is never written over.
