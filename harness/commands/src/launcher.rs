@@ -33,7 +33,8 @@ impl Launcher for Services {
 
     fn may_hold_secrets(&self, service: &Service, file: &Path) -> bool {
         // The triggers of a ScaledObject may hold passwords.
-        service.manifest() == Some(file) && tally_kubernetes_target::has_scaled_object(&service.file(file))
+        service.manifest() == Some(file)
+            && tally_kubernetes_target::mentions_scaled_object(&service.file(file))
     }
 
     fn touches(&self, experiment: &Experiment) -> Vec<Touch> {

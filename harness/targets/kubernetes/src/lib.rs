@@ -37,6 +37,6 @@ mod watch;
 pub use agents::start_agents;
 pub use change::check_files;
 pub use docker::Outage;
-pub use manifest::{autoscaler_spec, has_scaled_object};
+pub use manifest::{autoscaler_spec, mentions_scaled_object};
 pub use permissions::{Permission, permissions, permissions_in_namespace};
 pub use target::{Checked, KubernetesTarget, check, clean_up};

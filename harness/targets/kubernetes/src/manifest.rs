@@ -37,8 +37,14 @@ pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
     Ok(document["spec"].take())
 }
 
-/// Whether a manifest has a ScaledObject.
-pub fn has_scaled_object(file: &Path) -> bool {
+/// Whether the object of a manifest is a ScaledObject.
+pub(crate) fn has_scaled_object(file: &Path) -> bool {
+    let Ok(text) = text(file) else { return false };
+    document(&text).is_ok_and(|document| document["kind"] == "ScaledObject")
+}
+
+/// Whether a manifest may contain a ScaledObject anywhere. One that is commented out or invalid still has its passwords.
+pub fn mentions_scaled_object(file: &Path) -> bool {
     text(file).is_ok_and(|text| text.contains("ScaledObject"))
 }
 
@@ -288,6 +294,17 @@ spec:
                 .unwrap_err()
                 .contains("another object")
         );
+    }
+
+    #[test]
+    fn a_comment_does_not_make_a_scaled_object() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("# kind: ScaledObject\n{FAST}")).unwrap();
+        assert!(!has_scaled_object(file.path()));
+        assert!(mentions_scaled_object(file.path()));
+
+        std::fs::write(&file, "kind: ScaledObject\n").unwrap();
+        assert!(has_scaled_object(file.path()));
     }
 
     #[test]
