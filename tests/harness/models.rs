@@ -514,6 +514,35 @@ fn a_cas_by_version_catches_a_store_that_ignores_the_version() {
 }
 
 #[test]
+fn an_error_status_for_which_applied_holds_is_no_refusal() {
+    let operations = r#"read = { request = "GET /{{ key }}", value = "json('$[0]')", capture = "json('$[1]')" }
+        write = "PUT /{{ key }}/{{ value }}"
+        cas = { request = "POST /{{ key }}/{{ value }}/{{ captured }}", applied = "status != 400 || body == 'done'" }"#;
+    let _turn = service_turn();
+    let keys = Mutex::new(BTreeMap::<String, (Option<String>, u32)>::new());
+    let store = MockServer::on("127.0.0.1:0", move |request| {
+        let words: Vec<_> = request.split([' ', '/']).collect();
+        let mut keys = keys.lock().unwrap();
+        let entry = keys.entry(words[2].to_owned()).or_default();
+        match words[0] {
+            "POST" if words[4] != entry.1.to_string() => return response("400 Bad Request", "", b"stale"),
+            "POST" | "PUT" => *entry = (Some(words[3].to_owned()), entry.1 + 1),
+            _ => {}
+        }
+        if words[0] == "POST" {
+            return response("400 Bad Request", "", b"done");
+        }
+        response("200 OK", "", json!(entry).to_string().as_bytes())
+    });
+    let sandbox = Sandbox::new();
+    experiment(&sandbox, &store, "register", operations);
+    sandbox.tally(&["run", "model.toml"]);
+    let checked = sandbox.tally(&["check", "--json"]);
+    assert!(checked.out.contains("`applied` holds, but"), "{}", checked.out);
+    checked.expect(3);
+}
+
+#[test]
 fn unknown_outcomes_do_not_hide_what_a_bank_or_a_counter_has_lost() {
     if !installed(&["python3"]) {
         return;

@@ -88,7 +88,7 @@ pub(super) fn reply(
         }
         // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
         function
-            if !function.declined_by.is_empty() && is_named_refusal(model, call, n, response, status) =>
+            if !function.declined_by.is_empty() && is_named_refusal(model, call, n, response, status)? =>
         {
             Ok(Some(Reply::default()))
         }
@@ -108,21 +108,32 @@ pub(super) fn reply(
 }
 
 /// Whether `applied` names this 4xx status as a refusal, as in `status != 409`, and is false for the response.
-fn is_named_refusal(model: &ModelLoad<'_>, call: &Call, n: u32, response: &Response, status: Status) -> bool {
+/// If it names the status but is not false, the operation may have taken effect, and the response cannot be evaluated.
+fn is_named_refusal(
+    model: &ModelLoad<'_>,
+    call: &Call,
+    n: u32,
+    response: &Response,
+    status: Status,
+) -> Result<bool, String> {
     let Some(applied) = &model.extractors[model.index(call)].applied else {
-        return false;
+        return Ok(false);
     };
     if !matches!(status, Status::Http(400..500)) || !applied.names_as_excluded(status) {
-        return false;
+        return Ok(false);
     }
     // If the status alone decides, the body need not be readable.
     if applied.rules_out(status) {
-        return true;
+        return Ok(true);
     }
     let outcome = model.request(call).decode(response, Duration::ZERO, |view| {
         model.with_values(call, n, |values| applied.judge(view, values))
-    });
-    matches!(outcome, Ok(CheckOutcome::Gone(_) | CheckOutcome::Failed(_)))
+    })?;
+    match outcome {
+        CheckOutcome::Gone(_) | CheckOutcome::Failed(_) => Ok(true),
+        CheckOutcome::Passed => Err(format!("`applied` holds, but the status is {status}")),
+        CheckOutcome::NotJson(why) | CheckOutcome::Undecided(why) => Err(format!("`applied`: {why}")),
+    }
 }
 
 fn single_reply(
