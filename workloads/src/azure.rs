@@ -149,9 +149,25 @@ impl<'n> FunctionFilter<'n> {
         is_selected
     }
 
-    /// Fails if no row was selected.
+    /// Fails if no row was selected, or if several applications have a function of the wanted name.
     fn check(&self) -> Result<(), TableError> {
         match self.wanted {
+            Some(wanted) if self.apps.len() > 1 => {
+                let examples: Vec<String> = self
+                    .apps
+                    .iter()
+                    .take(3)
+                    .map(|app| format!("{app}/{wanted}"))
+                    .collect();
+                Err(TableError::new(
+                    format!(
+                        "{} applications have a function `{}`",
+                        self.apps.len(),
+                        wanted.escape_debug()
+                    ),
+                    format!("name one with its application: {}", examples.join(", ")),
+                ))
+            }
             _ if self.found => Ok(()),
             Some(wanted) => Err(TableError::new(
                 format!("there is no function `{}`", wanted.escape_debug()),

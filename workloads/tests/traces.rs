@@ -233,3 +233,14 @@ fn the_synthetic_files_are_those_of_the_generator() {
     assert_eq!(recorded.counts.len(), 1_440);
     assert!(recorded.mean.is_some());
 }
+
+#[test]
+fn functions_of_one_name_in_two_applications_are_not_added_up() {
+    let trace = "HashOwner,HashApp,HashFunction,Trigger,1,2\no,a,f,http,1,2\no,b,f,http,10,20\n";
+    assert_eq!(
+        reported(read_trace(table(trace, "2019.csv"), None, only("f"))),
+        "2019.csv: 2 applications have a function `f`; name one with its application: a/f, b/f"
+    );
+    let chosen = read_trace(table(trace, "2019.csv"), None, only("b/f")).unwrap();
+    assert_eq!(chosen.counts, [10, 20]);
+}

@@ -71,26 +71,6 @@ pub(super) fn read(
     if problems.is_empty() {
         filter.check().map_err(|problem| problem.of(table.file()))?;
     }
-    if let Some(wanted) = part.function
-        && filter.apps.len() > 1
-    {
-        let apps: Vec<String> = filter
-            .apps
-            .iter()
-            .take(3)
-            .map(|app| format!("{app}/{wanted}"))
-            .collect();
-        let message = format!(
-            "{} applications have a function `{}`",
-            filter.apps.len(),
-            wanted.escape_debug()
-        );
-        return Err(TableError::new(
-            message,
-            format!("name one with its application: {}", apps.join(", ")),
-        )
-        .of(table.file()));
-    }
 
     let length = (last_minute + 1).saturating_sub(part.from).min(part.minutes);
     if !all.counts.is_empty() {
