@@ -8,10 +8,22 @@ use tally_model::{AnswerMessage, Failure, Instant};
 pub(crate) const LATENCY_BOUNDS: [f64; 13] = [
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
-/// Statuses that responses are counted by.
-pub(crate) const COUNTED_STATUSES: [u16; 14] = [
+/// Statuses that are listed even before they occur.
+const ALWAYS_LISTED_STATUSES: [u16; 14] = [
     200, 202, 400, 404, 405, 408, 409, 411, 413, 414, 415, 429, 500, 503,
 ];
+/// A status has three digits.
+const MAX_STATUS: u16 = 999;
+
+/// Response counts, indexed by status. Every status has a counter, because functions choose their own.
+#[derive(Debug)]
+struct StatusCounters(Vec<AtomicU64>);
+
+impl Default for StatusCounters {
+    fn default() -> Self {
+        Self((0..=MAX_STATUS).map(|_| AtomicU64::new(0)).collect())
+    }
+}
 
 /// Counts since the start of the process.
 #[derive(Debug, Default)]
@@ -24,7 +36,7 @@ pub(crate) struct Metrics {
     pub(crate) buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     /// The sum of all latencies.
     pub(crate) latency_micros: AtomicU64,
-    pub(crate) statuses: [AtomicU64; COUNTED_STATUSES.len()],
+    statuses: StatusCounters,
     /// Requests in a handler now.
     pub(crate) active: AtomicUsize,
     /// The peak of `active`.
@@ -51,14 +63,49 @@ impl Metrics {
 
     /// Counts a response.
     pub(crate) fn responded(&self, status: u16) {
-        if let Some(index) = COUNTED_STATUSES.iter().position(|s| *s == status) {
-            self.statuses[index].fetch_add(1, Ordering::Relaxed);
+        if let Some(counter) = self.statuses.0.get(usize::from(status)) {
+            counter.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    /// Each status to list, with its number of responses.
+    pub(crate) fn responses_by_status(&self) -> impl Iterator<Item = (u16, u64)> {
+        let counts = self
+            .statuses
+            .0
+            .iter()
+            .map(|counter| counter.load(Ordering::Relaxed));
+        (0..=MAX_STATUS)
+            .zip(counts)
+            .filter(|(status, count)| *count > 0 || ALWAYS_LISTED_STATUSES.contains(status))
     }
 
     /// Counts a request that enters a handler.
     pub(crate) fn begin(&self) {
         let active = self.active.fetch_add(1, Ordering::AcqRel) + 1;
         self.peak_active.fetch_max(active, Ordering::AcqRel);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_status_is_counted() {
+        let metrics = Metrics::default();
+        assert!(
+            metrics
+                .responses_by_status()
+                .eq(ALWAYS_LISTED_STATUSES.map(|status| (status, 0)))
+        );
+        for status in 100..=999 {
+            metrics.responded(status);
+        }
+        assert!(
+            metrics
+                .responses_by_status()
+                .eq((100..=999).map(|status| (status, 1)))
+        );
     }
 }

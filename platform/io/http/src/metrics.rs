@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_model::Failure;
 
-use crate::counters::{COUNTED_STATUSES, LATENCY_BOUNDS, Metrics};
+use crate::counters::{LATENCY_BOUNDS, Metrics};
 use crate::handle::GatewayHandle;
 
 /// The whole page; ends with `# EOF` as the format demands.
@@ -45,12 +45,8 @@ fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
 
     writeln!(text, "# HELP tally_responses HTTP responses by status.")?;
     writeln!(text, "# TYPE tally_responses counter")?;
-    for (status, count) in COUNTED_STATUSES.iter().zip(&metrics.statuses) {
-        writeln!(
-            text,
-            "tally_responses_total{{status=\"{status}\"}} {}",
-            counter_value(count)
-        )?;
+    for (status, count) in metrics.responses_by_status() {
+        writeln!(text, "tally_responses_total{{status=\"{status}\"}} {count}")?;
     }
     Ok(())
 }
