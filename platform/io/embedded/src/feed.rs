@@ -60,7 +60,7 @@ impl Feed {
             .filter(|change| change.key.starts_with(&self.prefix))
         {
             let Some(newest_by_key) = pending.as_mut() else {
-                return;
+                break;
             };
             let value = change.value.clone();
             let value = value.map(|value| Versioned {
@@ -109,5 +109,29 @@ impl Feeds {
         for feed in self.lock().iter() {
             feed.notify(changes);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn an_overflow_within_one_commit_wakes_the_watch() {
+        let feed = Feeds::default().open("");
+        let mut waiting = std::pin::pin!(feed.take());
+        assert_eq!(waiting.as_mut().now_or_never(), None);
+
+        let changes: Vec<Committed> = (0..FEED_CAPACITY + 2)
+            .map(|index| Committed {
+                key: index.to_string(),
+                revision: 1,
+                value: None,
+            })
+            .collect();
+        feed.notify(&changes);
+        assert_eq!(waiting.now_or_never(), Some(None));
     }
 }
