@@ -87,8 +87,21 @@ impl Status {
         }
     }
 
-    fn apply_changes(&self, changes: Vec<Change>) {
+    /// Keeps the sets up to date until the watch fails.
+    async fn follow(&self, mut watch: impl Watch) {
+        let mut is_first_batch = true;
+        while let Ok(changes) = watch.next().await {
+            self.apply_changes(changes, is_first_batch);
+            is_first_batch = false;
+        }
+    }
+
+    fn apply_changes(&self, changes: Vec<Change>, is_first_batch: bool) {
         self.with_snapshot(|snapshot| {
+            // A new watch lists the existing sets, and does not report earlier deletions.
+            if is_first_batch {
+                snapshot.sets.clear();
+            }
             for change in changes {
                 let Some(id) = change.key.strip_prefix("sets/").and_then(|id| id.parse().ok()) else {
                     continue;
@@ -179,10 +192,8 @@ pub fn start<W: World>(context: &RoleContext<W>, status: &Arc<Status>) {
 
 async fn watch_sets<W: World>(context: &RoleContext<W>, status: &Status) {
     loop {
-        if let Ok(mut watch) = context.ports.metadata.watch("sets/").await {
-            while let Ok(changes) = watch.next().await {
-                status.apply_changes(changes);
-            }
+        if let Ok(watch) = context.ports.metadata.watch("sets/").await {
+            status.follow(watch).await;
         }
         tokio::time::sleep(WATCH_RETRY_DELAY).await;
     }
@@ -212,5 +223,47 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
             snapshot.polled_at = Some(Instant::now());
         });
         status.polled.notify_waiters();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_model::{Epoch, Versioned};
+
+    use super::*;
+
+    fn stored_set(number: u32) -> Change {
+        let record = SetRecord {
+            id: SetId {
+                layer: Layer::Add,
+                number,
+            },
+            epoch: Epoch(1),
+            founded: None,
+            state: SetState::Ready,
+            leader: 0,
+            worker: None,
+            replicas: Vec::new(),
+            created: tally_model::Instant::ZERO,
+            ready: None,
+        };
+        Change {
+            key: format!("sets/{}", record.id),
+            value: Some(Versioned {
+                value: serde_json::to_string(&record).unwrap(),
+                version: 1,
+            }),
+        }
+    }
+
+    #[test]
+    fn a_set_deleted_between_two_watches_is_forgotten() {
+        let status = Status::new(PlatformConfig::default(), [0; 16], History::in_memory());
+        let numbers = || status.sets().iter().map(|set| set.id.number).collect::<Vec<_>>();
+        status.apply_changes(vec![stored_set(1)], true);
+        status.apply_changes(vec![stored_set(2)], false);
+        assert_eq!(numbers(), [1, 2]);
+        status.apply_changes(vec![stored_set(2)], true);
+        assert_eq!(numbers(), [2]);
     }
 }
