@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use tally_supervisor::{Signal, signal};
+use tally_supervisor::{Process, Signal, signal};
 use tally_wire::services::ActiveFault;
 
 /// The maximum duration of a fault.
@@ -65,6 +65,7 @@ impl Faults {
             Kind::Pause => ("pause", Signal::STOP),
             Kind::Corrupt => ("corrupt", Signal::USR1),
         };
+        let victim = Process::read(process);
         signal(process, fault_signal);
         let until = Instant::now() + duration;
         self.mark_active(name, pod, process, until);
@@ -78,11 +79,8 @@ impl Faults {
             let still_active = active
                 .iter()
                 .any(|fault| fault.process == process && fault.kind == name);
-            match kind {
-                Kind::Pause if !still_active => signal(process, Signal::CONT),
-                // Another process may have its id by now and not handle the signal.
-                Kind::Corrupt if !still_active && is_corrupt(process) => signal(process, Signal::USR2),
-                Kind::Kill | Kind::Pause | Kind::Corrupt => {}
+            if !still_active && let Some(victim) = victim {
+                end_fault(kind, &victim);
             }
         });
     }
@@ -103,7 +101,45 @@ impl Faults {
     }
 }
 
+/// Ends a fault, unless its victim has exited: another process may have its id by now.
+fn end_fault(kind: Kind, victim: &Process) {
+    if !victim.is_still_running() {
+        return;
+    }
+    match kind {
+        Kind::Pause => signal(victim.id, Signal::CONT),
+        Kind::Corrupt if is_corrupt(victim.id) => signal(victim.id, Signal::USR2),
+        Kind::Kill | Kind::Corrupt => {}
+    }
+}
+
 /// Whether the name of a process shows that it answers wrongly.
 pub(super) fn is_corrupt(process: u32) -> bool {
     tally_supervisor::has_name(process, tally_process::node::CORRUPT_NAME)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_that_reuses_the_id_of_a_victim_is_not_resumed() {
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let process = Process::read(child.id()).unwrap();
+        let is_stopped = || Process::read(process.id).unwrap().is_stopped();
+        signal(process.id, Signal::STOP);
+        while !is_stopped() {
+            std::thread::yield_now();
+        }
+
+        let mut predecessor = process.clone();
+        predecessor.started -= 1;
+        let stays_stopped = [&predecessor, &process].map(|victim| {
+            end_fault(Kind::Pause, victim);
+            is_stopped()
+        });
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(stays_stopped, [true, false]);
+    }
 }
