@@ -98,7 +98,7 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
             }
         },
     };
-    let exit = match compute(address, text, Duration::from_secs(args.wait)) {
+    let exit = match compute(address, text, answer_timeout(args.wait)) {
         Ok(mut answer) => {
             answer["expression"] = json!(text);
             print_answer(&answer, args, output)
@@ -165,6 +165,11 @@ fn compute(address: SocketAddr, expression: &str, timeout: Duration) -> Result<V
     let Accepted { id } = Accepted::deserialize(&body)
         .map_err(|_| (Exit::Fail, format!("not accepted ({}): {body}", accepted.status)))?;
     await_answer(address, &id, timeout).map_err(|problem| (Exit::Fail, problem))
+}
+
+/// The timeout for `--wait`, capped at 136 years so that its deadline does not overflow the clock.
+fn answer_timeout(seconds: u64) -> Duration {
+    Duration::from_secs(seconds.min(u64::from(u32::MAX)))
 }
 
 fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Value, String> {
@@ -299,7 +304,17 @@ pub(super) fn decode_hex(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use tally_model::{Job, Operation, RequestId, TaskId};
 
-    use super::describe_job;
+    use super::{answer_timeout, describe_job};
+
+    #[test]
+    fn the_longest_wait_has_a_deadline() {
+        assert_eq!(answer_timeout(30).as_secs(), 30);
+        assert!(
+            std::time::Instant::now()
+                .checked_add(answer_timeout(u64::MAX))
+                .is_some()
+        );
+    }
 
     /// A trace shows the two operands of a task, or all of an expression that was not split.
     #[test]

@@ -82,7 +82,7 @@ fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, String> {
         seeds,
         limit: args
             .minutes
-            .map(|minutes| Duration::from_secs_f64(minutes.max(0.0) * 60.0)),
+            .map(|minutes| Duration::from_secs_f64(minutes * 60.0)),
         jobs,
         protocols: protocols(&args.protocols)?,
         shrink: args.shrink,

@@ -1,6 +1,7 @@
 //! Flags of the simulation commands.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -11,6 +12,15 @@ const PROTOCOLS: &str = "none,pbft,vote,collect";
 fn jobs(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|jobs| *jobs > 0);
     number.ok_or_else(|| "a number from 1 on is wanted".to_owned())
+}
+
+/// A number of minutes that fits in a [`Duration`].
+fn parse_minutes(text: &str) -> Result<f64, String> {
+    match text.parse::<f64>() {
+        Ok(minutes) if Duration::try_from_secs_f64(minutes * 60.0).is_ok() => Ok(minutes),
+        Ok(minutes) if minutes > 0.0 => Err("that is too long".to_owned()),
+        _ => Err("expected a number of minutes, 0 or more".to_owned()),
+    }
 }
 
 #[derive(Debug, Args)]
@@ -26,7 +36,7 @@ pub(crate) struct Sim {
     #[arg(long)]
     pub(crate) seed: Option<u64>,
     /// With files, the length of the measure phase in virtual minutes; without, how many real minutes a swarm runs.
-    #[arg(long)]
+    #[arg(long, value_parser = parse_minutes)]
     pub(crate) minutes: Option<f64>,
     /// Change a value of the file: `--set platform.scaler=fixed-2`.
     #[arg(long = "set", value_name = "KEY=VALUE")]
@@ -86,4 +96,18 @@ pub(crate) struct Replay {
     /// The trace that the seed must give; without it, the seed is run twice and both traces are compared.
     #[arg(long, value_name = "TRACE", requires = "seed")]
     pub(crate) expect: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_minutes;
+
+    #[test]
+    fn minutes_must_be_a_duration() {
+        assert_eq!(parse_minutes("0"), Ok(0.0));
+        assert_eq!(parse_minutes("1.5"), Ok(1.5));
+        for text in ["inf", "1e18", "NaN", "-1", "soon"] {
+            assert!(parse_minutes(text).is_err(), "{text}");
+        }
+    }
 }
