@@ -65,11 +65,7 @@ impl<'a> ControlPlaneFault<'a> {
                 (lost, format!("{lost} bytes that were not synced are lost"))
             }
             DiskOrClockFault::Clock(ahead_millis) => {
-                let is_skewed = (vitals.clock_millis - ahead_millis).abs() < CLOCK_TOLERANCE_MS;
-                let seconds = vitals.clock_millis as f64 / 1e3;
-                let side = if seconds < 0.0 { "behind" } else { "ahead" };
-                let evidence = format!("its clock is {:.0} s {side}", seconds.abs());
-                (u64::from(is_skewed), evidence)
+                return check_clock(vitals.clock_millis, ahead_millis).map(Some);
             }
         };
         if observed_effects == 0 {
@@ -95,6 +91,20 @@ impl<'a> ControlPlaneFault<'a> {
             DiskOrClockFault::Clock(_) => (status.vitals.clock_millis.abs() < CLOCK_TOLERANCE_MS)
                 .then(|| format!("the clock of process {pid} is right")),
         })
+    }
+}
+
+/// Evidence that the clock has the wanted offset, or an error with the offset that it has.
+fn check_clock(observed_millis: i64, wanted_millis: i64) -> Result<String, FaultError> {
+    let describe = |millis: i64| {
+        let side = if millis < 0 { "behind" } else { "ahead" };
+        format!("{:.0} s {side}", millis.unsigned_abs() as f64 / 1e3)
+    };
+    let evidence = format!("its clock is {}", describe(observed_millis));
+    if (observed_millis - wanted_millis).abs() < CLOCK_TOLERANCE_MS {
+        Ok(evidence)
+    } else {
+        Err(FaultError(format!("{evidence}, not {}", describe(wanted_millis))))
     }
 }
 
@@ -139,5 +149,19 @@ impl Fault for ControlPlaneFault<'_> {
         // The supervisor ends it, even if this process is gone.
         std::thread::sleep(self.injection.remaining());
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_clock;
+
+    #[test]
+    fn a_clock_fault_without_effect_reports_the_clock() {
+        assert_eq!(check_clock(-59_900, -60_000).unwrap(), "its clock is 60 s behind");
+        assert_eq!(
+            check_clock(0, 60_000).unwrap_err().0,
+            "its clock is 0 s ahead, not 60 s ahead"
+        );
     }
 }
