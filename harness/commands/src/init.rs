@@ -62,7 +62,7 @@ const COMPANIONS: [NamedText; 3] = [
 ];
 
 /// The schema beside the experiments.
-const SCHEMA: &str = "tally.schema.json";
+const SCHEMA_FILE: &str = "tally.schema.json";
 /// Points editors to the schema; it must be the first line.
 const SCHEMA_DIRECTIVE: &str = "#:schema ./tally.schema.json\n";
 
@@ -90,12 +90,9 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
     if args.list {
         return list(output);
     }
-    let compose = args.from.as_ref().map(Path::new).filter(|file| {
-        file.extension()
-            .is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"))
-    });
-    let compose = compose.map(|file| compose::experiment(file, &args.place, output));
-    let chosen = match &compose {
+    let compose_file = args.from.as_ref().map(Path::new).filter(|file| is_yaml(file));
+    let from_compose = compose_file.map(|file| compose::experiment(file, &args.place, output));
+    let chosen = match &from_compose {
         Some(Ok(text)) => Some(vec![("compose", text.as_str())]),
         Some(Err((what, help))) => {
             output.error(what, Some(help));
@@ -123,18 +120,26 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
             role,
         );
     }
+    // A template with companions is written only on request, and is then the only one.
+    let (_, first_source) = chosen[0];
     for (name, source) in COMPANIONS {
-        if chosen[0].1.contains(name) {
+        if first_source.contains(name) {
             add(name, source.to_owned(), Role::Companion);
         }
     }
     let schema = tally_config::schema(&tally_runner::registry().format);
     let schema = serde_json::to_string_pretty(&schema).unwrap_or_default();
-    add(SCHEMA, schema + "\n", Role::Schema);
+    add(SCHEMA_FILE, schema + "\n", Role::Schema);
     write_all(&args.place, &files, args.force, output)
 }
 
-/// A name and a text.
+fn is_yaml(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| {
+        extension.eq_ignore_ascii_case("yaml") || extension.eq_ignore_ascii_case("yml")
+    })
+}
+
+/// The name and the content of a built-in file.
 type NamedText = (&'static str, &'static str);
 
 fn templates() -> Vec<NamedText> {
@@ -195,13 +200,15 @@ impl NewFile {
         if path.symlink_metadata().is_err() {
             return false;
         }
-        let found = tally_tables::read_text(&path, tally_config::MAX_FILE_BYTES as u64).unwrap_or_default();
+        let existing =
+            tally_tables::read_text(&path, tally_config::MAX_FILE_BYTES as u64).unwrap_or_default();
         match self.role {
             Role::Requested => false,
-            Role::Default => !found.starts_with(SCHEMA_DIRECTIVE.trim_end()),
-            Role::Companion => found != self.text,
+            // Every experiment that `init` writes begins with the directive.
+            Role::Default => !existing.starts_with(SCHEMA_DIRECTIVE.trim_end()),
+            Role::Companion => existing != self.text,
             // The schemas of all releases have the same title.
-            Role::Schema => schema_title(&found) != schema_title(&self.text),
+            Role::Schema => schema_title(&existing) != schema_title(&self.text),
         }
     }
 }
@@ -213,17 +220,19 @@ fn schema_title(schema: &str) -> Option<String> {
 
 fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exit {
     let (kept, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.is_taken_by_user(dir));
-    let experiments = || {
-        let all = files
+    let experiment_names = || {
+        let experiments = files
             .iter()
             .filter(|file| matches!(file.role, Role::Requested | Role::Default));
-        all.map(|file| file.name.as_str())
+        experiments.map(|file| file.name.as_str())
     };
-    let existing: Vec<&str> = experiments().filter(|name| dir.join(name).exists()).collect();
+    let existing: Vec<&str> = experiment_names()
+        .filter(|name| dir.join(name).exists())
+        .collect();
     if !existing.is_empty() && !force {
-        let what = existing.join(", ");
+        let names = existing.join(", ");
         output.error(
-            &format!("{what}: exists in {} already", dir.display()),
+            &format!("{names}: exists in {} already", dir.display()),
             Some("name another directory, or use --force to overwrite"),
         );
         return Exit::BadInput;
@@ -246,7 +255,7 @@ fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exi
         output.note(&format!("kept your {}; remove it to get Tally's", path.display()));
     }
     output.document(&json!({ "written": files.iter().map(|file| &file.name).collect::<Vec<_>>() }));
-    if let Some(first) = experiments().next() {
+    if let Some(first) = experiment_names().next() {
         output.note(&format!("next: tally run {}", dir.join(first).display()));
     }
     Exit::Pass

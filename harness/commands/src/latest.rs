@@ -10,13 +10,17 @@ use tally_output::Output;
 ///
 /// # Errors
 /// A message, if there is nothing to compare.
+#[deprecated = "default_compare_arguments"]
 pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
     if let Some(comparison) = newer_comparison(root, "latest") {
         return Ok(vec![comparison.directory().display().to_string()]);
     }
     let newest =
         RunReader::open(root, "latest").map_err(|_| "there are no runs to compare yet".to_owned())?;
-    let (id, name, started) = (newest.id(), newest.record().name.clone(), newest.record().started);
+    let id = newest.id();
+    let name = newest.record().name.clone();
+    let started = newest.record().started;
+    // What cannot be read is skipped.
     let entries = std::fs::read_dir(root.join(&name))
         .into_iter()
         .flatten()
@@ -29,11 +33,11 @@ pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
     });
     // A run without results cannot be compared.
     let has_results = |(_, id): &(u64, String)| root.join(id).join("results.json").exists();
-    match runs
-        .filter(|(earlier, _)| *earlier < started)
+    let previous = runs
+        .filter(|(run_started, _)| *run_started < started)
         .filter(has_results)
-        .max()
-    {
+        .max();
+    match previous {
         Some((_, before)) => Ok(vec![format!("before={before}"), format!("now={id}")]),
         None => Err(format!(
             "{id} is the only run of `{name}`, and a comparison needs two"
@@ -43,7 +47,7 @@ pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
 
 /// The comparison of this name, if it is newer than the run of the same name.
 fn newer_comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
-    // Anything else is the path of one run or one comparison.
+    // Only a bare name or `NAME/latest` is ambiguous. Any other path names exactly one run or comparison.
     if name.contains('/') && !name.ends_with("/latest") {
         return None;
     }
@@ -55,6 +59,7 @@ fn newer_comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
 
 /// Resolves the arguments of a command that takes runs. A name whose newest result is a comparison expands to all of its
 /// runs.
+#[deprecated = "resolve_runs"]
 pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
     let mut runs = Vec::new();
     for name in wanted {
@@ -63,42 +68,44 @@ pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<Strin
             continue;
         };
         let trials = comparison.record().trials.iter();
-        let found: Vec<String> = trials
+        let directories: Vec<String> = trials
             .filter_map(|trial| comparison.run(trial))
-            .map(|place| place.display().to_string())
+            .map(|directory| directory.display().to_string())
             .collect();
         output.note(&format!(
             "`{name}` is the comparison {}: these are its {} run(s)",
             comparison.directory().display(),
-            found.len()
+            directories.len()
         ));
-        runs.extend(found);
+        runs.extend(directories);
     }
     runs
 }
 
 /// Resolves the arguments of `tally compare`. A name such as `latest` can mean both a run and a comparison, and the newer
 /// is taken. A `LABEL=` prefix is kept.
+#[deprecated = "resolve_compare_arguments"]
 pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
-    let resolve = |text: &String| {
-        let (label, name) = match text.split_once('=') {
-            Some((label, name)) if !Path::new(text).exists() => (format!("{label}="), name),
-            _ => (String::new(), text.as_str()),
+    let resolve = |argument: &String| {
+        let (label_prefix, name) = match argument.split_once('=') {
+            // An existing path may itself contain `=`.
+            Some((label, name)) if !Path::new(argument).exists() => (format!("{label}="), name),
+            _ => (String::new(), argument.as_str()),
         };
         if let Some(comparison) = newer_comparison(root, name) {
-            return format!("{label}{}", comparison.directory().display());
+            return format!("{label_prefix}{}", comparison.directory().display());
         }
-        let older = ComparisonReader::open(root, name).ok().flatten();
-        match (RunReader::open(root, name), older) {
-            (Ok(run), Some(older)) if wanted.len() == 1 => {
+        let older_comparison = ComparisonReader::open(root, name).ok().flatten();
+        match (RunReader::open(root, name), older_comparison) {
+            (Ok(run), Some(older_comparison)) if wanted.len() == 1 => {
                 output.note(&format!(
                     "`{name}` is the run {}, which is the newest; the comparison before it is {}",
                     run.id(),
-                    older.directory().display()
+                    older_comparison.directory().display()
                 ));
-                format!("{label}{}", run.directory().display())
+                format!("{label_prefix}{}", run.directory().display())
             }
-            _ => text.clone(),
+            _ => argument.clone(),
         }
     };
     wanted.iter().map(resolve).collect()

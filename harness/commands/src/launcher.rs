@@ -20,15 +20,16 @@ impl Launcher for Services {
             return Ok(());
         };
         tally_host::check_files(experiment, service, plan)?;
+        // Called only for its errors about the Compose file.
         compose_footprint(experiment, service)?;
         tally_kubernetes_target::check_files(service)
     }
 
     fn register_secrets(&self, experiment: &Experiment, runs: &Path) -> Vec<String> {
         // Those of the experiment come first, so that they get the names that `repro.sh` asks for.
-        let typed = tally_load::register_secrets(experiment, runs);
+        let credential_variables = tally_load::register_secrets(experiment, runs);
         register_compose_secrets(experiment, runs);
-        typed
+        credential_variables
     }
 
     fn may_hold_secrets(&self, service: &Service, file: &Path) -> bool {
@@ -38,7 +39,7 @@ impl Launcher for Services {
     }
 
     fn touches(&self, experiment: &Experiment) -> Vec<Touch> {
-        // `check_inputs` refuses a file that has no footprint.
+        // An error can be ignored here, because `check_inputs` reports it.
         experiment
             .service()
             .and_then(|service| compose_footprint(experiment, service).ok())

@@ -9,12 +9,13 @@ use tally_output::{Exit, Output};
 /// # Errors
 /// If one cannot be removed; that has been printed.
 pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>, Exit> {
-    let failed = |why: String| {
+    let report_failure = |why: String| {
         output.error(&why, Some("`docker compose ls --all` shows what is left"));
         Exit::Cleanup
     };
-    let (mut removed, mut failure) = (Vec::new(), None);
-    for leftover in find_leftovers().map_err(failed)? {
+    let mut removed = Vec::new();
+    let mut failure = None;
+    for leftover in find_leftovers().map_err(report_failure)? {
         let project = &leftover.project;
         if !leftover.is_abandoned {
             output.note(&format!(
@@ -24,7 +25,9 @@ pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>
             continue;
         }
         if !is_dry_run && let Err(why) = leftover.remove() {
-            failure = Some(failed(format!("parts of the project {project} are left: {why}")));
+            failure = Some(report_failure(format!(
+                "parts of the project {project} are left: {why}"
+            )));
             continue;
         }
         let verb = if is_dry_run { "would remove" } else { "removed" };

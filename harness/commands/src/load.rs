@@ -170,6 +170,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
         return save(file, &text, output);
     }
     if let Some(service) = experiment.service_mut() {
+        // Paths in flags are relative to the working directory.
         service.folder = PathBuf::new();
         if let Err(exit) = fingerprint_files(service, output) {
             return exit;
@@ -203,18 +204,18 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     let url_error = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
     let url = Url::parse(&host).map_err(url_error)?;
 
-    let checks = args.check.iter().enumerate().map(|(place, that)| {
+    let checks = args.check.iter().enumerate().map(|(index, that)| {
         table([
-            ("name", text(&format!("check-{}", place + 1))),
+            ("name", text(&format!("check-{}", index + 1))),
             ("that", text(that)),
         ])
     });
 
     // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
-    let bounds_errors = args.expect.iter().any(|that| names_success_or_error_rate(that));
-    let mut expected = args.expect.clone();
-    if !bounds_errors {
-        expected.push(DEFAULT_EXPECTATION.to_owned());
+    let has_error_limit = args.expect.iter().any(|that| names_success_or_error_rate(that));
+    let mut expectations = args.expect.clone();
+    if !has_error_limit {
+        expectations.push(DEFAULT_EXPECTATION.to_owned());
     }
 
     let mut keys = vec![
@@ -235,7 +236,7 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
         (
             "expect",
             Value::Array(
-                expected
+                expectations
                     .into_iter()
                     .map(|that| table([("that", text(&that))]))
                     .collect(),
@@ -243,21 +244,16 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
         ),
     ];
 
-    let mut safety = Vec::from_iter(args.max_rate.as_ref().map(|rate| ("max_rate", text(rate))));
+    let mut safety = Table::new();
+    if let Some(rate) = &args.max_rate {
+        safety.insert("max_rate".to_owned(), text(rate));
+    }
     if !args.allow_host.is_empty() {
         let hosts = args.allow_host.iter().map(|host| text(host)).collect();
-        safety.push(("hosts", Value::Array(hosts)));
+        safety.insert("hosts".to_owned(), Value::Array(hosts));
     }
     if !safety.is_empty() {
-        keys.push((
-            "safety",
-            Value::Table(
-                safety
-                    .into_iter()
-                    .map(|(key, value)| (key.to_owned(), value))
-                    .collect(),
-            ),
-        ));
+        keys.push(("safety", Value::Table(safety)));
     }
 
     render_file(keys)
@@ -300,8 +296,8 @@ fn target_table(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
     if args.location {
         put("redirects", Value::Integer(MAX_REDIRECTS));
     }
-    if let Some(place) = &args.connect_to {
-        put("connect_to", text(&connect_to(place)?));
+    if let Some(address) = &args.connect_to {
+        put("connect_to", text(&connect_to(address)?));
     }
     for (key, file) in [("ca", &args.cacert), ("cert", &args.cert), ("key", &args.key)] {
         if let Some(file) = file {
@@ -358,11 +354,11 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
     put("request", text(&format!("{method} {path}")));
 
     let mut headers = headers(&args.headers)?;
-    let has_type = headers
+    let has_content_type = headers
         .keys()
         .any(|name| name.eq_ignore_ascii_case("content-type"));
     if let Some(body) = body {
-        if !has_type && !is_grpc_call {
+        if !has_content_type && !is_grpc_call {
             headers.insert("Content-Type".to_owned(), text(body.content_type));
         }
         put(body.key, body.value);
@@ -404,6 +400,7 @@ fn headers(flags: &[String]) -> Result<Table, ProblemWithHelp> {
         let is_default = Request::OPTIONAL_HEADERS
             .iter()
             .any(|known| known.eq_ignore_ascii_case(name));
+        // `Name:` is left out, except for a default header, which the empty value turns off.
         if value.is_empty() && flag.contains(':') && !is_default {
             continue;
         }
@@ -421,6 +418,7 @@ fn headers(flags: &[String]) -> Result<Table, ProblemWithHelp> {
 
 /// The body of `-d`, as a key of the experiment.
 struct Body {
+    /// `body` or `body_file`.
     key: &'static str,
     value: Value,
     /// The type to send if the user names none.
@@ -438,6 +436,7 @@ fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
             (problem.to_string(), help)
         })?,
     };
+    // `None` for a binary file.
     let body = if file.is_some() {
         body_text(&bytes)
     } else {
@@ -446,6 +445,7 @@ fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
     // As with curl, a body is a form, unless it can only be something else.
     let content_type = match body {
         None => "application/octet-stream",
+        // A leading placeholder is not the start of a JSON object.
         Some(body) if body.trim_start().starts_with("{{") => "text/plain",
         Some(body) if Within::guess(body) == Some(Within::Json) => "application/json",
         Some(_) => "application/x-www-form-urlencoded",
@@ -464,8 +464,8 @@ fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
 
 /// The absolute path of a file, since the experiment is stored elsewhere.
 fn absolute_path(file: &Path) -> Result<Value, ProblemWithHelp> {
-    let whole = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
-    match whole.to_str() {
+    let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
+    match absolute.to_str() {
         Some(name) => Ok(text(name)),
         None => Err((
             format!("the name of {} is not UTF-8", file.display()),

@@ -22,14 +22,14 @@ const GROUPS: [(&str, &[&str]); 4] = [
 pub(crate) fn overview(cli: &Command) -> String {
     let is_grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.contains(&name));
     let visible = cli.get_subcommands().filter(|command| !command.is_hide_set());
-    let of_platform: Vec<&str> = visible
+    let platform_commands: Vec<&str> = visible
         .map(Command::get_name)
         .filter(|name| !is_grouped(name))
         .collect();
 
     let mut groups: Vec<(&str, &[&str])> = GROUPS.to_vec();
-    if !of_platform.is_empty() {
-        groups.push(("Use the reference platform", &of_platform));
+    if !platform_commands.is_empty() {
+        groups.push(("Use the reference platform", &platform_commands));
     }
 
     let mut lines = vec![description(cli), "\nUsage: tally <COMMAND> [OPTIONS]".to_owned()];

@@ -9,7 +9,7 @@ use tally_output::{Exit, Output};
 /// How much of a file is searched for its mark.
 const MARK_SEARCH_BYTES: u64 = 64 << 10;
 /// The last line of an imported experiment, up to its checksum.
-const SEAL: &str = "# Written by `tally import`, which replaces this file unless it was edited: ";
+const CHECKSUM_PREFIX: &str = "# Written by `tally import`, which replaces this file unless it was edited: ";
 
 /// What a command writes.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub enum Kind {
     Junit,
     /// The Markdown of `tally evaluate`.
     Evaluation,
-    /// The figures of its trials, as CSV.
+    /// The figures of the trials of `tally evaluate`, as CSV.
     Figures,
     /// A man page.
     Manual,
@@ -59,6 +59,7 @@ pub fn check(file: &Path, kind: Kind, output: &Output) -> Result<(), Exit> {
 /// Like [`check`], for a `page` and the files that Tally writes beside it, which have no mark of their own.
 pub(crate) fn check_with_page(page: &Path, others: &[&str], output: &Output) -> Result<(), Exit> {
     check(page, Kind::Page, output)?;
+    // A page that exists has passed the check above, so the files beside it are Tally's too.
     let is_written_by_tally = || has_content(page);
     others
         .iter()
@@ -78,14 +79,18 @@ pub(crate) fn check_experiment(file: &Path, text: &str, output: &Output) -> Resu
 /// `text` with a last line by which [`check_experiment`] recognises it.
 pub(crate) fn sealed(text: &str) -> String {
     // FNV-1a.
-    let step = |sum: u32, byte: u8| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    format!("{text}\n{SEAL}{:08x}\n", text.bytes().fold(0x811c_9dc5, step))
+    let hash_byte = |sum: u32, byte: u8| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    format!(
+        "{text}\n{CHECKSUM_PREFIX}{:08x}\n",
+        text.bytes().fold(0x811c_9dc5, hash_byte)
+    )
 }
 
 fn is_sealed(found: &str) -> bool {
+    // Git may have converted the line endings.
     let found = found.replace("\r\n", "\n");
     found
-        .rsplit_once(&format!("\n{SEAL}"))
+        .rsplit_once(&format!("\n{CHECKSUM_PREFIX}"))
         .is_some_and(|(text, _)| sealed(text) == found)
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
         return exit;
     }
     if let Some(format) = args.format {
-        return print(args, format, global, output);
+        return print_in_format(args, format, global, output);
     }
     let mut pages = Vec::new();
     for wanted in &args.runs {
@@ -70,11 +70,11 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
 }
 
 /// Prints runs in another format, as one document.
-fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Exit {
+fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Output) -> Exit {
     let read = |wanted: &String| {
         let (run, mut report) = read_stored_run(wanted, global, output)?;
         if format.needs_histograms {
-            return measure_run(&run, report);
+            return with_histograms(&run, report);
         }
         report
             .attach(&run, &registry().reports)
@@ -100,12 +100,13 @@ fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Ex
     }
 }
 
-/// The times of every trial of a run, from its histories.
-fn measure_run(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
+/// Adds the distributions of times in each trial, which are read from its history.
+fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut times = Vec::new();
     for reader in run.trials().map_err(|error| error.to_string())? {
         let trial = report.trials.iter().find(|trial| trial.number == reader.number());
+        // The window `always` covers the whole trial.
         if let Some(window) = trial.and_then(|trial| trial.summary.window("always")) {
             let analysis = Analysis::read(&reader, registry().history.plugins(), threads)
                 .map_err(|error| error.to_string())?;
@@ -140,8 +141,8 @@ fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(Ru
         report.next.retain(|command| !command.ends_with(page));
     }
 
-    let changed = run.changed().map_err(|error| error.to_string())?;
-    if let Some(text) = tally_history::describe_changes(&changed) {
+    let changes = run.changed().map_err(|error| error.to_string())?;
+    if let Some(text) = tally_history::describe_changes(&changes) {
         let warning = Warning {
             code: WarningCode::Changed,
             kind: tally_reports::Reason::Note,
@@ -157,6 +158,7 @@ fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(Ru
     Ok((run, report))
 }
 
+/// Prints the summary of one run and writes its HTML page. Returns the path of the page.
 fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
     let (run, mut report) = read_stored_run(wanted, global, output)?;
     report
@@ -165,7 +167,7 @@ fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> 
     let options = registry().report_options().color(output.is_colored());
     crate::summary::print(&report, output);
     let page = tally_reports::html(&report, options).map_err(|error| error.to_string())?;
-    let place = match &args.html {
+    let page_path = match &args.html {
         Some(file) => {
             gate::write_file(file, Content::Markup, page)
                 .map_err(|error| format!("{}: {error}", file.display()))?;
@@ -177,6 +179,6 @@ fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> 
             run.directory().join("report.html").display().to_string()
         }
     };
-    output.line(&format!("report: {place}"));
-    Ok(place)
+    output.line(&format!("report: {page_path}"));
+    Ok(page_path)
 }

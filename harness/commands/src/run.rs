@@ -156,11 +156,10 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
             // Otherwise the file of an earlier run could be taken for this one's result.
             let refused = |file: &PathBuf| Entry::refused(&file.display().to_string());
             let entries: Vec<Entry> = args.files.iter().map(refused).collect();
-            let written = args
-                .junit
-                .as_deref()
-                .map(|file| write_junit(file, &entries, output));
-            return exit.worse(written.unwrap_or(Exit::Pass));
+            return match &args.junit {
+                Some(file) => exit.worse(write_junit(file, &entries, output)),
+                None => exit,
+            };
         }
     };
 
@@ -190,7 +189,9 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         }
         _ => {}
     }
-    if let Some(Err(exit)) = plugin.map(|plugin| plugin.prepare(&mut settings, output)) {
+    if let Some(plugin) = plugin
+        && let Err(exit) = plugin.prepare(&mut settings, output)
+    {
         return exit;
     }
     let exit = if comparisons.is_empty() {
@@ -212,15 +213,17 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
 
 /// Prints what each experiment would do and touch.
 fn print_dry_run(experiments: &[(String, Experiment)], settings: &Settings, output: &Output) -> Exit {
-    let mut all = tally_config::Footprint::default();
+    let mut total_footprint = tally_config::Footprint::default();
     for (_, experiment) in experiments {
         let footprint = settings.footprint(experiment);
         output.line(&explain_one_arm(experiment));
         output.line(&footprint.to_string());
-        all.extend(footprint);
+        total_footprint.extend(footprint);
     }
 
-    output.document(&json!({ "dry_run": true, "experiments": experiments.len(), "footprint": all }));
+    output.document(
+        &json!({ "dry_run": true, "experiments": experiments.len(), "footprint": total_footprint }),
+    );
     Exit::Pass
 }
 
@@ -236,7 +239,7 @@ fn read_experiments(
     let mut experiments = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
-        // A run begins with this check, so a single one need not read its files twice.
+        // A run checks its input files when it starts, so a single experiment needs no check in advance.
         let loaded = load(file, overrides, output).and_then(|loaded| {
             if args.dry_run || args.files.len() > 1 {
                 validate_files(file, loaded, output)
@@ -246,7 +249,7 @@ fn read_experiments(
         });
         match loaded {
             Ok(loaded) => experiments.push(loaded),
-            Err(worse) => exit = exit.worse(worse),
+            Err(failure) => exit = exit.worse(failure),
         }
     }
 
@@ -259,7 +262,7 @@ fn read_experiments(
             refusals.extend(plugin.refusals(experiment, agents, output));
         }
     }
-    let compares = wants_comparison(args, &experiments).unwrap_or_else(|(problem, help)| {
+    let is_comparison = wants_comparison(args, &experiments).unwrap_or_else(|(problem, help)| {
         refusals.push((problem.to_owned(), help.to_owned()));
         false
     });
@@ -282,7 +285,7 @@ fn read_experiments(
     }
 
     let mut comparisons = Vec::new();
-    if compares {
+    if is_comparison {
         for file in &args.files {
             comparisons.push(against::plan(file, args, overrides, plugin, output)?);
         }
@@ -317,28 +320,39 @@ fn wants_comparison(
     args: &Run,
     experiments: &[(String, Experiment)],
 ) -> Result<bool, (&'static str, &'static str)> {
-    let with_arms = experiments
+    if args.once || args.find_rate {
+        if args.files.len() > 1 {
+            return Err((
+                "--once and --find-rate take one experiment",
+                "run them one by one",
+            ));
+        }
+        return Ok(false);
+    }
+    if !args.against.is_empty() {
+        return Ok(true);
+    }
+
+    let files_with_arms = experiments
         .iter()
-        .filter(|(_, experiment)| experiment.compare.is_some());
-    match with_arms.count() {
-        _ if (args.once || args.find_rate) && args.files.len() > 1 => Err((
-            "--once and --find-rate take one experiment",
-            "run them one by one",
-        )),
-        _ if args.once || args.find_rate => Ok(false),
-        _ if !args.against.is_empty() => Ok(true),
-        0 if !args.fail_if.is_empty() => Err((
+        .filter(|(_, experiment)| experiment.compare.is_some())
+        .count();
+    if files_with_arms == 0 && !args.fail_if.is_empty() {
+        return Err((
             "--fail-if needs arms to compare",
             "name them with --against; a limit for one run is an [[expect]]",
-        )),
-        0 => Ok(false),
-        _ if args.no_compare => Ok(false),
-        count if count < experiments.len() => Err((
+        ));
+    }
+    if files_with_arms == 0 || args.no_compare {
+        return Ok(false);
+    }
+    if files_with_arms < experiments.len() {
+        return Err((
             "some of these files have arms in [compare], and others have none",
             "run those with [compare] by themselves, or run none of their arms with --no-compare",
-        )),
-        _ => Ok(true),
+        ));
     }
+    Ok(true)
 }
 
 /// Runs experiments one after the other; the exit code is that of the worst. `junit` has only those that were run
@@ -395,6 +409,7 @@ pub fn run_all(
 }
 
 /// Prints the summary of a finished experiment.
+#[deprecated = "print_finished"]
 pub fn show(finished: &tally_runner::run::Finished, output: &Output) {
     if let Some(report) = &finished.report {
         crate::summary::print(report, output);
@@ -415,6 +430,7 @@ fn overrides(args: &Run, output: &Output) -> Option<Vec<(String, String)>> {
 }
 
 /// The keys and values of `--set`. Prints an error and returns none if a pair has no `=`.
+#[deprecated = "parse_overrides"]
 pub fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
     let mut pairs = Vec::new();
     for pair in set {

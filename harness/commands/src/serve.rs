@@ -33,11 +33,9 @@ pub fn run(args: &Serve) -> Exit {
         Role::NodeAgent => tally_container_target::serve(),
         Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
     };
-    result.map_or_else(
-        |error| {
-            tracing::error!(role = ?args.role, "{error}");
-            Exit::Setup
-        },
-        |()| Exit::Pass,
-    )
+    if let Err(error) = result {
+        tracing::error!(role = ?args.role, "{error}");
+        return Exit::Setup;
+    }
+    Exit::Pass
 }

@@ -19,7 +19,7 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
     let entry = wanted.to_str().and_then(catalog_entry);
 
     match (std::fs::metadata(wanted), entry) {
-        (Ok(found), entry) if !found.is_dir() => {
+        (Ok(metadata), entry) if !metadata.is_dir() => {
             if entry.is_some() {
                 output.note_once(&format!(
                     "`{name}` is the file in this folder, not the experiment of that name in the catalog"
@@ -66,10 +66,11 @@ fn suggest_name(wanted: &Path) -> String {
     let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
     let names = || CATALOG.iter().map(|entry| entry.name);
     let all: Vec<&str> = names().collect();
-    let near = tally_config::did_you_mean(&stem, names());
-    let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
+    let suggestion = tally_config::did_you_mean(&stem, names());
+    let suggestion =
+        suggestion.map_or_else(String::new, |suggestion| format!("did you mean `{suggestion}`? "));
     format!(
-        "{near}The catalog has {}; `tally init` writes files to start from",
+        "{suggestion}The catalog has {}; `tally init` writes files to start from",
         all.join(", ")
     )
 }
@@ -77,13 +78,13 @@ fn suggest_name(wanted: &Path) -> String {
 /// The title of an experiment, or the comment at its beginning.
 pub(super) fn title(text: &str) -> &str {
     let title = text.lines().find_map(|line| line.strip_prefix("title"));
-    let remark = || {
+    let first_comment = || {
         text.lines()
             .next()
             .map(|line| line.trim_start_matches(['#', ' ']))
     };
     title
         .map(|title| title.trim_matches([' ', '=', '"']))
-        .or_else(remark)
+        .or_else(first_comment)
         .unwrap_or_default()
 }

@@ -36,7 +36,7 @@ impl Entry {
     /// `PASS   burst   5 of 5 expectations held   runs/burst/.../report.html`.
     pub fn line(&self) -> String {
         let Finished { exit, report, .. } = &self.finished;
-        let what = report.as_ref().map_or_else(
+        let explanation = report.as_ref().map_or_else(
             || "nothing was recorded".to_owned(),
             |report| reason(*exit, report),
         );
@@ -44,20 +44,23 @@ impl Entry {
             .finished
             .page()
             .map_or_else(String::new, |page| format!("  {}", page.display()));
-        format!("{:<13} {:<20} {what}{page}", exit.word(), self.name)
+        format!("{:<13} {:<20} {explanation}{page}", exit.word(), self.name)
     }
 }
 
 /// The first expectation that did not hold, or how many did, or the first sentence of what happened.
 fn reason(exit: Exit, report: &RunReport) -> String {
-    let lines = &report.expectations;
-    let held = lines.iter().filter(|line| line.held == Some(true)).count();
+    let expectations = &report.expectations;
+    let held = expectations
+        .iter()
+        .filter(|expectation| expectation.held == Some(true))
+        .count();
     let message = match (exit, worst(&report.claims)) {
         (Exit::Fail, Some(claim)) if claim.subject == ClaimSubject::Expectation => {
             format!("{}: {}", claim.name, claim.text)
         }
-        (Exit::Pass, _) if lines.is_empty() => "no violation, and no expectation".to_owned(),
-        (Exit::Pass, _) => format!("{held} of {} expectations held", lines.len()),
+        (Exit::Pass, _) if expectations.is_empty() => "no violation, and no expectation".to_owned(),
+        (Exit::Pass, _) => format!("{held} of {} expectations held", expectations.len()),
         _ => {
             let sentence = report.sentence.as_str();
             let end = sentence.find(". ").unwrap_or(sentence.len());
@@ -90,6 +93,7 @@ pub(crate) fn print(report: &RunReport, output: &Output) {
 }
 
 /// The lines of all experiments, if there are several and they were not printed one by one.
+#[deprecated = "print_table"]
 pub(super) fn table(entries: &[Entry], output: &Output) {
     if entries.len() > 1 && !output.is_quiet() {
         output.line("");

@@ -25,19 +25,19 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
     let mut names = Vec::new();
     for file in &args.files {
         let loaded = load(file, &[], output);
-        let whole = loaded.and_then(|loaded| validate_arms(file, loaded, output));
-        match whole.and_then(|loaded| validate_files(file, loaded, output)) {
+        let loaded = loaded.and_then(|loaded| validate_arms(file, loaded, output));
+        match loaded.and_then(|loaded| validate_files(file, loaded, output)) {
             Ok((_, experiment)) => {
                 output.line(&format!("ok     {}  ({})", file.display(), experiment.title));
-                let spare = experiment.service().into_iter().flat_map(Service::spare_ports);
-                for name in spare {
+                let spare_ports = experiment.service().into_iter().flat_map(Service::spare_ports);
+                for name in spare_ports {
                     output.note(&format!(
                         "`port.{name}` names no program, so it gets a spare port"
                     ));
                 }
                 names.push(experiment.name);
             }
-            Err(worse) => exit = exit.worse(worse),
+            Err(failure) => exit = exit.worse(failure),
         }
     }
     if exit == Exit::Pass {
@@ -56,7 +56,8 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 
 /// Checks the files that the experiment refers to, such as data tables. Returns `loaded` unchanged if they are usable.
 pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
-    let experiment = &loaded.1;
+    let (_, experiment) = &loaded;
+    // An experiment without a service belongs to the plug-in, which has its own check.
     if experiment.service().is_none() {
         if let Some(check) = tally_runner::registry().check_files
             && let Err(problem) = check(experiment)
@@ -90,10 +91,11 @@ pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: 
 
 /// Checks each variant (*arm*) that the `[compare]` table defines. Returns `loaded` unchanged if all are valid.
 fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
-    if let Some(compare) = &loaded.1.compare {
+    let (_, experiment) = &loaded;
+    if let Some(compare) = &experiment.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {
             load(file, changes, output)
-                .and_then(|arm| validate_files(file, arm, output))
+                .and_then(|variant| validate_files(file, variant, output))
                 .inspect_err(|_| output.note(&format!("that was arm `{arm}`")))?;
         }
     }
@@ -134,9 +136,9 @@ pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Ou
 /// point elsewhere by the time the files are read.
 fn folder_of(file: &Path) -> PathBuf {
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
-    let whole = std::path::absolute(&folder).ok();
+    let absolute = std::path::absolute(&folder).ok();
     match folder.canonicalize() {
-        Ok(real) if whole.is_some_and(|whole| whole != real) => real,
+        Ok(resolved) if absolute.is_some_and(|absolute| absolute != resolved) => resolved,
         _ => folder,
     }
 }
@@ -149,6 +151,7 @@ pub(crate) fn format_in(folder: &Path) -> tally_config::Format {
         .with_compose(tally_container_target::compose_services, folder)
 }
 
+/// Like [`load`]. `variant` names a table of the file, such as `[live]`, whose changes are applied too.
 fn load_variant(
     variant: Option<&str>,
     file: &Path,
@@ -167,11 +170,12 @@ fn load_variant(
                         "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"
                     ));
                 }
-                if service
+                // Only HTTP and gRPC URLs are stored without a scheme.
+                let has_http_query = service
                     .url
                     .as_ref()
-                    .is_some_and(|url| url.scheme.is_none() && url.path.contains('?'))
-                {
+                    .is_some_and(|url| url.scheme.is_none() && url.path.contains('?'));
+                if has_http_query {
                     output.note_once("the query of `url` is not sent: put it into the requests");
                 }
             }

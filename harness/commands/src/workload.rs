@@ -27,7 +27,8 @@ fn read_with_arms(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit>
     }
     let mut all = vec![experiment.clone()];
     for changes in experiment.compare.iter().flat_map(|compare| &compare.changes) {
-        all.push(load(file, changes, output)?.1);
+        let (_, arm) = load(file, changes, output)?;
+        all.push(arm);
     }
     Ok(all)
 }
@@ -52,6 +53,7 @@ fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Re
 }
 
 /// Prints for everything that the experiment does on its cluster whether the user is permitted to do it.
+#[deprecated = "check_permissions"]
 pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
     match permissions_of_all_arms(file, in_cluster, output) {
         Ok(permissions) => print(&permissions, &format!("tally run {}", file.display()), output),
@@ -59,7 +61,8 @@ pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exi
     }
 }
 
-/// Like `permissions`, but without an experiment, for any Deployment of a namespace.
+/// Like `check_permissions`, but without an experiment, for any Deployment of a namespace.
+#[deprecated = "check_permissions_in_namespace"]
 pub(super) fn permissions_in_namespace(
     context: Option<&str>,
     namespace: Option<&str>,
@@ -79,7 +82,7 @@ pub(super) fn permissions_in_namespace(
     }
 }
 
-fn print(permissions: &[Permission], next: &str, output: &Output) -> Exit {
+fn print(permissions: &[Permission], next_command: &str, output: &Output) -> Exit {
     let mut entries = Vec::new();
     for permission in permissions {
         let mark = match (permission.allowed, permission.optional) {
@@ -98,7 +101,7 @@ fn print(permissions: &[Permission], next: &str, output: &Output) -> Exit {
         output.note("ask for them to be granted: docs/guides/kubernetes-workloads.md has a Role to apply");
         return Exit::Environment;
     }
-    output.note(&format!("next: {next}"));
+    output.note(&format!("next: {next_command}"));
     Exit::Pass
 }
 
@@ -109,8 +112,8 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
     };
     let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
     let checked = checked.map_err(|problem| report_error(&problem, Exit::Setup, output))?;
-    if let Some(restore) = &checked.restored {
-        output.note(restore);
+    if let Some(restored) = &checked.restored {
+        output.note(restored);
     }
     Ok(checked.fewest_pods)
 }
@@ -134,6 +137,7 @@ pub fn restore(file: &Path, output: &Output) -> Exit {
     Exit::Pass
 }
 
+/// Prints `problem`. Returns `exit`, unless the user's input is at fault.
 fn report_error(problem: &TrialError, exit: Exit, output: &Output) -> Exit {
     match problem {
         TrialError::Input { what, help } => {

@@ -1,7 +1,7 @@
 //! Parses tokens into a syntax tree, by recursive descent.
 //!
 //! Each level of precedence has a method. From the weakest binding to the strongest, they are `any` (`||`), `all`
-//! (`&&`), `not`, `comparison`, `sum` and `value`. The `head` of an expression is the span of its operator or function
+//! (`&&`), `not`, `comparison`, `sum`, `product` and `value`. The `head` of an expression is the span of its operator or function
 //! name.
 
 use tally_base::{Diagnostic, Span};
@@ -24,7 +24,7 @@ pub fn parse<'a>(text: &'a str, example: &str) -> Parsed<'a> {
         tokens,
         next_token: 0,
         depth: 0,
-        end: text.len(),
+        text_length: text.len(),
         example,
     };
     let root = parser.any()?;
@@ -42,7 +42,8 @@ struct Parser<'a, 'b> {
     next_token: usize,
     depth: usize,
     /// The length of the text in bytes.
-    end: usize,
+    text_length: usize,
+    /// A valid condition to suggest in messages.
     example: &'b str,
 }
 
@@ -51,11 +52,11 @@ impl<'a> Parser<'a, '_> {
     fn next_span(&self) -> Span {
         self.tokens
             .get(self.next_token)
-            .map_or(Span::new(self.end, self.end), |(_, span)| *span)
+            .map_or(Span::new(self.text_length, self.text_length), |(_, span)| *span)
     }
 
     /// Consumes the next token if it is one of `words`.
-    fn take(&mut self, words: &[&str]) -> Option<(&'a str, Span)> {
+    fn take_one_of(&mut self, words: &[&str]) -> Option<(&'a str, Span)> {
         match self.tokens.get(self.next_token)? {
             (Token::Word(word), span) if words.contains(word) => {
                 self.next_token += 1;
@@ -67,7 +68,8 @@ impl<'a> Parser<'a, '_> {
 
     /// An expression that began at `start` and ends with the last consumed token.
     fn expr(&self, start: Span, head: Span, kind: Kind<'a>) -> Expr<'a> {
-        let span = start.join(self.tokens[self.next_token - 1].1);
+        let (_, last_consumed) = self.tokens[self.next_token - 1];
+        let span = start.join(last_consumed);
         Expr { span, head, kind }
     }
 
@@ -104,18 +106,18 @@ impl<'a> Parser<'a, '_> {
     ) -> Parsed<'a> {
         let start = self.next_span();
         let first = item(self)?;
-        let Some((_, head)) = self.take(operators) else {
+        let Some((_, head)) = self.take_one_of(operators) else {
             return Ok(first);
         };
         let mut items = vec![first, item(self)?];
-        while self.take(operators).is_some() {
+        while self.take_one_of(operators).is_some() {
             items.push(item(self)?);
         }
         Ok(self.expr(start, head, kind(items)))
     }
 
     fn not(&mut self) -> Parsed<'a> {
-        let Some((_, head)) = self.take(&["!", "not"]) else {
+        let Some((_, head)) = self.take_one_of(&["!", "not"]) else {
             return self.comparison();
         };
         let inner = self.nested(Self::not)?;
@@ -126,11 +128,11 @@ impl<'a> Parser<'a, '_> {
         const OPERATORS: &[&str] = &["==", "!=", "<", "<=", ">", ">=", "contains", "matches"];
         let start = self.next_span();
         let left = self.sum()?;
-        let Some((operator, head)) = self.take(OPERATORS) else {
+        let Some((operator, head)) = self.take_one_of(OPERATORS) else {
             return Ok(left);
         };
         let (left, right) = (Box::new(left), Box::new(self.sum()?));
-        if let Some((_, second)) = self.take(OPERATORS) {
+        if let Some((_, second)) = self.take_one_of(OPERATORS) {
             return Err(error(
                 second,
                 "two comparisons in a row",
@@ -149,14 +151,20 @@ impl<'a> Parser<'a, '_> {
     }
 
     fn sum(&mut self) -> Parsed<'a> {
-        self.arithmetic(&["+", "-"], |parser| parser.arithmetic(&["*", "/"], Self::value))
+        self.arithmetic(&["+", "-"], Self::product)
     }
 
+    fn product(&mut self) -> Parsed<'a> {
+        self.arithmetic(&["*", "/"], Self::value)
+    }
+
+    /// Parses operands joined by one-character `operators`, grouped from the left: `a - b - c` is `(a - b) - c`.
     fn arithmetic(&mut self, operators: &[&str], operand: fn(&mut Self) -> Parsed<'a>) -> Parsed<'a> {
         let start = self.next_span();
         let mut left = operand(self)?;
-        while let Some((operator, head)) = self.take(operators) {
-            let (sign, right) = (char::from(operator.as_bytes()[0]), operand(self)?);
+        while let Some((operator, head)) = self.take_one_of(operators) {
+            let sign = char::from(operator.as_bytes()[0]);
+            let right = operand(self)?;
             left = self.expr(
                 start,
                 head,
@@ -176,7 +184,7 @@ impl<'a> Parser<'a, '_> {
             Some(Token::Word("-")) => Kind::Negative(self.nested(Self::value)?),
             Some(Token::Word("(")) => return self.enclosed().map(|inner| *inner),
             Some(Token::Word(name)) if name.starts_with(|c: char| c.is_alphabetic() || c == '_') => {
-                match self.take(&["("]) {
+                match self.take_one_of(&["("]) {
                     Some(_) => Kind::Call(name, self.enclosed()?),
                     None => Kind::Name(name),
                 }
@@ -192,10 +200,10 @@ impl<'a> Parser<'a, '_> {
         Ok(self.expr(head, head, kind))
     }
 
-    /// What stands between an opening parenthesis, which is consumed, and the closing one.
+    /// Parses an expression and its closing parenthesis. The caller has consumed the opening one.
     fn enclosed(&mut self) -> Result<Box<Expr<'a>>, Diagnostic> {
         let inner = self.nested(Self::any)?;
-        match self.take(&[")"]) {
+        match self.take_one_of(&[")"]) {
             Some(_) => Ok(inner),
             None => Err(error(self.next_span(), "`)` is missing", "add `)`")),
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// A non-negative decimal number: a whole number and the power of ten that divides it.
+/// A non-negative decimal number: a whole number and the power of ten that divides it. `1.25` is 125 and 100.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal {
     mantissa: u128,
@@ -23,8 +23,11 @@ impl Decimal {
             return None;
         }
         let Some(max_decimals) = 18_usize.checked_sub(whole.len()) else {
-            let (mantissa, scale) = (10_u128.pow(18), 1);
-            return Some((Self { mantissa, scale }, rest));
+            let saturated = Self {
+                mantissa: 10_u128.pow(18),
+                scale: 1,
+            };
+            return Some((saturated, rest));
         };
         let fraction = &fraction[..fraction.len().min(max_decimals)];
         let mantissa = format!("{whole}{fraction}").parse().ok()?;
@@ -38,7 +41,7 @@ impl Decimal {
     }
 
     /// The nearest float to `self * factor / divisor`: rounded once, so that `99.9%` is the float 0.999.
-    fn scaled(self, factor: u128, divisor: u128) -> f64 {
+    fn times_as_float(self, factor: u128, divisor: u128) -> f64 {
         (self.mantissa * factor) as f64 / (self.scale * divisor) as f64
     }
 }
@@ -73,12 +76,19 @@ fn unit_factor(table: &[(&str, u128)], name: &str) -> Option<u128> {
 
 /// `250ms`, `1.5s`, `2m`, or several units from the largest down: `1m30s`.
 pub fn duration(mut text: &str) -> Option<Duration> {
-    let (mut nanos, mut last_unit_nanos) = (0_u64, u128::MAX);
+    let mut nanos = 0_u64;
+    let mut previous_unit_nanos = u128::MAX;
     loop {
         let (number, rest) = Decimal::split(text)?;
-        let (name, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-        last_unit_nanos = unit_factor(&TIME_UNITS, name).filter(|factor| *factor < last_unit_nanos)?;
-        (nanos, text) = (nanos.saturating_add(number.times(last_unit_nanos, 1)), rest);
+        let unit_end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
+        let (unit, rest) = rest.split_at(unit_end);
+        let unit_nanos = unit_factor(&TIME_UNITS, unit)?;
+        if unit_nanos >= previous_unit_nanos {
+            return None;
+        }
+        nanos = nanos.saturating_add(number.times(unit_nanos, 1));
+        previous_unit_nanos = unit_nanos;
+        text = rest;
         if text.is_empty() {
             return Some(Duration::from_nanos(nanos));
         }
@@ -110,13 +120,14 @@ impl Quantity {
 
     /// Parses `3`, `99.9%`, `800ms` or `64MiB`.
     pub fn parse(text: &str) -> Option<Self> {
-        let (number, name) = Decimal::split(text)?;
-        Some(match (name, unit_factor(&TIME_UNITS, name)) {
-            ("", _) => Self::Number(number.scaled(1, 1)),
-            ("%", _) => Self::Share(number.scaled(1, 100)),
-            (_, Some(nanos)) => Self::Time(number.scaled(nanos, 1_000_000_000)),
+        let (number, unit) = Decimal::split(text)?;
+        Some(match (unit, unit_factor(&TIME_UNITS, unit)) {
+            ("", _) => Self::Number(number.times_as_float(1, 1)),
+            ("%", _) => Self::Share(number.times_as_float(1, 100)),
+            (_, Some(nanos)) => Self::Time(number.times_as_float(nanos, 1_000_000_000)),
+            // Several units, as in `1m30s`.
             (_, None) if let Some(time) = duration(text) => Self::Time(time.as_secs_f64()),
-            (_, None) => Self::Bytes(number.scaled(unit_factor(&SIZE_UNITS, name)?, 1)),
+            (_, None) => Self::Bytes(number.times_as_float(unit_factor(&SIZE_UNITS, unit)?, 1)),
         })
     }
 }

@@ -26,9 +26,9 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<(Token<'_>, Span)>, Diagnostic> {
     let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
-        let at = text.len() - rest.len();
-        let (token, length) = token(rest, first, at)?;
-        let span = Span::new(at, at + length);
+        let offset = text.len() - rest.len();
+        let (token, length) = token(rest, first, offset)?;
+        let span = Span::new(offset, offset + length);
         if tokens.len() == MAX_TOKENS {
             let message = format!("a condition has at most {MAX_TOKENS} values and operators");
             return Err(error(span, message, "split it into several conditions"));
@@ -39,11 +39,12 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<(Token<'_>, Span)>, Diagnostic> {
     Ok(tokens)
 }
 
-/// Reads the token at the start of `rest`, which is at byte `at` of the condition. Also returns its length in bytes.
-fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagnostic> {
+/// Reads the token at the start of `rest`, which is at byte `offset` of the condition. Also returns its length in bytes.
+fn token(rest: &str, first: char, offset: usize) -> Result<(Token<'_>, usize), Diagnostic> {
+    // Catch a template's placeholder, bare or in quotes: `{{ id }}`, `'{{ id }}'`.
     let unquoted = rest.strip_prefix(['\'', '"']).unwrap_or(rest);
     if unquoted.starts_with("{{") {
-        let start = at + rest.len() - unquoted.len();
+        let start = offset + rest.len() - unquoted.len();
         let message = "a condition names values without braces";
         return Err(error(Span::new(start, start + 2), message, "write `body == id`"));
     }
@@ -53,7 +54,7 @@ fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagn
         &rest[..end.unwrap_or(rest.len())]
     };
     if first == '\'' || first == '"' {
-        return quoted(rest, first, at);
+        return read_string(rest, first, offset);
     }
     if first.is_ascii_digit() {
         let number = leading_word(&['.', '%']);
@@ -80,16 +81,17 @@ fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagn
         '|' => "write `||`",
         _ => "put strings in quotes: `'$.key'`",
     };
-    let span = Span::new(at, at + first.len_utf8());
+    let span = Span::new(offset, offset + first.len_utf8());
     Err(error(span, format!("unexpected `{}`", first.escape_debug()), help).label("not part of a condition"))
 }
 
-fn quoted(rest: &str, quote: char, at: usize) -> Result<(Token<'_>, usize), Diagnostic> {
+/// Reads the string that `quote` opens at the start of `rest`. The returned length includes both quotes.
+fn read_string(rest: &str, quote: char, offset: usize) -> Result<(Token<'_>, usize), Diagnostic> {
     let mut text = String::new();
     let mut chars = rest.char_indices().skip(1);
-    while let Some((place, c)) = chars.next() {
+    while let Some((index, c)) = chars.next() {
         match c {
-            c if c == quote => return Ok((Token::Text(text), place + 1)),
+            c if c == quote => return Ok((Token::Text(text), index + 1)),
             '\\' => match chars.next() {
                 Some((_, 'n')) => text.push('\n'),
                 Some((_, 't')) => text.push('\t'),
@@ -101,7 +103,7 @@ fn quoted(rest: &str, quote: char, at: usize) -> Result<(Token<'_>, usize), Diag
             c => text.push(c),
         }
     }
-    let span = Span::new(at, at + rest.len());
+    let span = Span::new(offset, offset + rest.len());
     Err(error(
         span,
         "unterminated string",

@@ -83,7 +83,7 @@ pub(crate) fn read(
         arms = table.get("arms", diagnostics).unwrap_or_default();
     }
 
-    // A single table is compared with the unchanged file.
+    // One arm is enough if it is a table of changes, because it is then compared with the unchanged file.
     if table.has("arms") && arms.len() < 2 && changes.is_empty() {
         table
             .invalid("arms", "F0205", "a comparison has at least two arms", diagnostics)
@@ -155,8 +155,9 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
             .help("write it at the top of the file");
     }
 
-    let change = |(path, leaf): (Vec<&str>, &Entry)| {
+    let to_override = |(path, leaf): (Vec<&str>, &Entry)| {
         let key = path.join(".");
+        // Expand the short forms: `url` stands for `target.url`.
         let key = match key.split('.').next().unwrap_or_default() {
             "scaler" => format!("{scaler_table}.{key}"),
             first if TARGET_KEYS.contains(&first) => format!("target.{key}"),
@@ -164,7 +165,7 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
         };
         Some((key, to_toml_value(&leaf.node, diagnostics)?.to_string()))
     };
-    leaves(entries).into_iter().filter_map(change).collect()
+    leaves(entries).into_iter().filter_map(to_override).collect()
 }
 
 /// Converts a node to a TOML value without source positions. A date is reported, because no key takes one.

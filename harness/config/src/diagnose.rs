@@ -33,6 +33,7 @@ impl Diagnostics {
     }
 
     /// Reports that a table gives one key in two spellings.
+    #[deprecated = "report_duplicate_key"]
     pub(crate) fn same_key(&mut self, place: &Place, first: &str, second: &str) {
         self.at(
             place,
@@ -43,7 +44,8 @@ impl Diagnostics {
         .help("remove one of them");
     }
 
-    /// Reports that a name is used twice for a `what`.
+    /// Reports that a name is used twice. `what` is the kind of thing it names, such as "check".
+    #[deprecated = "report_duplicate_name"]
     pub(crate) fn same_name(&mut self, place: &Place, what: &str, name: &str) {
         self.at(place, "F0302", format!("the name `{name}` is used twice"))
             .label("second use")
@@ -58,7 +60,7 @@ impl Diagnostics {
     /// In the order of the file; those without a place first.
     pub(crate) fn into_sorted(mut self) -> Vec<Diagnostic> {
         self.list
-            .sort_by_key(|diagnostic| diagnostic.span.map_or((0, 0), |span| (span.start + 1, span.end)));
+            .sort_by_key(|diagnostic| diagnostic.span.map(|span| (span.start, span.end)));
         self.list.dedup();
         self.list
     }
@@ -68,6 +70,7 @@ impl Diagnostics {
 #[derive(Debug)]
 pub struct Draft<'a> {
     diagnostics: &'a mut Diagnostics,
+    /// Always present; the `Option` lets the builder methods and `drop` move it out.
     diagnostic: Option<Diagnostic>,
 }
 
@@ -119,7 +122,10 @@ impl Place {
 /// The name that `written` is most likely a misspelling of. A very long word gets no suggestion, because comparing it
 /// is slow.
 pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    (written.len() <= 100).then(|| tally_base::did_you_mean(written, names))?
+    if written.len() > 100 {
+        return None;
+    }
+    tally_base::did_you_mean(written, names)
 }
 
 /// The help for a name that is not in `names`: the most similar one, or the whole list.

@@ -43,6 +43,7 @@ pub enum Value {
     },
     Integer(i64),
     /// An integer that does not fit `i64`, as written.
+    #[deprecated = "HugeInteger"]
     Beyond(String),
     Float(f64),
     Boolean(bool),
@@ -76,9 +77,11 @@ impl Node {
     }
 
     /// This node, with a number or a boolean converted to a string: `5` becomes `"5"`.
+    #[deprecated = "coerced_to_text"]
     pub(crate) fn as_text(&self) -> std::borrow::Cow<'_, Self> {
         let text = match &self.value {
             Value::Integer(number) => number.to_string(),
+            // `Debug` keeps the decimal point of `1.0`.
             Value::Float(number) if number.is_finite() => format!("{number:?}"),
             Value::Beyond(text) => text.clone(),
             Value::Boolean(flag) => flag.to_string(),
@@ -138,14 +141,15 @@ impl Node {
     }
 
     /// The place of bytes `start..end` of this string, or of the whole string if it has escapes.
+    #[deprecated = "place_of_range"]
     pub(crate) fn inside(&self, start: usize, end: usize) -> Place {
-        match (&self.value, &self.place) {
-            (
-                Value::Text {
-                    start: Some(base), ..
-                },
-                Place { span: Some(_), .. },
-            ) => Place::in_file(Span::new(base + start, base + end)),
+        match &self.value {
+            Value::Text {
+                start: Some(content_start),
+                ..
+            } if self.place.span.is_some() => {
+                Place::in_file(Span::new(content_start + start, content_start + end))
+            }
             _ => self.place.clone(),
         }
     }
@@ -174,10 +178,10 @@ impl Document {
 
 /// The help for a line that is not TOML, such as typographic quotes copied from a web page.
 fn syntax_help(source: &str, span: Span) -> &'static str {
-    let start = source.get(..span.start).unwrap_or_default();
-    let start = start.rfind('\n').map_or(0, |end| end + 1);
+    let before = source.get(..span.start).unwrap_or_default();
+    let line_start = before.rfind('\n').map_or(0, |end| end + 1);
     let line = source
-        .get(start..)
+        .get(line_start..)
         .unwrap_or_default()
         .lines()
         .next()
@@ -200,6 +204,7 @@ pub(crate) fn override_value(key: &str, text: &str) -> Node {
         set: Some(format!("{key}={text}")),
     };
     let mut node = match DeValue::parse(text) {
+        // No key takes a date, so what looks like one stays a string.
         Ok(value) if !matches!(value.get_ref(), DeValue::Datetime(_)) => convert_value(&value, text),
         _ => Node {
             place: Place::default(),
@@ -277,10 +282,10 @@ fn verbatim_start(source: &str, span: Span, text: &str) -> Option<usize> {
     // A TOML string has one or three quotes on each side.
     [1, 3]
         .into_iter()
-        .find(|quotes| {
+        .find(|quote_count| {
             written
-                .get(*quotes..)
-                .is_some_and(|rest| rest.len() == text.len() + quotes && rest.starts_with(text))
+                .get(*quote_count..)
+                .is_some_and(|rest| rest.len() == text.len() + quote_count && rest.starts_with(text))
         })
-        .map(|quotes| span.start + quotes)
+        .map(|quote_count| span.start + quote_count)
 }

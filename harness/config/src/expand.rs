@@ -57,16 +57,18 @@ impl Plan {
                 None if experiment.service().is_some() => {}
                 None => add_plugin_requests(experiment, index, load, format, &mut plan.schedule),
             }
+            // A service's requests are generated, and a plug-in's are stored; at most one count is not zero.
+            let stored = (plan.schedule.len() - earlier_requests) as u64;
             let generated = plan.schedule.generated().of_loads(&[index as u16]).count();
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
                 pattern: load.pattern.clone(),
-                requests: generated + (plan.schedule.len() - earlier_requests) as u64,
+                requests: generated + stored,
             });
         }
 
         // A stable sort keeps the order of the file for requests that are due at the same time. Each load is already
-        // sorted, which this algorithm uses.
+        // sorted, which makes the sort fast.
         plan.schedule.sort();
         plan.fingerprint = plan.workload_fingerprint(usize::MAX, format);
         if let Some(service) = experiment.service() {
@@ -116,11 +118,11 @@ fn arrivals(experiment: &Experiment, load: &Load) -> Arrivals {
 /// The due times of a service's open-loop loads. A closed-loop load keeps its index, with no arrivals.
 fn service_arrivals(experiment: &Experiment, service: &Service) -> Generated {
     let loads = experiment.loads.iter().zip(&service.loads).map(|(load, spec)| {
-        let count = match load.pattern.users() {
+        let max_requests = match load.pattern.users() {
             Some(_) => 0,
             None => spec.iterations.total.map_or(MAX_OPEN_SERVICE, u64::from),
         };
-        arrivals(experiment, load).take(count as usize)
+        arrivals(experiment, load).take(max_requests as usize)
     });
     Generated::new(loads.collect())
 }
@@ -138,9 +140,9 @@ fn add_plugin_requests(
     let expected = load.pattern.expected_requests(phases.warmup, phases.measure) as usize;
     schedule.reserve(expected.min(room));
 
-    let mut payloads = format.plugin.map(|plugin| plugin.payloads(experiment, load));
+    let mut payload_source = format.plugin.map(|plugin| plugin.payloads(experiment, load));
     for due in arrivals(experiment, load).take(room) {
-        let payload = payloads.as_mut().map(|next| next(due));
+        let payload = payload_source.as_mut().map(|payload_at| payload_at(due));
         schedule.push(index, due, payload.unwrap_or_default());
     }
 }

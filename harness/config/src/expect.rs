@@ -97,6 +97,7 @@ impl Expectation {
     }
 
     /// Whether it is about groups of steps as a whole.
+    #[deprecated = "uses_group_duration"]
     pub fn times_groups(&self) -> bool {
         let mut metrics = self.metrics().into_iter().flat_map(MetricRef::metrics);
         metrics.any(|metric| metric == Metric::GroupDuration)
@@ -145,9 +146,16 @@ pub(crate) fn read(
     }
 
     let (that, node) = keys.that.as_ref()?;
-    let condition = parse_condition(that, metrics)
-        .map_err(|all| all.into_iter().for_each(|found| node.report(found, diagnostics)))
-        .ok()?;
+    let condition = match parse_condition(that, metrics) {
+        Ok(condition) => condition,
+        Err(problems) => {
+            for problem in problems {
+                node.report(problem, diagnostics);
+            }
+            return None;
+        }
+    };
+    // An invalid `when` returns only now, so that the problems of both keys are reported.
     let when = when?;
 
     let per_fault = condition
@@ -208,6 +216,7 @@ fn parse_when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diag
         }
     };
 
+    // Only `during` and `after` need a fault: the named one, or else any.
     let (When::During(name) | When::After(name)) = &when else {
         return Some(when);
     };

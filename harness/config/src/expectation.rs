@@ -43,8 +43,8 @@ impl Condition {
         for clause in &self.clauses {
             match clause {
                 Clause::Compare(comparison) => {
-                    comparison.left.collect(&mut metrics);
-                    comparison.right.collect(&mut metrics);
+                    comparison.left.collect_metrics(&mut metrics);
+                    comparison.right.collect_metrics(&mut metrics);
                 }
                 Clause::Any { any } => metrics.extend(any.iter().flat_map(Self::metrics)),
             }
@@ -99,13 +99,13 @@ impl Term {
         }
     }
 
-    fn collect<'a>(&'a self, metrics: &mut Vec<&'a MetricRef>) {
+    fn collect_metrics<'a>(&'a self, metrics: &mut Vec<&'a MetricRef>) {
         match self {
             Self::Constant { .. } => {}
             Self::Metric(metric) => metrics.push(metric),
             Self::Arithmetic { left, right, .. } => {
-                left.collect(metrics);
-                right.collect(metrics);
+                left.collect_metrics(metrics);
+                right.collect_metrics(metrics);
             }
         }
     }
@@ -119,11 +119,11 @@ impl std::fmt::Display for Term {
             Self::Arithmetic {
                 sign, left, right, ..
             } => {
-                let side = |term: &Self| match term {
+                let format_operand = |term: &Self| match term {
                     Self::Arithmetic { .. } => format!("({term})"),
                     _ => term.to_string(),
                 };
-                write!(f, "{} {sign} {}", side(left), side(right))
+                write!(f, "{} {sign} {}", format_operand(left), format_operand(right))
             }
         }
     }

@@ -8,13 +8,13 @@ use tally_workloads::{MAX_SEPARATE_FUNCTIONS, Recorded};
 use super::{ALL_AS_ONE, Import};
 
 /// The service time of a function whose trace has none, in milliseconds.
-const DEFAULT_MEAN: f64 = 20.0;
+const DEFAULT_MEAN_MS: f64 = 20.0;
 /// The longest mean that an experiment accepts, in milliseconds.
-const MAX_MEAN: f64 = 600_000.0;
+const MAX_MEAN_MS: f64 = 600_000.0;
 /// Below this squared coefficient of variation, a fixed time is closer than the log-normal one, which has 1.
 const STEADY_VARIATION: f64 = 0.25;
 /// The shortest wait for the last answers, in seconds.
-const MIN_DRAIN: f64 = 20.0;
+const MIN_DRAIN_SECONDS: f64 = 20.0;
 /// A drawn service time is at most this multiple of its mean.
 const MAX_TIME_TO_MEAN_RATIO: f64 = 20.0;
 
@@ -23,9 +23,10 @@ pub(super) fn write(args: &Import, recorded: &Recorded, bucket: Duration) -> Str
     let replay = Replay {
         args,
         recorded,
-        bucket: bucket.as_secs_f64(),
+        bucket_seconds: bucket.as_secs_f64(),
     };
     match (args.function.as_deref(), recorded.functions.len()) {
+        // A trace with too many functions keeps only their sum.
         (None, 0) => replay.as_one_operation(&format!(
             "the sum of the more than {MAX_SEPARATE_FUNCTIONS} functions"
         )),
@@ -51,7 +52,7 @@ struct Replay<'a> {
     args: &'a Import,
     recorded: &'a Recorded,
     /// Seconds for each minute of the trace.
-    bucket: f64,
+    bucket_seconds: f64,
 }
 
 impl Replay<'_> {
@@ -59,10 +60,10 @@ impl Replay<'_> {
     /// delayed by the trace's service time. `subject` describes the load in the file's first comment.
     fn as_one_operation(&self, subject: &str) -> String {
         let recorded = self.recorded;
-        let mean = recorded.mean.unwrap_or(DEFAULT_MEAN);
+        let mean = recorded.mean.unwrap_or(DEFAULT_MEAN_MS);
         let header = self.header(subject, drain_for(mean));
-        let work = service_time(mean, recorded.variation);
-        let load = self.load(
+        let work = service_time_keys(mean, recorded.variation);
+        let load = self.load_table(
             "trace",
             &scaled(&recorded.counts, self.args.scale),
             r#"{ kind = "flat", ops = ["*"] }"#,
@@ -79,16 +80,17 @@ impl Replay<'_> {
             .flat_map(|function| function.counts.clone())
             .collect();
         let counts = scaled(&counts, self.args.scale);
+        let minutes = self.recorded.counts.len();
         let invoked = functions
             .iter()
-            .zip(counts.chunks(self.recorded.counts.len()))
+            .zip(counts.chunks(minutes))
             .filter(|(_, counts)| counts.iter().any(|count| *count > 0));
 
         let (mut declarations, mut loads) = (String::new(), String::new());
-        let mut drain = MIN_DRAIN;
+        let mut drain = MIN_DRAIN_SECONDS;
         for (number, (function, counts)) in (1..).zip(invoked) {
-            let recorded_mean = function.mean.unwrap_or(DEFAULT_MEAN);
-            let mean = recorded_mean.min(MAX_MEAN);
+            let recorded_mean = function.mean.unwrap_or(DEFAULT_MEAN_MS);
+            let mean = recorded_mean.min(MAX_MEAN_MS);
             let remark = match function.mean {
                 None => "; the trace has no duration",
                 Some(_) if mean < recorded_mean => "; longer in the trace",
@@ -96,10 +98,10 @@ impl Replay<'_> {
             };
             declarations += &format!(
                 "functions.f{number} = {{ {} }} # {}{remark}\n",
-                service_time(mean, function.variation),
+                service_time_keys(mean, function.variation),
                 function.name.escape_debug()
             );
-            loads += &self.load(
+            loads += &self.load_table(
                 &format!("f{number}"),
                 counts,
                 &format!("[\"f{number}({number})\"]"),
@@ -113,7 +115,8 @@ impl Replay<'_> {
     /// The file up to the first key of `[platform]`.
     fn header(&self, subject: &str, drain: f64) -> String {
         let minutes = self.recorded.counts.len();
-        let measure = (self.bucket * minutes as f64 * 1e6).round() / 1e6;
+        // Rounded to microseconds, to keep floating-point noise out of the file.
+        let measure = (self.bucket_seconds * minutes as f64 * 1e6).round() / 1e6;
         format!(
             "# {} of a recorded trace, minutes {} to {}; one minute is replayed in {} s.\n\
              version = 1\nname = \"trace\"\ntitle = \"A recorded trace\"\nseed = 1\n\
@@ -122,27 +125,28 @@ impl Replay<'_> {
             subject.escape_debug(),
             self.args.from,
             self.args.from + minutes,
-            self.bucket,
+            self.bucket_seconds,
         )
     }
 
-    fn load(&self, name: &str, counts: &[u64], expr: &str) -> String {
+    /// A `[[load]]` that replays `counts`. `expr` is the TOML value that says what its requests compute.
+    fn load_table(&self, name: &str, counts: &[u64], expr: &str) -> String {
         format!(
             "\n[[load]]\nname = \"{name}\"\npattern = \"trace\"\nbucket = \"{}s\"\ncounts = {counts:?}\nexpr = {expr}\n",
-            self.bucket
+            self.bucket_seconds
         )
     }
 }
 
 /// The drain phase in seconds for a mean service time in milliseconds.
 fn drain_for(mean: f64) -> f64 {
-    (mean.min(MAX_MEAN) / 1e3 * MAX_TIME_TO_MEAN_RATIO)
+    (mean.min(MAX_MEAN_MS) / 1e3 * MAX_TIME_TO_MEAN_RATIO)
         .ceil()
-        .max(MIN_DRAIN)
+        .max(MIN_DRAIN_SECONDS)
 }
 
 /// The keys `mean` and `dist`.
-fn service_time(mean: f64, variation: Option<f64>) -> String {
+fn service_time_keys(mean: f64, variation: Option<f64>) -> String {
     let distribution = match variation {
         Some(variation) if variation < STEADY_VARIATION => "fixed",
         Some(_) | None => "lognormal",

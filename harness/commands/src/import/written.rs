@@ -32,7 +32,7 @@ pub(super) fn experiment(
         let own_headers: Vec<&Header> = request
             .headers
             .iter()
-            .filter(|pair| !common.contains(pair))
+            .filter(|header| !common.contains(header))
             .collect();
         if !own_headers.is_empty() {
             table.insert("headers".to_owned(), headers_table(&own_headers));
@@ -40,15 +40,11 @@ pub(super) fn experiment(
         table
     };
 
-    let pairs = [
-        ("name", "requests"),
-        ("pattern", "constant"),
-        ("rate", &args.rate),
-    ];
-    let mut load: Table = pairs
-        .map(|(key, value)| (key.to_owned(), text(value)))
-        .into_iter()
-        .collect();
+    let mut load = Table::from_iter([
+        ("name".to_owned(), text("requests")),
+        ("pattern".to_owned(), text("constant")),
+        ("rate".to_owned(), text(&args.rate)),
+    ]);
 
     let mut phases = table([("measure", text(&args.length)), ("drain", text("10s"))]);
     let mut checks = Vec::new();
@@ -59,17 +55,17 @@ pub(super) fn experiment(
             checks.extend(steps::status_check(single).map(check));
         }
         several if is_session => {
-            let (all, think_time) = steps::steps(several, request_table);
+            let (tables, think_time) = steps::steps(several, request_table);
             load.insert(
                 "rate".to_owned(),
-                text(&steps::iteration_rate(&args.rate, all.len())),
+                text(&steps::iteration_rate(&args.rate, tables.len())),
             );
             load.insert("clear_cookies".to_owned(), Value::Boolean(true));
             load.insert("connect".to_owned(), text("per-user"));
-            load.insert("steps".to_owned(), Value::Array(all));
-            // The last step is first reached after all the pauses.
-            let [warmup, drain] =
-                [0, 10].map(|extra_seconds| text(&format!("{}s", think_time.as_secs() + extra_seconds)));
+            load.insert("steps".to_owned(), Value::Array(tables));
+            // The last step is first reached after all the pauses, so both phases must cover them.
+            let warmup = text(&format!("{}s", think_time.as_secs()));
+            let drain = text(&format!("{}s", think_time.as_secs() + 10));
             phases = table([
                 ("warmup", warmup),
                 ("measure", text(&args.length)),
@@ -77,10 +73,10 @@ pub(super) fn experiment(
             ]);
         }
         several => {
-            let all = several
+            let tables = several
                 .iter()
                 .map(|recorded| Value::Table(request_table(recorded)));
-            load.insert("requests".to_owned(), Value::Array(all.collect()));
+            load.insert("requests".to_owned(), Value::Array(tables.collect()));
         }
     }
 
@@ -104,25 +100,25 @@ pub(super) fn experiment(
     Ok(file_text)
 }
 
-/// The headers that all of several requests have, which are written once.
+/// The headers that all of several requests have, which are written once. Fails if the rest would not fit in a file.
 fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, ProblemWithHelp> {
     let &[first, _, ..] = requests else {
         return Ok(Vec::new());
     };
-    let is_common = |pair: &&Header| {
+    let is_common = |header: &&Header| {
         requests
             .iter()
-            .all(|recorded| recorded.request.headers.contains(pair))
+            .all(|recorded| recorded.request.headers.contains(header))
     };
     let common: Vec<&Header> = first.request.headers.iter().filter(is_common).collect();
-    let size = |recorded: &&Recorded| {
+    let own_bytes = |recorded: &&Recorded| {
         let request = &recorded.request;
-        let headers = request.headers.iter().filter(|pair| !common.contains(pair));
+        let headers = request.headers.iter().filter(|header| !common.contains(header));
         let headers: usize = headers.map(|(name, value)| name.len() + value.text().len()).sum();
         headers + request.path.text().len() + request.body.as_ref().map_or(0, |body| body.text().len())
     };
     // Refused here already, because writing a file costs far more than counting its bytes.
-    if requests.iter().map(size).sum::<usize>() > MAX_FILE_BYTES {
+    if requests.iter().map(own_bytes).sum::<usize>() > MAX_FILE_BYTES {
         return Err(too_large());
     }
     Ok(common)
@@ -137,15 +133,15 @@ fn too_large() -> ProblemWithHelp {
 
 fn target_table(
     origin: &str,
-    common: &[&Header],
+    common_headers: &[&Header],
     connection: &ConnectionOptions,
 ) -> Result<Value, ProblemWithHelp> {
     let url = Url::parse(origin).map_err(|(problem, help)| (format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
-    if !common.is_empty() {
-        put("headers", headers_table(common));
+    if !common_headers.is_empty() {
+        put("headers", headers_table(common_headers));
     }
     if connection.insecure {
         put("insecure", Value::Boolean(true));
@@ -153,14 +149,15 @@ fn target_table(
     if connection.http2 {
         put("http", text("2"));
     }
+    // curl's `--location` follows redirects.
     if connection.location {
         put("redirects", Value::Integer(MAX_REDIRECTS));
     }
-    if let Some(time) = connection.patience {
-        put("timeout", text(&format!("{}ms", time.as_millis().max(1))));
+    if let Some(timeout) = connection.patience {
+        put("timeout", text(&format!("{}ms", timeout.as_millis().max(1))));
     }
-    if let Some(place) = &connection.connect_to {
-        put("connect_to", text(&connect_to(place)?));
+    if let Some(address) = &connection.connect_to {
+        put("connect_to", text(&connect_to(address)?));
     }
     let files = [
         ("ca", &connection.authorities),

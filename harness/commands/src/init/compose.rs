@@ -14,8 +14,8 @@ const ETCD_PORT: u64 = 2379;
 const REDIS_PORT: u64 = 6379;
 const POSTGRES_PORT: u64 = 5432;
 
-/// The text of an experiment in the directory `place`. Prints what the Compose file does not show.
-pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<String, ProblemWithHelp> {
+/// The text of an experiment in `directory`. Prints what the Compose file does not show.
+pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Result<String, ProblemWithHelp> {
     // With a directory, Compose merges the files as it does for `docker compose up`.
     let overrides = tally_container_target::compose_overrides(file);
     let source = match &overrides {
@@ -60,8 +60,13 @@ pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<S
         ));
     }
 
-    let [source, place] = [source.as_path(), place].map(|path| std::path::absolute(path).unwrap_or_default());
-    let source = source.strip_prefix(place).unwrap_or(&source).to_string_lossy();
+    // The path is written relative to the experiment's directory if it lies inside it.
+    let [source, directory] =
+        [source.as_path(), directory].map(|path| std::path::absolute(path).unwrap_or_default());
+    let source = source
+        .strip_prefix(directory)
+        .unwrap_or(&source)
+        .to_string_lossy();
     let file = text(if source.is_empty() { "." } else { &source });
     let Draft {
         target,
@@ -134,27 +139,27 @@ impl Draft {
             }
         };
 
-        let first = load_receivers[0];
+        let application = load_receivers[0];
         let names = toml::Value::Array(load_receivers.iter().map(|service| text(service.name)).collect());
         draft.target = format!("services = {names}   # those that receive the load\n");
-        if let [port] = first.ports()[..] {
+        if let [port] = application.ports()[..] {
             draft.target += &format!("port = {port}   # inside the container\n");
-            draft.add_protocol(first, port);
+            draft.add_protocol(application, port);
         } else {
             draft.target += "# port = 8080   # inside the container\n";
             draft.doubts.push(format!(
                 "on which port `{}` takes requests: set `port`",
-                first.name
+                application.name
             ));
         }
 
-        if let Some(victim) = choice::victim(first, all) {
+        if let Some(victim) = choice::victim(application, all) {
             let node = text(&tally_config::node_name(victim.name));
-            draft.victim = format!("program = {node}   # `{}` depends on it", first.name);
-        } else if !first.is_backing() && all.len() > load_receivers.len() {
+            draft.victim = format!("program = {node}   # `{}` depends on it", application.name);
+        } else if !application.is_backing() && all.len() > load_receivers.len() {
             draft.doubts.push(format!(
                 "what `{}` depends on, so it is the victim itself: set the fault's `program`",
-                first.name
+                application.name
             ));
         }
         draft
@@ -169,6 +174,7 @@ impl Draft {
         ));
     }
 
+    /// Sets the protocol, the credentials and a harmless request for `service`, which is loaded on `port`.
     fn add_protocol(&mut self, service: &Service<'_>, port: u64) {
         match service.usual_port {
             Some(ETCD_PORT) => self.request = "GET /health".to_owned(),
@@ -176,11 +182,10 @@ impl Draft {
                 self.target += "protocol = \"redis\"\n";
                 self.request = "PING".to_owned();
                 let has_variable = service.definition["environment"]["REDIS_PASSWORD"].is_string();
-                if has_variable
-                    || service.definition["command"]
-                        .to_string()
-                        .contains("--requirepass")
-                {
+                let has_flag = service.definition["command"]
+                    .to_string()
+                    .contains("--requirepass");
+                if has_variable || has_flag {
                     self.add_password(service, "REDIS_PASSWORD");
                 }
             }
@@ -201,7 +206,7 @@ impl Draft {
                 }
             }
             _ => match service.health_check() {
-                Some((checked, path)) if checked == port => self.request = format!("GET {path}"),
+                Some((checked_port, path)) if checked_port == port => self.request = format!("GET {path}"),
                 _ => {
                     self.target += "# HTTP is a guess: for anything else, set `protocol` or `driver`.\n";
                     if service.is_backing() {

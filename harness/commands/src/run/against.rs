@@ -24,12 +24,12 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
     let mut exit = Exit::Pass;
     let mut compared = Vec::new();
     for plan in plans {
-        let of_file = plan
+        let file_gates = plan
             .first()
             .into_iter()
             .flat_map(|first| &first.compare)
             .flat_map(|compare| &compare.fail_if);
-        let gates: Vec<Gate> = of_file.chain(&args.fail_if).cloned().collect();
+        let gates: Vec<Gate> = file_gates.chain(&args.fail_if).cloned().collect();
         let remark = if gates.is_empty() {
             "  (a difference between arms does not change the verdict)"
         } else {
@@ -58,7 +58,7 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
 
 /// A file that was run on every arm.
 struct Compared {
-    /// For each arm, the names of the experiment and the arm.
+    /// The name of the JUnit suite of each arm: `EXPERIMENT: ARM`.
     names: Vec<String>,
     exit: Exit,
     seconds: f64,
@@ -100,8 +100,8 @@ fn compare(
     output: &Output,
 ) -> Compared {
     let started = Instant::now();
-    let result = run_comparison(plan, settings, fail_fast, interrupt, output);
-    let (exit, comparison) = match &result.directory {
+    let trials = run_comparison(plan, settings, fail_fast, interrupt, output);
+    let (comparison_exit, comparison) = match &trials.directory {
         Some(directory) => conclude(&settings.runs_dir, directory, gates, output),
         None => (Exit::Environment, None),
     };
@@ -114,15 +114,15 @@ fn compare(
             .collect(),
         // If the trials did not pass, their exit code stands, because it explains why too few could be compared. Only a
         // failed comparison can make it worse.
-        exit: if result.exit == Exit::Pass {
-            exit
-        } else if exit == Exit::Fail {
-            result.exit.worse(exit)
+        exit: if trials.exit == Exit::Pass {
+            comparison_exit
+        } else if comparison_exit == Exit::Fail {
+            trials.exit.worse(comparison_exit)
         } else {
-            result.exit
+            trials.exit
         },
         seconds: started.elapsed().as_secs_f64(),
-        directory: result.directory,
+        directory: trials.directory,
         comparison,
     }
 }
@@ -138,9 +138,14 @@ pub(super) fn plan(
     let (mut source, mut original) = load(file, overrides, output)?;
     crate::compare::check_gates(&args.fail_if, &original.load_names(), output)?;
 
-    let of_file = original.compare.as_ref().map(|compare| compare.arms.as_slice());
+    let declared_arms = original.compare.as_ref().map(|compare| compare.arms.as_slice());
     // `--against` replaces the arms of the file.
-    let arms_from_file = if args.against.is_empty() { of_file } else { None };
+    let arms_from_file = if args.against.is_empty() {
+        declared_arms
+    } else {
+        None
+    };
+    // Several arms in the file are the whole comparison; otherwise the plug-in adds the unchanged experiment.
     let is_complete = arms_from_file.is_some_and(|arms| arms.len() > 1);
     let names = arms_from_file.unwrap_or(&args.against);
     let arms = match plugin {
@@ -150,18 +155,19 @@ pub(super) fn plan(
             if arms.len() < 2 {
                 arms.push(Arm::own("file".to_owned()));
             }
-            (arms, false)
+            let uses_live_table = false;
+            (arms, uses_live_table)
         }),
     };
-    let (arms, is_live) = arms.map_err(|problems| {
+    let (arms, uses_live_table) = arms.map_err(|problems| {
         for problem in problems {
             output.error(&problem.message, Some(&problem.help));
         }
         Exit::BadInput
     })?;
 
-    let load = if is_live { load_live } else { load };
-    if is_live {
+    let load = if uses_live_table { load_live } else { load };
+    if uses_live_table {
         let without_live_table = original;
         (source, original) = load(file, overrides, output)?;
         if original != without_live_table {
@@ -176,11 +182,12 @@ pub(super) fn plan(
     for arm in &arms {
         let mut pairs = Vec::new();
         for pair in 0..original.trials.max(1) {
-            let mut changed = overrides.to_vec();
-            changed.extend(arm.changes.iter().cloned());
-            changed.push(("seed".to_owned(), seed(original.seed, pair).to_string()));
-            changed.push(("trials".to_owned(), "1".to_owned()));
-            let loaded = load(file, &changed, output).and_then(|loaded| match pair {
+            let mut trial_overrides = overrides.to_vec();
+            trial_overrides.extend(arm.changes.iter().cloned());
+            trial_overrides.push(("seed".to_owned(), seed(original.seed, pair).to_string()));
+            trial_overrides.push(("trials".to_owned(), "1".to_owned()));
+            // An arm's trials differ only in their seed, so its files are checked once.
+            let loaded = load(file, &trial_overrides, output).and_then(|loaded| match pair {
                 0 => crate::validate::validate_files(file, loaded, output),
                 _ => Ok(loaded),
             });
@@ -219,15 +226,16 @@ fn must_start_alike(
     args: &Run,
     output: &Output,
 ) -> Result<(), Exit> {
-    let mut starts = Vec::new();
+    let mut initial_pods = Vec::new();
     for (arm, pairs) in arms.iter().zip(experiments) {
         let pods = crate::workload::check(&pairs[0], args.in_cluster, output)
             .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
-        starts.extend(pods.map(|pods| (&arm.label, pods)));
+        initial_pods.extend(pods.map(|pods| (&arm.label, pods)));
     }
 
-    if let Some((other, pods)) = starts.iter().find(|(_, pods)| *pods != starts[0].1) {
-        let (first, first_pods) = starts[0];
+    if let Some(&(first, first_pods)) = initial_pods.first()
+        && let Some((other, pods)) = initial_pods.iter().find(|(_, pods)| *pods != first_pods)
+    {
         output.error(
             &format!(
                 "`{first}` would begin with {first_pods} pod(s) and `{other}` with {pods}, so no trial would count"
@@ -266,14 +274,14 @@ fn must_send_same_requests(
     experiments: &[Vec<Experiment>],
     output: &Output,
 ) -> Result<(), Exit> {
-    let first = experiments.iter().filter_map(|pairs| pairs.first());
+    let first_trials = experiments.iter().filter_map(|pairs| pairs.first());
     let plan_fingerprint = |experiment: &Experiment| {
         experiment
             .service()
             .is_some()
             .then(|| Plan::expand(experiment, &tally_runner::registry().format).fingerprint)
     };
-    let fingerprints: Vec<Option<String>> = first.map(plan_fingerprint).collect();
+    let fingerprints: Vec<Option<String>> = first_trials.map(plan_fingerprint).collect();
     let Some(other) = fingerprints.iter().position(|plan| *plan != fingerprints[0]) else {
         return Ok(());
     };
@@ -285,6 +293,8 @@ fn must_send_same_requests(
     Err(Exit::BadInput)
 }
 
+/// Prints what each comparison would do and touch, and the order of its trials.
+#[deprecated = "print_dry_run"]
 pub(super) fn explain(plans: &[ComparisonPlan], settings: &Settings, output: &Output) -> Exit {
     let mut documents = Vec::new();
     for plan in plans {
@@ -302,6 +312,7 @@ pub(super) fn explain(plans: &[ComparisonPlan], settings: &Settings, output: &Ou
         ));
         let mut order = Vec::new();
         for slot in plan.slots() {
+            // `slot.pair` counts from 1.
             let seed = plan.experiments[slot.arm][slot.pair as usize - 1].seed;
             output.line(&format!(
                 "  trial {}, seed {seed}: {}",

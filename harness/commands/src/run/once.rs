@@ -12,7 +12,7 @@ use tally_runner::run::{Interrupt, Settings, execute};
 use tally_workloads::Pattern;
 
 /// The most lines that are printed of a body.
-const BODY_LINES: usize = 20;
+const MAX_BODY_LINES: usize = 20;
 
 pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settings, output: &Output) -> Exit {
     let Some(once) = with_one_iteration(experiment, output) else {
@@ -75,6 +75,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         ));
     }
 
+    // There are logs only if Tally has started the service or a driver itself.
     let has_logs = once
         .service()
         .is_some_and(|service| service.kind().has(tally_config::Feature::FreshStart) || service.has_driver());
@@ -105,11 +106,11 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
     };
     let service = once.service_mut()?;
     let mut loads = Vec::new();
-    let mut time = experiment.phases.warmup + experiment.phases.measure;
+    let mut measure = experiment.phases.warmup + experiment.phases.measure;
 
-    if service.checks.iter().any(|check| check.after.is_some())
-        || service.loads.iter().any(|spec| spec.model.is_some())
-    {
+    let has_read_back = service.checks.iter().any(|check| check.after.is_some());
+    let has_model = service.loads.iter().any(|spec| spec.model.is_some());
+    if has_read_back || has_model {
         output.note("--once leaves out read-backs and models");
     }
     service.checks.retain(|check| check.after.is_none());
@@ -124,6 +125,7 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
             continue;
         }
 
+        // Keep the think time of the pattern, which is replaced next.
         if let Pattern::Closed { think, .. } = load.pattern {
             spec.think.get_or_insert(Think::fixed(think));
         }
@@ -133,15 +135,14 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
         };
 
         // One iteration is one pass through a scenario, or else each request of the load once.
-        let mut count = spec.requests.len().max(1) as u32;
+        let mut iterations = spec.requests.len().max(1) as u32;
         match &mut spec.scenario {
             Some(scenario) => {
-                count = 1;
-                time = time.max(
-                    scenario
-                        .pauses(spec.think.unwrap_or(Think::NONE).max)
-                        .min(Duration::from_hours(24)),
-                );
+                iterations = 1;
+                // The phase must be long enough for all pauses of the scenario.
+                let pauses = scenario.pauses(spec.think.unwrap_or(Think::NONE).max);
+                measure = measure.max(pauses.min(Duration::from_hours(24)));
+                // A single iteration may skip a step, which must not keep the run from passing.
                 for step in &mut scenario.steps {
                     step.is_optional = true;
                 }
@@ -149,10 +150,11 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
             None => spec.think = None,
         }
         spec.iterations = Iterations {
-            total: Some(count),
+            total: Some(iterations),
             ..Iterations::default()
         };
         spec.is_traced = true;
+        // Reads and writes of keys are not checked for consistency.
         spec.register = None;
 
         service.loads.push(spec);
@@ -160,7 +162,7 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
     }
 
     once.phases.warmup = Duration::ZERO;
-    once.phases.measure = time;
+    once.phases.measure = measure;
     once.loads = loads;
     (!once.loads.is_empty()).then_some(once)
 }
@@ -172,6 +174,7 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
         None => '?',
     };
     let remark = entry.remark.as_deref().unwrap_or_default();
+    // Nothing was sent, so there is only the remark to show.
     if entry.exchanges.is_empty() {
         return format!(
             "{} {remark}\n",
@@ -208,8 +211,9 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
             .flat_map(|service| &service.loads)
             .flat_map(|spec| spec.samples());
         let value = value.as_f64().unwrap_or_default();
-        let is_duration = tally_history::STREAM_SAMPLES.contains(&(name, true))
-            || samples.any(|sample| sample.name == *name && sample.from.is_duration());
+        let is_stream_duration = tally_history::STREAM_SAMPLES.contains(&(name, true));
+        let is_duration =
+            is_stream_duration || samples.any(|sample| sample.name == *name && sample.from.is_duration());
         let shown = if is_duration {
             unit::nanos(value as u64)
         } else {
@@ -218,11 +222,10 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
         lines.push(format!("  metric {name} = {shown}"));
     }
 
-    if entry.succeeded != Some(true) {
-        lines.push(format!(
-            "  {}: {remark}",
-            entry.succeeded.map_or("cannot tell", |_| "failed")
-        ));
+    match entry.succeeded {
+        Some(true) => {}
+        Some(false) => lines.push(format!("  failed: {remark}")),
+        None => lines.push(format!("  cannot tell: {remark}")),
     }
     lines.join("\n") + "\n"
 }
@@ -240,8 +243,10 @@ fn message_lines(arrow: char, message: &Message) -> impl Iterator<Item = String>
     if !message.headers.is_empty() && !message.body.is_empty() {
         lines.push(String::new());
     }
-    lines.extend(body.by_ref().take(BODY_LINES).map(str::to_owned));
-    lines.extend(body.next().map(|_| "...".to_owned()));
+    lines.extend(body.by_ref().take(MAX_BODY_LINES).map(str::to_owned));
+    if body.next().is_some() {
+        lines.push("...".to_owned());
+    }
     lines
         .into_iter()
         .map(move |line| format!("  {arrow} {line}").trim_end().to_owned())

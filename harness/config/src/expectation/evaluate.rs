@@ -66,17 +66,18 @@ impl Comparison {
             .unit()
             .together(self.right.unit())
             .unwrap_or(Unit::Number);
-        let sides = (self.left.show(left, unit), self.right.show(right, unit));
+        let left_text = self.left.show(left, unit);
+        let right_text = self.right.show(right, unit);
         let shown = if held == Some(false) {
-            self.describe_failure(sides)
+            self.describe_failure(left_text, right_text)
         } else {
-            self.describe_values(sides)
+            self.describe_values(left_text, right_text)
         };
         Evaluation { held, shown }
     }
 
     /// The measured values. The limit stands in the expectation, which is shown beside them.
-    fn describe_values(&self, (left, right): (String, String)) -> String {
+    fn describe_values(&self, left: String, right: String) -> String {
         match (&self.left, &self.right) {
             (_, Term::Constant { .. }) => left,
             (Term::Constant { .. }, _) => right,
@@ -85,7 +86,7 @@ impl Comparison {
     }
 
     /// The measured value and the limit it missed.
-    fn describe_failure(&self, (left, right): (String, String)) -> String {
+    fn describe_failure(&self, left: String, right: String) -> String {
         use Comparator::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
         let is_limit_first = matches!(self.left, Term::Constant { .. });
         let (measured, limit) = if is_limit_first {
@@ -95,6 +96,7 @@ impl Comparison {
         };
         // "2 s, allowed 2 s" would look like a pass, so this case spells out that the limit is strict.
         let prints_as_limit = measured.ends_with(&format!("= {limit}"));
+        // With the limit first, the comparator is mirrored: `2s > x` means `x < 2s`.
         let word = match (self.comparator, is_limit_first) {
             (Less, false) | (Greater, true) if prints_as_limit => "allowed less than",
             (Greater, false) | (Less, true) => "wanted more than",
@@ -110,6 +112,7 @@ impl Comparison {
 impl Term {
     /// Its value in base units; `None` where data is missing or the arithmetic has no finite result.
     fn value(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Option<f64> {
+        // With exact inputs, both bounds of the interval are the value.
         let value = self
             .interval(&|metric| lookup(metric).map(Interval::exactly))?
             .low;

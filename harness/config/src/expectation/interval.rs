@@ -73,6 +73,7 @@ fn combine(results: impl Iterator<Item = Option<bool>>, deciding: bool) -> Optio
         if [a, b].contains(&Some(deciding)) {
             Some(deciding)
         } else {
+            // Unknown if either is; otherwise the two are equal.
             a.and(b)
         }
     })?
@@ -89,8 +90,11 @@ impl Comparison {
 
         // Two intervals can have equal values inside, although none of their ends are equal.
         let is_equality = matches!(self.comparator, Comparator::Equal | Comparator::NotEqual);
-        let crosses = left.low < right.high && right.low < left.high;
-        (others == [first; 3] && !(is_equality && crosses)).then_some(first)
+        let overlap = left.low < right.high && right.low < left.high;
+        if is_equality && overlap {
+            return None;
+        }
+        (others == [first; 3]).then_some(first)
     }
 }
 
@@ -108,6 +112,7 @@ impl Term {
             return None;
         }
 
+        // Each of these operations has its extremes at the bounds of its operands.
         let values = left.corners(right).map(|(left, right)| match sign {
             '+' => left + right,
             '-' => left - right,
@@ -117,7 +122,8 @@ impl Term {
         let bounds = values
             .into_iter()
             .fold(Interval::exactly(values[0]), Interval::including);
-        (!values.iter().any(|value| value.is_nan())).then_some(bounds)
+        let has_nan = values.iter().any(|value| value.is_nan());
+        (!has_nan).then_some(bounds)
     }
 }
 

@@ -14,13 +14,14 @@ pub(super) fn application<'a>(all: &'a [Service<'a>]) -> Result<Services<'a>, Se
         .collect();
     let mut candidates = applications.clone();
     if candidates.is_empty() {
+        // Without an application, the load goes to a database or the like.
         candidates.extend(all);
         prefer(&mut candidates, Service::is_backing);
         // Redis Sentinel, on port 26379, only monitors the servers that hold the data.
         prefer(&mut candidates, |service| service.usual_port != Some(26379));
     } else {
-        // An API uses the database for its requests, which a front end may not.
         prefer(&mut candidates, |service| !service.ports().is_empty());
+        // Prefer an API to a front end: first those that reach a backing service at all, then those that use one directly.
         prefer(&mut candidates, |service| {
             dependencies(service, all).iter().any(|other| other.is_backing())
         });
@@ -48,10 +49,11 @@ pub(super) fn application<'a>(all: &'a [Service<'a>]) -> Result<Services<'a>, Se
 }
 
 /// The dependency to break: a database if there is one, and the nearest of its kind.
-pub(super) fn victim<'a>(loaded: &'a Service<'a>, all: &'a [Service<'a>]) -> Option<&'a Service<'a>> {
-    let others = dependencies(loaded, all)
+pub(super) fn victim<'a>(application: &'a Service<'a>, all: &'a [Service<'a>]) -> Option<&'a Service<'a>> {
+    let others = dependencies(application, all)
         .into_iter()
-        .filter(|service| !service.is_peer_of(loaded));
+        .filter(|service| !service.is_peer_of(application));
+    // Roles are ordered with the best victim first; among equals, the first one wins.
     others.min_by_key(|service| service.role)
 }
 
@@ -66,14 +68,15 @@ fn prefer<'a>(candidates: &mut Services<'a>, is_better: impl Fn(&'a Service<'a>)
 /// All that `service` needs, directly or not, the nearest first.
 fn dependencies<'a>(service: &'a Service<'a>, all: &'a [Service<'a>]) -> Services<'a> {
     let mut found = vec![service];
-    let mut next = 0;
-    while let Some(&user) = found.get(next) {
+    let mut next_to_visit = 0;
+    while let Some(&dependent) = found.get(next_to_visit) {
         for other in all.iter().filter(|other| other.role != Role::Tool) {
-            if found.iter().all(|known| known.name != other.name) && user.uses(other) {
+            if found.iter().all(|known| known.name != other.name) && dependent.uses(other) {
                 found.push(other);
             }
         }
-        next += 1;
+        next_to_visit += 1;
     }
+    // The first entry is `service` itself.
     found.split_off(1)
 }

@@ -50,12 +50,13 @@ const TOOLS: &str = "adminer akhq alertmanager backup cadvisor certbot commander
     jaegertracing kafdrop kafka-ui kibana logstash loki mailcatcher maildev mailhog mailpit mc mongo-express opentelemetry pgadmin \
     pgadmin4 pgweb phpmyadmin portainer prometheus promtail redisinsight selenium swagger-ui watchtower zipkin";
 /// Ports that do not serve the application in plain HTTP: SSH, mail, DNS, TLS, debuggers, live reload and gRPC.
-const NOT_HTTP: [u64; 14] = [
+const NON_HTTP_PORTS: [u64; 14] = [
     22, 25, 53, 443, 2345, 5005, 5678, 5858, 8443, 9229, 9230, 24678, 35729, 50051,
 ];
 
 pub(super) struct Service<'a> {
     pub(super) name: &'a str,
+    /// Its entry under `services`, as Compose prints it in JSON.
     pub(super) definition: &'a Value,
     pub(super) role: Role,
     /// The default port, if the service is one of the well-known servers.
@@ -68,6 +69,7 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// Whether one of the space-separated `names` is a word of `text`.
 fn has_word(text: &str, names: &str) -> bool {
+    // With a hyphen around each word, `bitnami/redis` is `-bitnami-redis-`.
     let words = format!(
         "-{}-",
         text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "-")
@@ -92,6 +94,7 @@ impl<'a> Service<'a> {
         };
         let image = image.rsplit_once(':').map_or(image, |(repository, _)| repository);
         let command = definition["command"].to_string();
+        // Flower, Celery's monitor, often runs from the application's own image.
         if has_word(image, TOOLS) || TOOLS.split(' ').any(|tool| tool == name) || has_word(&command, "flower")
         {
             service.role = Role::Tool;
@@ -106,10 +109,11 @@ impl<'a> Service<'a> {
             // An application's image may have the name of its database, as in `wiki-postgres`.
             let has_its_image =
                 has_word(image, names) && !(has_other_ports && definition["depends_on"].is_object());
-            has_its_image
-                || has_its_port && ports.len() == 1
-                || names.split(' ').any(|known| known == name)
-                || *names == "sentinel" && command.contains("--sentinel\"")
+            let has_only_its_port = has_its_port && ports.len() == 1;
+            let has_its_name = names.split(' ').any(|known| known == name);
+            // `command` is JSON text, so the quote marks the end of the argument.
+            let has_sentinel_flag = *names == "sentinel" && command.contains("--sentinel\"");
+            has_its_image || has_only_its_port || has_its_name || has_sentinel_flag
         });
         if let Some(&(_, role, port)) = server {
             service.role = role;
@@ -123,6 +127,7 @@ impl<'a> Service<'a> {
         self.role < Role::Application
     }
 
+    /// Whether it publishes a port on the host.
     pub(super) fn is_published(&self) -> bool {
         self.definition["ports"].is_array()
     }
@@ -140,15 +145,18 @@ impl<'a> Service<'a> {
     }
 
     /// The ports that may be the one to load.
+    #[deprecated = "candidate_ports"]
     pub(super) fn ports(&self) -> Vec<u64> {
         let mut ports = self.declared_ports();
         let is_fastcgi = has_word(&self.definition.to_string(), "php fpm var-www");
         // PHP-FPM speaks FastCGI on port 9000, not HTTP.
-        ports.retain(|port| !(NOT_HTTP.contains(port) || is_fastcgi && *port == 9000));
+        ports.retain(|port| !(NON_HTTP_PORTS.contains(port) || is_fastcgi && *port == 9000));
 
+        if ports.contains(&80) {
+            return vec![80];
+        }
         let likely_port = self.usual_port.or(self.health_check().map(|(port, _)| port));
         match likely_port {
-            _ if ports.contains(&80) => vec![80],
             Some(port) if ports.is_empty() || ports.contains(&port) => vec![port],
             _ => ports.into_iter().collect(),
         }
@@ -160,6 +168,7 @@ impl<'a> Service<'a> {
         let (_, rest) = ["http://localhost", "http://127.0.0.1", "http://0.0.0.0"]
             .iter()
             .find_map(|start| test.split_once(start))?;
+        // Cut at the end of the URL, which leaves something like `:8080/health`.
         let rest = rest
             .split(|c: char| !c.is_ascii_alphanumeric() && !":/-_.".contains(c))
             .next()?;
@@ -182,7 +191,7 @@ impl<'a> Service<'a> {
             ];
             // A bare `app` or `web` is as likely the name of a user or of a database.
             let mut words = settings.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
-            url_fragments.iter().any(|form| settings.contains(form))
+            url_fragments.iter().any(|fragment| settings.contains(fragment))
                 || other.is_backing() && words.any(|word| word == host)
         };
         let mut hosts = other.definition["container_name"]
