@@ -26,13 +26,13 @@ pub struct Experiment {
     /// What is tested.
     #[serde(flatten)]
     pub target: Target,
-    /// At least one.
+    /// The loads; there is at least one.
     pub loads: Vec<Load>,
-    /// In the order of the file.
+    /// The faults, in the order of the file.
     pub faults: Vec<Fault>,
-    /// In the order of the file.
+    /// The expectations, in the order of the file.
     pub expectations: Vec<Expectation>,
-    /// The arms, if it is a comparison.
+    /// The variants (arms) to compare, if the experiment is a comparison.
     pub compare: Option<Compare>,
     /// The safety limits.
     pub safety: Safety,
@@ -144,7 +144,7 @@ keys! {
         /// The maximum duration of a fault.
         max_fault: Duration = Kind::duration(1, DAY), default "60s";
         /// The maximum request rate to your service, counting all loads, retries, redirects and the read-back.
-        #[serde(default = "max_rate")]
+        #[serde(default = "default_max_rate")]
         max_rate: Rate, default "20000/s";
     }
 }
@@ -158,6 +158,6 @@ impl Phases {
     }
 }
 
-fn max_rate() -> Rate {
+fn default_max_rate() -> Rate {
     defaults::<Safety>().max_rate
 }

@@ -11,7 +11,10 @@ use tally_workloads::Pattern;
 use crate::units::{format_duration, format_number};
 use crate::{Experiment, Explanation, Format, Phases, Plan, When};
 
-/// Bytes on disk per request, compressed; the budget of the run directory.
+/// The fewest trials that give a 95% confidence interval of the median.
+const MIN_TRIALS_FOR_INTERVAL: u32 = 6;
+
+/// The estimated compressed size on disk of one request to a plug-in's system.
 const BYTES_PER_REQUEST: u64 = 120;
 
 /// The explanation: requests, time, faults, expectations, what would make it inconclusive, and the plan's hash.
@@ -19,7 +22,7 @@ pub fn explain(experiment: &Experiment, format: &Format) -> String {
     let plan = Plan::expand(experiment, format);
     let mut out = String::new();
     // Writing to a String cannot fail.
-    let _ = write(experiment, &plan, format, &mut out);
+    let _ = write_explanation(experiment, &plan, format, &mut out);
     out
 }
 
@@ -58,11 +61,14 @@ fn write_requests(
         let fixed_iterations = experiment
             .service()
             .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
-        let count = match planned.pattern {
-            _ if let Some(count) = fixed_iterations => format!("{count} iterations"),
-            Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
-            _ if is_scenario => format!("{} iterations", planned.requests),
-            _ => format!("{} requests", planned.requests),
+        let count = if let Some(count) = fixed_iterations {
+            format!("{count} iterations")
+        } else if matches!(planned.pattern, Pattern::Closed { .. } | Pattern::Users { .. }) {
+            "closed loop".to_owned()
+        } else if is_scenario {
+            format!("{} iterations", planned.requests)
+        } else {
+            format!("{} requests", planned.requests)
         };
         writeln!(
             out,
@@ -82,7 +88,12 @@ fn write_requests(
     writeln!(out, "  {} in all, {resource_estimate}", plan.open_requests())
 }
 
-fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
+fn write_explanation(
+    experiment: &Experiment,
+    plan: &Plan,
+    format: &Format,
+    out: &mut String,
+) -> std::fmt::Result {
     let phases = experiment.phases;
     if experiment.title == experiment.name {
         writeln!(out, "{}", experiment.name)?;
@@ -97,7 +108,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         .filter(|compare| !compare.arms.is_empty())
         .map_or(1, |compare| compare.arms.len().max(2) as u32);
     let total_trials = experiment.trials.saturating_mul(arms);
-    let total = phases.total().saturating_mul(total_trials);
+    let total_duration = phases.total().saturating_mul(total_trials);
     let trials = if total_trials == 1 {
         "1 trial".to_owned()
     } else if arms > 1 {
@@ -106,19 +117,22 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         format!("{} trials", experiment.trials)
     };
     let (noun, target) = match (experiment.service(), format.plugin) {
-        (Some(service), _) => ("service", service::explain(service, total_trials, total)?),
+        (Some(service), _) => (
+            "service",
+            service::explain(service, total_trials, total_duration)?,
+        ),
         (None, Some(plugin)) => (plugin.name(), plugin.explain(experiment)),
         (None, None) => ("target", Explanation::default()),
     };
     writeln!(
         out,
         "{trials}, {} in all, without starting and stopping the {noun}",
-        format_duration(total)
+        format_duration(total_duration)
     )?;
-    if experiment.trials < 6 {
+    if experiment.trials < MIN_TRIALS_FOR_INTERVAL {
         writeln!(
             out,
-            "(with fewer than 6 trials, results have no confidence intervals)"
+            "(with fewer than {MIN_TRIALS_FOR_INTERVAL} trials, results have no confidence intervals)"
         )?;
     }
     write_arms(experiment, out)?;
@@ -128,7 +142,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
 
     writeln!(out, "\nExpected")?;
     for expectation in &experiment.expectations {
-        let abort = match (expectation.abort, expectation.grace) {
+        let abort_note = match (expectation.abort, expectation.grace) {
             (false, _) => String::new(),
             (true, Duration::ZERO) => "; stops the trial as soon as it is false".to_owned(),
             (true, grace) => format!("; stops the trial if it is false for {}", format_duration(grace)),
@@ -139,14 +153,14 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         } else {
             ""
         };
-        let default = if expectation.is_default {
+        let default_note = if expectation.is_default {
             "; the default without [[expect]]"
         } else {
             ""
         };
         writeln!(
             out,
-            "  {} ({}){precondition_note}{abort}{default}",
+            "  {} ({}){precondition_note}{abort_note}{default_note}",
             expectation.that, expectation.when
         )?;
     }
@@ -213,9 +227,9 @@ fn write_timeline(
         lines.push((Duration::from_nanos(fault.end), format!("{}: over", fault.name)));
     }
 
-    let stop = warmup.saturating_add(measure);
+    let drain_start = warmup.saturating_add(measure);
     lines.push((
-        stop,
+        drain_start,
         format!(
             "drain for {}: no new requests, waiting for responses",
             format_duration(drain)

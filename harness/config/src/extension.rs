@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 #[serde(transparent)]
 pub struct Extension {
     fields: Map<String, Value>,
+    /// The plug-in's struct with its type erased, or the reason why `fields` could not be decoded.
     #[serde(skip)]
     decoded: OnceLock<Result<Arc<dyn Any + Send + Sync>, String>>,
 }

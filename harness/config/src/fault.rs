@@ -35,6 +35,7 @@ pub struct Fault {
 impl Fault {
     /// The start of each occurrence, counted from the start of a measure phase of length `measure`. Repetitions must end before
     /// the phase does; the first occurrence is always included.
+    #[deprecated = "start_times"]
     pub fn times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
         let first = self.at;
         let length = self.span();
@@ -46,12 +47,13 @@ impl Fault {
 
     /// The longest time from the fault's due time to its end: its length, plus any wait for another node to take over
     /// the victim's role (`successor_within`).
+    #[deprecated = "max_duration"]
     pub(crate) fn span(&self) -> Duration {
         self.length
             .saturating_add(self.selector.successor_within.unwrap_or_default())
     }
 
-    /// Whether the two take turns.
+    /// Whether both faults name the same schedule, and so take turns.
     pub(crate) fn shares_schedule(&self, other: &Self) -> bool {
         self.schedule.is_some() && self.schedule == other.schedule
     }
@@ -69,8 +71,8 @@ impl Fault {
         (members, slots)
     }
 
-    /// When it occurs. A schedule draws without replacement until every member has had a turn, so that an expectation about any
-    /// one of them has data.
+    /// The start times that this fault gets. A schedule draws without replacement until every member has had a turn, so
+    /// that an expectation about any one of them has data.
     fn occurrences(&self, all: &[Self], seed: u64, measure: Duration) -> Vec<Duration> {
         let (members, slots) = self.slots(all, measure);
         let Some(schedule) = &self.schedule else {

@@ -77,7 +77,8 @@ impl FaultTable<'_> {
             .filter(|node| self.candidates().contains(&node.name));
         let read_node = |node: &Program| {
             let value = read(&for_node(self.table, keys, node, service), node, diagnostics)?;
-            (diagnostics.count() == earlier_diagnostics).then(|| (node.name.clone(), value))
+            let is_valid = diagnostics.count() == earlier_diagnostics;
+            is_valid.then(|| (node.name.clone(), value))
         };
         nodes.map(read_node).collect()
     }
@@ -100,6 +101,7 @@ impl FaultTable<'_> {
     }
 
     /// Reports that the kind needs a service on Tally's own host.
+    #[deprecated = "report_needs_local_service"]
     pub fn needs_local_service(&self, diagnostics: &mut Diagnostics) {
         self.invalid(
             "kind",
@@ -126,6 +128,7 @@ impl FaultTable<'_> {
 pub struct FaultEntry {
     pub(crate) kinds: &'static [KindInfo],
     pub(crate) keys: &'static [Key],
+    /// See [`FaultFamily::INSTEAD`].
     instead: &'static [Word],
     pub(crate) parse: fn(&FaultTable<'_>, &mut Diagnostics) -> Option<FaultKind>,
     /// Decodes a stored kind, if it is of this family.
@@ -177,6 +180,7 @@ pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
     let mut keys: Vec<Key> = Vec::new();
     for key in families.iter().flat_map(|family| family.keys) {
         match keys.iter_mut().find(|known| known.name == key.name) {
+            // A key that several families declare gets the help texts of all of them.
             Some(shared) => shared.help = format!("{} {}", shared.help, key.help).leak(),
             // The key is optional in `[[fault]]`, because only the kinds of this family need it.
             None => keys.push(Key {
@@ -186,10 +190,15 @@ pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
         }
     }
 
-    let kind = required("kind", choice, "What is broken, and how.");
-    [(Some("program"), vec![kind]), (None, keys)].map(|(before, keys)| Addition {
+    let kind_key = Addition {
         table: "[[fault]]",
-        before,
+        before: Some("program"),
+        keys: vec![required("kind", choice, "What is broken, and how.")],
+    };
+    let family_keys = Addition {
+        table: "[[fault]]",
+        before: None,
         keys,
-    })
+    };
+    [kind_key, family_keys]
 }

@@ -122,6 +122,56 @@ impl FromValue for Pick {
 }
 
 impl Service {
+    /// The names that `program` may have in a fault of this kind, and the name that applies if it is left out.
+    fn victim_names(&self, kind: Option<KindInfo>) -> (Vec<&str>, &str) {
+        let mut known = self.program_names();
+        let first_target = self.first_target_name();
+        let program_under_load = self
+            .topology
+            .program
+            .as_deref()
+            .filter(|name| known.contains(name));
+        let last_program = self.nodes().next_back().map(|node| node.group());
+        let mut default_victim = program_under_load.or(last_program).unwrap_or(first_target);
+
+        let network_capabilities = [
+            Capability::Traffic,
+            Capability::Partition,
+            Capability::Connections,
+            Capability::Requests,
+        ];
+        // Network faults also work for a `url` and for dependencies, although Tally did not start them.
+        if kind.is_some_and(|kind| network_capabilities.contains(&kind.needs)) {
+            if !known.contains(&first_target) {
+                known.push(first_target);
+                if !self.has_containers() {
+                    default_victim = first_target;
+                }
+            }
+            known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));
+        }
+        (known, default_victim)
+    }
+
+    /// Replaces each cluster in `names` with its nodes, and removes duplicates. A name without nodes is kept.
+    fn expand_clusters(&self, names: &[String]) -> Vec<String> {
+        let mut expanded = Vec::new();
+        for name in names {
+            let nodes = self.nodes_of(name);
+            let members: Vec<&String> = if nodes.is_empty() {
+                vec![name]
+            } else {
+                nodes.iter().map(|node| &node.name).collect()
+            };
+            for member in members {
+                if !expanded.contains(member) {
+                    expanded.push(member.clone());
+                }
+            }
+        }
+        expanded
+    }
+
     /// How its faults select their victims.
     pub(crate) fn fault_target(&self) -> &dyn FaultTarget {
         match &self.workload {
@@ -182,32 +232,7 @@ impl FaultTarget for Service {
         table: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> Option<Selector> {
-        let mut known = self.program_names();
-        // Network faults also work for a `url`, although Tally did not start that service.
-        let network = [
-            Capability::Traffic,
-            Capability::Partition,
-            Capability::Connections,
-            Capability::Requests,
-        ];
-        let program_under_load = self
-            .topology
-            .program
-            .as_deref()
-            .filter(|name| known.contains(name));
-        let mut default = program_under_load
-            .or(self.nodes().next_back().map(|node| node.group()))
-            .unwrap_or(self.first_target_name());
-        if kind.is_some_and(|kind| network.contains(&kind.needs)) {
-            if !known.contains(&self.first_target_name()) {
-                known.push(self.first_target_name());
-                if !self.has_containers() {
-                    default = self.first_target_name();
-                }
-            }
-            known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));
-        }
-
+        let (known, default_victim) = self.victim_names(kind);
         if let Some(name) = keys.program.iter().find(|name| !known.contains(&name.as_str())) {
             unknown_name(table, "program", ("program", name), &known, diagnostics);
             return Some(Selector::among(Vec::new(), keys.pick));
@@ -215,24 +240,10 @@ impl FaultTarget for Service {
         let names = if table.has("program") {
             keys.program
         } else {
-            vec![default.to_owned()]
+            vec![default_victim.to_owned()]
         };
 
-        // The candidates, each once. A cluster stands for its nodes, and a name without nodes for itself.
-        let mut among = Vec::new();
-        for name in &names {
-            let nodes = self.nodes_of(name);
-            let candidates: Vec<&String> = if nodes.is_empty() {
-                vec![name]
-            } else {
-                nodes.iter().map(|node| &node.name).collect()
-            };
-            for name in candidates {
-                if !among.contains(name) {
-                    among.push(name.clone());
-                }
-            }
-        }
+        let among = self.expand_clusters(&names);
         if !among.is_empty() && keys.pick.of(among.len()) == 0 {
             table
                 .invalid(
@@ -273,8 +284,9 @@ impl FaultTarget for Service {
             successor_within: keys.successor_within,
             ..Selector::among(among, keys.pick)
         };
-        if let [cluster] = &names[..] {
-            selector.program = Some(cluster.clone());
+        // A single name is kept as written, so that a cluster is shown by its own name and not as a list of nodes.
+        if let [name] = &names[..] {
+            selector.program = Some(name.clone());
         }
         Some(selector)
     }

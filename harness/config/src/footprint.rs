@@ -21,7 +21,7 @@ pub enum Access {
     Change,
     /// Lets the service use it, and undoes nothing.
     Share,
-    /// Runs it, as a command of the user's.
+    /// Runs it; it is a command that the user wrote.
     Run,
     /// Creates it.
     Create,
@@ -58,7 +58,7 @@ pub struct Touch {
 }
 
 impl Touch {
-    /// From its fields.
+    /// Records that `object` is accessed, with `detail` as the explanation.
     pub fn new(access: Access, object: impl Into<String>, detail: impl Into<String>) -> Self {
         Self {
             access,
@@ -214,13 +214,15 @@ impl Footprint {
         let object = match fault.kind.info().needs {
             Capability::Host => Some("the CPUs of this machine".to_owned()),
             Capability::Machines => Some("a node of the cluster, with every pod on it".to_owned()),
+            // Its commands were listed above.
             Capability::Commands => None,
+            // Tally does not know where the service runs, so only the victim's name can be given.
             Capability::Steps
                 if service.is_some_and(|service| service.kind().environment == Environment::Unknown) =>
             {
                 Some(fault.selector.name().to_owned())
             }
-            // Only Tally's own proxy is affected.
+            // Without links between nodes, only Tally's own proxy is affected.
             Capability::Traffic | Capability::Partition | Capability::Connections
                 if service.is_some_and(|service| !service.kind().has(Feature::PeerLinks)) =>
             {

@@ -28,7 +28,7 @@ pub struct Format {
     pub(crate) schemes: Vec<Scheme>,
     /// The variables that `url` may name.
     pub(crate) environment: Option<Environment>,
-    /// Reads Compose files, whose paths are relative to this directory.
+    /// The reader of Compose files, and the directory that their paths are relative to.
     pub(crate) compose: Option<(ComposeReader, PathBuf)>,
     /// The kinds of fault.
     pub(crate) faults: Vec<FaultEntry>,
@@ -97,14 +97,14 @@ impl Format {
 
     /// The same experiment with another seed.
     pub fn with_seed(&self, experiment: &Experiment, seed: u64) -> Experiment {
-        let mut other = Experiment {
+        let mut reseeded = Experiment {
             seed,
             ..experiment.clone()
         };
         if let Some(plugin) = self.plugin {
-            plugin.derive_settings(&mut other);
+            plugin.derive_settings(&mut reseeded);
         }
-        other
+        reseeded
     }
 
     /// Prepares an experiment that was read from JSON for a run: restores the actions of its faults, and checks the plug-in's fields.
@@ -144,7 +144,7 @@ pub trait Plugin: Debug + Sync {
     /// Reads its top-level keys. For a service, it refuses them and returns its defaults.
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension;
 
-    /// Reads its keys of a `[[load]]`, in the same way.
+    /// Reads its keys of a `[[load]]`. For a service, it refuses them and returns its defaults.
     fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension>;
 
     /// Updates the settings that follow from the rest of the experiment, such as its seed.
@@ -189,11 +189,14 @@ pub trait Plugin: Debug + Sync {
 #[derive(Debug, Default)]
 pub struct Explanation {
     /// The section about the target, with its heading.
+    #[deprecated = "target_section"]
     pub target: String,
     /// What each load sends.
     pub loads: Vec<String>,
     /// The maximum number of requests of a closed-loop load.
+    #[deprecated = "max_closed_requests"]
     pub max_closed: u64,
     /// What would make a run on this target inconclusive.
+    #[deprecated = "inconclusive_reasons"]
     pub inconclusive: Vec<String>,
 }

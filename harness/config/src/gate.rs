@@ -28,9 +28,10 @@ const METRICS: [(&str, Function, Metric); 14] = [
 /// # Errors
 /// What is wrong, with an example.
 pub fn parse_gate(text: &str) -> Result<Gate, String> {
-    let (load, condition) = text
-        .rsplit_once(':')
-        .map_or((None, text), |(load, rest)| (Some(load.trim().to_owned()), rest));
+    let (load, condition) = match text.rsplit_once(':') {
+        Some((load, condition)) => (Some(load.trim().to_owned()), condition),
+        None => (None, text),
+    };
     let [name, limit] = condition.split(['<', '>']).collect::<Vec<_>>()[..] else {
         return Err("a gate is one comparison, such as `p99 > +10%` or `success_rate < -1%`".to_owned());
     };
@@ -52,14 +53,15 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
     if condition.contains('>') != fails_above {
         return Err(format!("this would fail on an improvement: write {example}"));
     }
-    if load.is_some() && fails_above && metric != Metric::Latency {
+    let is_per_load = matches!(metric, Metric::Latency | Metric::SuccessRate | Metric::Goodput);
+    if load.is_some() && !is_per_load {
         return Err(format!("`{name}` is compared for all loads together"));
     }
 
     let limit = limit.replace(' ', "");
-    let (sign, size) = match limit.split_at_checked(1) {
-        Some(("+", size)) => (1.0, size),
-        Some(("-", size)) => (-1.0, size),
+    let (sign, magnitude) = match limit.split_at_checked(1) {
+        Some(("+", magnitude)) => (1.0, magnitude),
+        Some(("-", magnitude)) => (-1.0, magnitude),
         _ => {
             return Err(format!(
                 "the limit is a difference from the baseline, with its sign: write {example}"
@@ -68,7 +70,8 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
     };
     // A percentage is relative to the baseline, except for `success_rate`, where it means percentage points. A time is
     // converted to nanoseconds.
-    let (size, is_relative) = match Quantity::parse(size) {
+    let (magnitude, is_relative) = match Quantity::parse(magnitude) {
+        // A decrease must be less than 100%, because no metric is negative.
         Some(Quantity::Share(share)) if sign > 0.0 || share < 1.0 => (share, metric != Metric::SuccessRate),
         Some(Quantity::Time(seconds)) if fails_above => (seconds * 1e9, false),
         Some(Quantity::Number(rate)) if metric == Metric::Goodput => (rate, false),
@@ -86,7 +89,7 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
         function,
         metric,
         fails_above,
-        limit: sign * size,
+        limit: sign * magnitude,
         is_relative,
     })
 }

@@ -30,10 +30,11 @@ impl Iterations {
 
     /// The number of iterations of a load with this pattern, if it is fixed.
     pub fn count(&self, pattern: &Pattern) -> Option<u64> {
-        let of_users = || Some(u64::from(self.per_user?) * u64::from(pattern.users()?));
-        self.total.map(u64::from).or_else(of_users)
+        let total_of_all_users = || Some(u64::from(self.per_user?) * u64::from(pattern.users()?));
+        self.total.map(u64::from).or_else(total_of_all_users)
     }
 
+    /// Reports limits that exclude each other, or that need users in a load that has none.
     pub(crate) fn check(load: &Reader, pattern: &Pattern, diagnostics: &mut Diagnostics) {
         load.not_both(
             ["iterations", "iterations_per_user"],

@@ -22,6 +22,7 @@ pub(crate) const MAX_COUNT: u32 = 10_000_000;
 
 /// Names that an experiment cannot have, because the runs directory uses them for the link to the newest run and for
 /// comparisons.
+#[deprecated = "RESERVED_NAMES"]
 pub(crate) const RESERVED: &[&str] = &["latest", "comparisons"];
 
 /// Declares a table of the experiment file as a struct with one field per key.
@@ -78,6 +79,7 @@ macro_rules! keys {
                     name: [$($key,)? stringify!($field)][0],
                     kind: [$($kind,)? <$type as $crate::FromValue>::KIND][0],
                     // The first element applies: true with `required`, false with a `default`, else as the type says.
+                    // `stringify!($default).is_empty()` is a way to write `false` that mentions `$default`.
                     // `$required` is always empty; a repetition needs a variable to repeat by.
                     required: [
                         $($($required)? true,)?
@@ -172,9 +174,11 @@ impl Section {
         for addition in additions.iter().filter(|addition| addition.table == self.title) {
             for added in &addition.keys {
                 let position = |name| keys.iter().position(|key| key.name == name);
-                match (position(added.name), addition.before.and_then(position)) {
-                    (Some(index), _) => keys[index] = *added,
-                    (None, index) => keys.insert(index.unwrap_or(keys.len()), *added),
+                if let Some(index) = position(added.name) {
+                    keys[index] = *added;
+                } else {
+                    let index = addition.before.and_then(position).unwrap_or(keys.len());
+                    keys.insert(index, *added);
                 }
             }
         }
@@ -225,6 +229,7 @@ impl Key {
             .flat_map(|name| [name.to_owned(), name.replace('_', "-")])
             .collect();
         all.dedup();
+        // The first spelling is the name itself.
         all.split_off(1)
     }
 }
@@ -397,6 +402,7 @@ impl Kind {
 
 /// Concatenates `parts`. The first must not be empty, and `N` is the total length.
 pub const fn join<T: Copy, const N: usize>(parts: &[&[T]]) -> [T; N] {
+    // A `const fn` cannot use iterators. The first element is a placeholder until each position is overwritten.
     let mut all = [parts[0][0]; N];
     let mut part = 0;
     let mut filled = 0;

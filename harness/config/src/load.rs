@@ -91,8 +91,10 @@ keys! {
 }
 
 /// Declares the patterns: each is a variant of [`Pattern`], whose fields are those of the same name in [`PatternKeys`].
+///
+/// `as` gives a field's key if the two differ. A field after `;` is not among those keys and starts with its default.
 macro_rules! patterns {
-    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal { $($field:ident $(as $key:literal)?),+ $(; $other:ident)? })+) => {
+    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal { $($field:ident $(as $key:literal)?),+ $(; $defaulted:ident)? })+) => {
         choices! {
             pub(crate) enum PatternKind { $($(#[doc = $help])+ $variant = $name,)+ }
         }
@@ -105,7 +107,7 @@ macro_rules! patterns {
             }
 
             fn build(self, keys: &PatternKeys) -> Option<Pattern> {
-                Some(match self { $(Self::$variant => Pattern::$variant { $($field: Option::clone(&keys.$field)?,)+ $($other: Default::default())? },)+ })
+                Some(match self { $(Self::$variant => Pattern::$variant { $($field: Option::clone(&keys.$field)?,)+ $($defaulted: Default::default())? },)+ })
             }
         }
     };
@@ -148,7 +150,8 @@ pub(crate) fn pattern(
     diagnostics: &mut Diagnostics,
 ) -> Option<(Pattern, Option<Think>)> {
     let earlier_diagnostics = diagnostics.count();
-    let (mut pattern, amount_key) = if table.has("stages") {
+    let has_stages = table.has("stages");
+    let (mut pattern, amount_key) = if has_stages {
         let help = "`stages` set the users or the rate: remove it";
         table.refuse(&["pattern"], help, diagnostics);
         table.refuse_all(PatternKeys::SECTION, help, diagnostics);
@@ -171,10 +174,12 @@ pub(crate) fn pattern(
     }
 
     let mut think = table.keys.think;
-    if let Pattern::Closed { think: fixed, .. } = &mut pattern
+    if let Pattern::Closed {
+        think: pattern_think, ..
+    } = &mut pattern
         && let Some(constant_think) = think.take_if(|think| think.min == think.max)
     {
-        *fixed = constant_think.min;
+        *pattern_think = constant_think.min;
     }
     if pattern.users().is_none() && !table.has("steps") {
         table.no_effect(
@@ -183,8 +188,8 @@ pub(crate) fn pattern(
             "remove it; it needs `users` or `steps`",
             diagnostics,
         );
-    } else if !is_service && (think.is_some() || amount_key == "stages") {
-        let unsupported_key = if amount_key == "stages" { "stages" } else { "think" };
+    } else if !is_service && (think.is_some() || has_stages) {
+        let unsupported_key = if has_stages { "stages" } else { "think" };
         table.refuse(
             &[unsupported_key],
             "stages of users and random think times need a service: add `[target]`",
@@ -210,6 +215,7 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
     } else if table.has("users") {
         PatternKind::Closed
     } else if table.has("iterations") {
+        // With only `iterations`, a single user sends them one after another.
         table.refuse_all(PatternKeys::SECTION, "add a `pattern`, or remove it", diagnostics);
         return Some((
             Pattern::Closed {
@@ -246,8 +252,7 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
         }
     }
     // Diagnostics about the rate point at the pattern's second key, such as `to` or `peak`, or at its only key.
-    Some((
-        kind.build(&table.keys.parameters.0)?,
-        pattern_keys[pattern_keys.len().min(2) - 1],
-    ))
+    let amount_key = pattern_keys.get(1).copied().unwrap_or(pattern_keys[0]);
+    let pattern = kind.build(&table.keys.parameters.0)?;
+    Some((pattern, amount_key))
 }

@@ -30,7 +30,7 @@ impl<'a> Scope<'a> {
         self.keys.iter().find(|key| key.is_called(written))
     }
 
-    fn is_same(&self, one: &str, other: &str) -> bool {
+    fn is_same_key(&self, one: &str, other: &str) -> bool {
         one == other || self.key(one).is_some_and(|key| key.is_called(other))
     }
 
@@ -52,7 +52,7 @@ impl<'a> Scope<'a> {
             .map(|key| key.name)
     }
 
-    /// Reports keys that a table of changes gives in two spellings. The TOML parser limits the depth to 80 levels.
+    /// Reports keys that a table of changes gives in two spellings. The TOML parser bounds the recursion at 80 levels.
     pub(crate) fn check_spellings(&self, changes: &Node, diagnostics: &mut Diagnostics) {
         let Value::Table(entries) = &changes.value else {
             return;
@@ -81,13 +81,17 @@ fn entry<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
     entries.iter().find(|entry| entry.key == key)
 }
 
-/// Adds an empty `[target]` to a file that has only `[[program]]`.
+/// Adds an empty `[target]` to a file that has `[[program]]` but neither `[target]` nor `[platform]`.
 pub(crate) fn imply_target(document: &mut Document) {
-    if let [Some(program), None, None] =
-        ["program", "target", "platform"].map(|key| entry(&document.entries, key))
-    {
+    let has = |key: &str| entry(&document.entries, key).is_some();
+    if has("target") || has("platform") {
+        return;
+    }
+    if let Some(program) = entry(&document.entries, "program") {
+        // The copy keeps the position of `[[program]]`, so diagnostics about the target point there.
         let mut target = program.clone();
-        (target.key, target.node.value) = ("target".to_owned(), Value::Table(Vec::new()));
+        "target".clone_into(&mut target.key);
+        target.node.value = Value::Table(Vec::new());
         document.entries.push(target);
     }
 }
@@ -99,11 +103,15 @@ fn program_command_path(document: &Document, key: &str) -> Option<String> {
     let (Value::Table(target), Value::Array(programs)) = (value("target")?, value("program")?) else {
         return None;
     };
-    let name =
-        entry(target, "program").map_or_else(|| name_of(programs.last()?), |chosen| chosen.node.text())?;
-    entry(target, "command")
-        .is_none()
-        .then(|| format!("program.{name}.command.{argument_index}"))
+    if entry(target, "command").is_some() {
+        return None;
+    }
+    // The service is the last program, unless `[target]` names another.
+    let name = match entry(target, "program") {
+        Some(chosen) => chosen.node.text()?,
+        None => name_of(programs.last()?)?,
+    };
+    Some(format!("program.{name}.command.{argument_index}"))
 }
 
 /// Sets `key`, or reports why that is impossible. Unknown keys are reported later, by the reader of the table.
@@ -161,7 +169,7 @@ pub(crate) fn merge(
     }
 }
 
-/// Every value that is not a table, with its path. The TOML parser limits the depth to 80 levels.
+/// Every value that is not a table, with its path. The TOML parser bounds the recursion at 80 levels.
 pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
     let mut found = Vec::new();
     for entry in entries {
@@ -189,22 +197,21 @@ fn set(
     let Some((first, rest)) = parts.split_first() else {
         return;
     };
-    let index = entries
+    let existing = entries
         .iter()
-        .position(|entry| scope.is_same(first, &entry.key))
-        .unwrap_or_else(|| {
-            let value = Value::Table(Vec::new());
-            let empty = Node {
-                place: place.clone(),
-                value,
-            };
-            entries.push(Entry {
-                key: (*first).to_owned(),
-                key_place: place.clone(),
-                node: empty,
-            });
-            entries.len() - 1
+        .position(|entry| scope.is_same_key(first, &entry.key));
+    let index = existing.unwrap_or(entries.len());
+    if existing.is_none() {
+        let empty_table = Node {
+            place: place.clone(),
+            value: Value::Table(Vec::new()),
+        };
+        entries.push(Entry {
+            key: (*first).to_owned(),
+            key_place: place.clone(),
+            node: empty_table,
         });
+    }
 
     let entry = &mut entries[index];
     if rest.is_empty() {

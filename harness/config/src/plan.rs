@@ -24,7 +24,7 @@ pub struct Plan {
     pub version: u32,
     /// Name of the experiment.
     pub name: String,
-    /// Seed of everything that was drawn.
+    /// The seed of all random choices.
     pub seed: u64,
     /// How long each phase lasts.
     pub phases: Phases,
@@ -57,9 +57,9 @@ pub struct PlannedLoad {
 pub struct ClosedLoad {
     /// Index into [`Plan::loads`].
     pub load: u32,
-    /// Its name, which names its streams.
+    /// Its name, from which its streams of random numbers are derived.
     pub name: String,
-    /// Seed of its streams.
+    /// The seed of those streams.
     pub seed: u64,
     /// How many users.
     pub users: u32,
@@ -92,6 +92,7 @@ impl Plan {
     }
 
     /// The responses that the file states, by the number of their request.
+    #[deprecated = "expected_responses"]
     pub fn expected(&self) -> BTreeMap<u64, String> {
         let requests = self.schedule.stored();
         requests
@@ -109,11 +110,12 @@ impl Plan {
     pub fn hash(&self) -> String {
         let mut hash = Fingerprint::default();
         hash.add_fact("workload", &self.fingerprint);
-        let work = self
+        // The seeds determine the service times. The rotation makes the checksum depend on their order.
+        let seed_checksum = self
             .schedule
             .stored()
             .fold(0_u64, |sum, request| sum.rotate_left(5) ^ request.seed);
-        hash.add_fact("work", &work.to_string());
+        hash.add_fact("work", &seed_checksum.to_string());
         hash.add_fact("phases", &format!("{:?}", self.phases));
         for fault in &self.faults {
             hash.add_fact("fault", &serde_json::json!(fault).to_string());

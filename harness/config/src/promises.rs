@@ -51,6 +51,7 @@ impl Experiment {
                 to: plan.measure_end(),
             },
             recovery: self.recovery_deadline(plan),
+            // A client stays with its node unless it follows a role, such as the leader.
             is_pinned: self
                 .service()
                 .is_some_and(|service| service.client.follow.is_none()),
@@ -67,8 +68,9 @@ impl Experiment {
             for limit in expectation.condition.limits() {
                 if let Limit::Recovery(limit) = limit {
                     longest = longest.max(limit);
-                    covers_all |= expectation.selection.is_all()
-                        && !matches!(expectation.when, When::During(Some(_)) | When::After(Some(_)));
+                    let names_one_fault =
+                        matches!(expectation.when, When::During(Some(_)) | When::After(Some(_)));
+                    covers_all |= expectation.selection.is_all() && !names_one_fault;
                 }
             }
         }
@@ -84,6 +86,7 @@ impl Experiment {
 /// Raises the load's error budget and latency limit to those of `expectation`. The loosest limits are kept, because a
 /// stricter expectation is still checked separately.
 fn loosen_limits(promises: &mut LoadPromises, expectation: &Expectation) {
+    // A limit that applies only before or during a fault, or to one status, does not say when a load has recovered.
     let covers_recovery =
         !matches!(expectation.when, When::Before | When::During(_)) && expectation.selection.status.is_none();
     for limit in expectation.condition.limits() {

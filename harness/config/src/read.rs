@@ -79,10 +79,10 @@ pub fn parse_variant(
     if diagnostics.count() == 0 {
         overrides::imply_target(&mut document);
         apply_overrides(&mut document, &mut diagnostics);
-        let tables = document
+        let variant_tables = document
             .entries
             .extract_if(.., |entry| scope.variants().any(|name| name == entry.key));
-        for changes in tables.collect::<Vec<_>>() {
+        for changes in variant_tables.collect::<Vec<_>>() {
             let mut changed = document.clone();
             overrides::merge(&mut changed, &scope, &changes, &mut diagnostics);
             // Applied again, so that the overrides take precedence over the variant.
@@ -90,7 +90,7 @@ pub fn parse_variant(
             variants.push((changes.key, changed));
         }
     }
-    // Syntax errors would also be reported as missing keys.
+    // Stop here, or each syntax error would be reported again as a missing key.
     if diagnostics.count() > 0 {
         return Err(diagnostics.into_sorted());
     }

@@ -75,7 +75,7 @@ struct Stored {
     work_key: u64,
 }
 
-/// A stored request. Its payload is the `length` bytes at `start` in the schedule's `text`.
+/// A stored request. Its payload is the `length` bytes at `start` in the schedule's `payloads`.
 #[derive(Clone, Copy, Debug)]
 struct Row {
     due: u64,
@@ -88,10 +88,12 @@ struct Row {
 /// Requests in the order they are due, numbered from 0.
 #[derive(Clone, Debug, Default)]
 pub struct Schedule {
-    /// Empty if there are `rows`.
+    /// The requests that are generated on demand. A schedule has either these or `rows`, never both.
     generated: Arc<Generated>,
+    /// The stored requests.
     rows: Vec<Row>,
-    text: String,
+    /// The payloads of all `rows`, each followed by a newline.
+    payloads: String,
     /// Expected responses, by the start of their request's payload, which sorting does not move.
     expected: BTreeMap<u64, String>,
 }
@@ -132,13 +134,13 @@ impl Schedule {
             n,
             load: row.load,
             due: row.due,
-            payload: self.text.get(start..start + row.length as usize)?,
+            payload: self.payloads.get(start..start + row.length as usize)?,
             expected: self.expected.get(&row.start).map(String::as_str),
             seed: row.seed,
         })
     }
 
-    /// All, in order.
+    /// All requests, in the order they are due.
     pub fn iter(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
         self.stored().chain(self.generated.all().map(Into::into))
     }
@@ -156,10 +158,10 @@ impl Schedule {
     /// Appends a request.
     pub(crate) fn push(&mut self, load: u32, due: u64, payload: Payload) {
         let Payload { text, expected, seed } = payload;
-        let start = self.text.len() as u64;
-        self.text.push_str(&text);
+        let start = self.payloads.len() as u64;
+        self.payloads.push_str(&text);
         // So that no two texts start at the same position, even if they are empty.
-        self.text.push('\n');
+        self.payloads.push('\n');
         if let Some(expected) = expected {
             self.expected.insert(start, expected);
         }
@@ -176,7 +178,7 @@ impl Schedule {
     pub(crate) fn sort(&mut self) {
         self.rows.sort_by_key(|row| row.due);
         self.rows.shrink_to_fit();
-        self.text.shrink_to_fit();
+        self.payloads.shrink_to_fit();
     }
 }
 
@@ -206,9 +208,9 @@ impl<'de> Deserialize<'de> for Schedule {
             fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Schedule, A::Error> {
                 let mut schedule = Schedule::default();
                 while let Some(request) = list.next_element::<Stored>()? {
-                    let place = schedule.len() as u64;
-                    if request.n != place {
-                        let text = format!("request {} stands where request {place} belongs", request.n);
+                    let position = schedule.len() as u64;
+                    if request.n != position {
+                        let text = format!("request {} stands where request {position} belongs", request.n);
                         return Err(A::Error::custom(text));
                     }
                     let payload = Payload {

@@ -36,6 +36,7 @@ impl Condition {
 }
 
 impl Comparison {
+    /// The limit that this sets, if it compares a single metric with a constant.
     fn limit(&self) -> Option<Limit> {
         let (metric, value, is_constant_first) = match (&self.left, &self.right) {
             (Term::Metric(metric), Term::Constant { value, .. }) => (metric, *value, false),
@@ -53,9 +54,14 @@ impl Comparison {
         let Sample::One(measured) = metric.sample else {
             return None;
         };
+        if measured == Metric::SuccessRate && is_lower_bound {
+            return Some(Limit::Errors(1.0 - value));
+        }
+        // For the other metrics, lower is better.
+        if !is_upper_bound {
+            return None;
+        }
         Some(match (measured, metric.function) {
-            (Metric::SuccessRate, _) if is_lower_bound => Limit::Errors(1.0 - value),
-            _ if !is_upper_bound => return None,
             (Metric::ErrorRate, _) => Limit::Errors(value),
             (Metric::TimeToRecover, Function::Max | Function::Value) => Limit::Recovery(nanos),
             (Metric::Latency, Function::Max) => Limit::Latency { nanos, beyond: 0.0 },

@@ -50,7 +50,7 @@ impl MetricRef {
         }
     }
 
-    /// True for the counters that are taken over the whole trial, whatever the window.
+    /// True for counters of correctness violations, such as `lost`. They cover the whole trial, whatever the window.
     pub fn is_safety(&self) -> bool {
         matches!(self.sample, Sample::One(metric) if metric.is_safety())
     }
@@ -60,7 +60,7 @@ impl MetricRef {
         matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(DurationOf::Fault))
     }
 
-    /// True when there is a value for each rise of the load that scaling had to answer.
+    /// True when there is a value for each increase in load that required scaling up.
     pub fn is_per_scale_up(&self) -> bool {
         matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(DurationOf::ScaleUp))
     }

@@ -40,20 +40,21 @@ pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metri
         return Ok(*metric);
     }
 
+    // A custom metric that is written without its `metric.` prefix.
     if let Some(custom) = metrics
         .iter()
-        .find(|metric| metric.as_custom().is_some_and(|(custom, _)| custom == name))
+        .find(|metric| metric.as_custom().is_some_and(|(bare_name, _)| bare_name == name))
     {
         return Err(Diagnostic::new("F0503", format!("unknown metric `{name}`"))
             .at(span)
             .label("no such metric")
             .help(format!("write `{}`", custom.name())));
     }
-    if let Some((_, instead)) = other_names(metrics).find(|(other, _)| *other == name) {
+    if let Some((_, hint)) = other_names(metrics).find(|(other, _)| *other == name) {
         return Err(Diagnostic::new("F0506", format!("`{name}` is not a metric"))
             .at(span)
             .label("not measured")
-            .help(instead));
+            .help(hint));
     }
     if let Ok(function) = function(name, span) {
         let example_metric = match function {
@@ -103,10 +104,11 @@ fn percentile(name: &str, span: Span) -> Parsed<Function> {
             .help(one_of(name, FUNCTIONS)));
     };
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let numeric =
+    let is_well_formed =
         digits.bytes().all(|b| b.is_ascii_digit() || b == b'.') && fraction.len() <= 2 && whole.len() <= 3;
+    // The fraction is padded to two digits: "99" and "9" give "9990".
     let hundredths = format!("{whole}{fraction:0<2}").parse::<u32>().ok();
-    match hundredths.filter(|value| numeric && (5_000..=9_999).contains(value)) {
+    match hundredths.filter(|value| is_well_formed && (5_000..=9_999).contains(value)) {
         Some(value) => Ok(Function::Percentile(value as u16)),
         None => Err(Diagnostic::new(
             "F0505",
@@ -128,7 +130,7 @@ fn has_single_value(metric: Metric) -> bool {
 
 /// Checks that the function can be applied to its argument: `rate(refused)` is valid, `rate(latency)` is not.
 pub(crate) fn check_function_applies(metric: MetricRef, span: Span) -> Parsed<()> {
-    let wrong = |message: String, help: String| {
+    let mismatch = |message: String, help: String| {
         Err(Diagnostic::new("F0502", message)
             .at(span)
             .label("does not go together")
@@ -136,34 +138,34 @@ pub(crate) fn check_function_applies(metric: MetricRef, span: Span) -> Parsed<()
     };
 
     match (metric.function, metric.sample) {
-        (_, Sample::One(inner)) if inner.as_custom().is_some() => Ok(()),
-        (Function::Sum, _) => wrong(
+        (_, Sample::One(argument)) if argument.as_custom().is_some() => Ok(()),
+        (Function::Sum, _) => mismatch(
             "only a custom metric has a sum".to_owned(),
             "write `sum(metric.NAME)`".to_owned(),
         ),
-        (Function::Rate | Function::Count, Sample::One(inner)) if inner.form() != Form::Counter => {
+        (Function::Rate | Function::Count, Sample::One(argument)) if argument.form() != Form::Counter => {
             let text = format!("`{metric}` would count something that is not a counter");
-            wrong(text, "write a counter such as `rate(refused)`".to_owned())
+            mismatch(text, "write a counter such as `rate(refused)`".to_owned())
         }
-        (Function::Rate | Function::Count, Sample::Ratio(..)) => wrong(
+        (Function::Rate | Function::Count, Sample::Ratio(..)) => mismatch(
             format!("`{metric}` has no meaning"),
             "write `rate(a) / rate(b)`".to_owned(),
         ),
         (Function::Rate | Function::Count | Function::Value, _) => Ok(()),
-        (_, Sample::One(inner)) if has_single_value(inner) => {
-            let name = inner.name();
-            wrong(
+        (_, Sample::One(argument)) if has_single_value(argument) => {
+            let name = argument.name();
+            mismatch(
                 format!("`{name}` is one number"),
                 format!("write `{name}` without a function"),
             )
         }
         (_, Sample::One(_)) => Ok(()),
         (_, Sample::Ratio(left, right)) => {
-            let per_request = |metric: Metric| metric.form() == Form::Times(DurationOf::Request);
+            let is_per_request = |metric: Metric| metric.form() == Form::Times(DurationOf::Request);
             if left.is_divisible() && right.is_divisible() {
                 return Ok(());
             }
-            if per_request(left) && per_request(right) {
+            if is_per_request(left) && is_per_request(right) {
                 let text = format!("`{metric}` is not measured");
                 return Err(Diagnostic::new("F0506", text)
                     .at(span)
@@ -175,7 +177,7 @@ pub(crate) fn check_function_applies(metric: MetricRef, span: Span) -> Parsed<()
                     )));
             }
             let text = "only two times of the same request can be divided here".to_owned();
-            wrong(
+            mismatch(
                 text,
                 "write `p95(dag_wait / critical_path)`, or divide the results: `rss / 4`".to_owned(),
             )

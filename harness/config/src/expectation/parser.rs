@@ -36,6 +36,8 @@ pub fn parse_condition(text: &str, metrics: &[Metric]) -> Result<Condition, Vec<
     }
 }
 
+/// Converts `expr`, or its opposite if `negated`.
+///
 /// A negation moves down to the comparisons (De Morgan), so that a failure can name the limit that was missed.
 fn condition(
     expr: &Expr<'_>,
@@ -50,7 +52,9 @@ fn condition(
                 .iter()
                 .map(|item| condition(item, negated, metrics, diagnostics));
             // Both `a || b` and `!(a && b)` are lists of alternatives.
-            if matches!(expr.kind, Kind::All(_)) == negated {
+            let is_and = matches!(expr.kind, Kind::All(_));
+            let are_alternatives = if negated { is_and } else { !is_and };
+            if are_alternatives {
                 vec![Clause::Any { any: parts.collect() }]
             } else {
                 parts.flat_map(|part| part.clauses).collect()
@@ -68,10 +72,11 @@ fn condition(
 }
 
 fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comparison> {
-    let Kind::Compare(left, comparator, right_side) = &expr.kind else {
+    let Kind::Compare(left_side, comparator, right_side) = &expr.kind else {
         return Err(expected("a comparison such as `<` or `==`", expr.span));
     };
-    let (left, right) = (term(left, metrics)?, term(right_side, metrics)?);
+    let left = term(left_side, metrics)?;
+    let right = term(right_side, metrics)?;
     if left.unit().together(right.unit()).is_none() {
         return Err(unit_mismatch(&left, &right, right_side.span));
     }
@@ -85,7 +90,7 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
         comparator,
         right,
     };
-    refuse_foregone_comparison(&comparison, expr.span, expr.head)?;
+    refuse_constant_outcome(&comparison, expr.span, expr.head)?;
     Ok(comparison)
 }
 
@@ -209,13 +214,13 @@ fn unit_mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
 }
 
 /// Refuses comparisons that no run can change.
-fn refuse_foregone_comparison(comparison: &Comparison, whole: Span, sign: Span) -> Parsed<()> {
+fn refuse_constant_outcome(comparison: &Comparison, span: Span, operator_span: Span) -> Parsed<()> {
     let mut metrics = Vec::new();
     comparison.left.collect(&mut metrics);
     comparison.right.collect(&mut metrics);
     if metrics.is_empty() {
         return Err(Diagnostic::new("F0508", "this compares two constants")
-            .at(whole)
+            .at(span)
             .label("no run can change it")
             .help("compare a metric with a constant"));
     }
@@ -225,7 +230,7 @@ fn refuse_foregone_comparison(comparison: &Comparison, whole: Span, sign: Span) 
         || (is_share(&comparison.right) && is_above_one(&comparison.left))
     {
         return Err(Diagnostic::new("F0508", "a share is at most 1")
-            .at(sign)
+            .at(operator_span)
             .label("no run can change it")
             .help("write percent with its sign: `99%`"));
     }

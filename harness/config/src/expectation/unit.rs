@@ -4,13 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::units::{format_number, format_percent, format_seconds};
 
+const KIB: f64 = 1_024.0;
+const MIB: f64 = KIB * KIB;
+
 /// The dimension of a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Unit {
     /// A bare number.
     Number,
-    /// How many; goes with bare numbers.
+    /// A number of things. It can be compared with a bare number.
     Count,
     /// A part of a whole, 0 to 1, written `0.05` or `5%`.
     Share,
@@ -33,6 +36,7 @@ impl Unit {
     }
 
     /// The common unit of two operands or sides of a comparison, if they fit together.
+    #[deprecated = "common_with"]
     pub(crate) const fn together(self, other: Self) -> Option<Self> {
         match (self, other) {
             (Self::Number, Self::Number) => Some(Self::Number),
@@ -53,6 +57,7 @@ impl Unit {
     }
 
     /// The unit of a quotient, if the quotient has a meaning.
+    #[deprecated = "divided_by"]
     pub(crate) fn over(self, other: Self) -> Option<Self> {
         match (self, other) {
             (unit, Self::Number | Self::Share) => Some(unit),
@@ -63,15 +68,16 @@ impl Unit {
     }
 
     /// Formats a value of this unit for display.
+    #[deprecated = "format_value"]
     pub fn with_digits(self, value: f64) -> String {
         match self {
             Self::Number | Self::Count => format_number(value),
             Self::Share => format!("{}%", format_percent(value * 100.0)),
             Self::Time => format_seconds(value),
-            Self::Bytes if value.abs() >= 1_048_576.0 => {
-                format!("{} MiB", format_number(value / 1_048_576.0))
+            Self::Bytes if value.abs() >= MIB => {
+                format!("{} MiB", format_number(value / MIB))
             }
-            Self::Bytes if value.abs() >= 1_024.0 => format!("{} KiB", format_number(value / 1_024.0)),
+            Self::Bytes if value.abs() >= KIB => format!("{} KiB", format_number(value / KIB)),
             Self::Bytes => format!("{} B", format_number(value)),
         }
     }

@@ -43,6 +43,7 @@ impl Needs {
         let scenario = spec.scenario.as_ref();
         let requests = iterations * scenario.map_or(1.0, crate::Scenario::requests_per_iteration);
         self.record += requests * RECORD_PER_REQUEST;
+        // A scenario has a row for each iteration, in addition to those of its requests.
         let iteration_rows = if scenario.is_some() { iterations } else { 0.0 };
         self.scratch += (requests + iteration_rows) * SCRATCH_PER_ROW;
 
@@ -55,20 +56,20 @@ impl Needs {
             self.record += requests * record;
         }
 
-        let read_backs = service.checks_of(&load.name, true).count() as f64;
-        if read_backs > 0.0 {
-            let effects = scenario.map_or(1, |scenario| {
+        let read_backs_per_write = service.checks_of(&load.name, /* after */ true).count() as f64;
+        if read_backs_per_write > 0.0 {
+            let writes_per_iteration = scenario.map_or(1, |scenario| {
                 scenario.steps.iter().filter(|step| step.effect.is_some()).count()
             });
-            let writes = iterations * effects as f64;
+            let writes = iterations * writes_per_iteration as f64;
             self.memory += (writes * READ_BACK_MEMORY_PER_WRITE).min(MAX_READ_BACK_MEMORY);
-            self.record += writes * read_backs * RECORD_PER_READ_BACK;
+            self.record += writes * read_backs_per_write * RECORD_PER_READ_BACK;
             let item_bytes = if scenario.is_some() {
                 SCRATCH_PER_ITEM_CHANGE
             } else {
                 0.0
             };
-            self.scratch += writes * ((1.0 + read_backs) * SCRATCH_PER_WRITE_OR_READ + item_bytes);
+            self.scratch += writes * ((1.0 + read_backs_per_write) * SCRATCH_PER_WRITE_OR_READ + item_bytes);
         }
     }
 
@@ -90,9 +91,15 @@ pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String
 
     let mut closed_loop_lines = String::new();
     for ((load, spec), planned) in loads.iter().zip(&service.loads).zip(&plan.loads) {
-        let count = spec.iterations.count(&load.pattern);
-        if count.is_some() || load.pattern.users().is_none() {
-            fixed_needs.add(count.unwrap_or(planned.requests) as f64, load, spec, service);
+        let fixed_iterations = spec.iterations.count(&load.pattern);
+        let is_open_loop = load.pattern.users().is_none();
+        if fixed_iterations.is_some() || is_open_loop {
+            fixed_needs.add(
+                fixed_iterations.unwrap_or(planned.requests) as f64,
+                load,
+                spec,
+                service,
+            );
         } else {
             let mut per_million = Needs::default();
             per_million.add(1e6, load, spec, service);

@@ -14,14 +14,14 @@ const STABILIZATION_TIME: Duration = Duration::from_mins(6);
 /// How long a recreated autoscaler takes to reconcile twice.
 const RECREATE_TIME: Duration = Duration::from_secs(80);
 
-/// Explains a service. `trials` counts the trials of all arms, and `phases` is their total length.
+/// Explains a service. `trials` counts the trials of all arms, and `total_duration` is their total length.
 pub(super) fn explain(
     service: &Service,
     trials: u32,
-    phases: Duration,
+    total_duration: Duration,
 ) -> Result<Explanation, std::fmt::Error> {
     let mut target = String::new();
-    write(service, trials, phases, &mut target)?;
+    write_service(service, trials, total_duration, &mut target)?;
     let loads = service.loads.iter().map(describe_requests).collect();
     Ok(Explanation {
         target,
@@ -31,7 +31,12 @@ pub(super) fn explain(
     })
 }
 
-fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
+fn write_service(
+    service: &Service,
+    trials: u32,
+    total_duration: Duration,
+    out: &mut String,
+) -> std::fmt::Result {
     writeln!(out, "Service")?;
     for program in &service.programs {
         write_program(program, out)?;
@@ -52,14 +57,17 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
             nodes.join(", ")
         )?;
     }
-    if let Some(managed) = &service.managed {
-        writeln!(out, "  it is the Docker container {}", managed.name)?;
+    if let Some(container) = &service.managed {
+        writeln!(out, "  it is the Docker container {}", container.name)?;
     }
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        let time_with_recreation =
-            format_duration(RECREATE_TIME.saturating_mul(trials).saturating_add(phases));
+        let time_with_recreation = format_duration(
+            RECREATE_TIME
+                .saturating_mul(trials)
+                .saturating_add(total_duration),
+        );
         if workload.recreate_autoscaler {
             writeln!(
                 out,
@@ -73,7 +81,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
                 format_duration(
                     STABILIZATION_TIME
                         .saturating_mul(trials - 1)
-                        .saturating_add(phases)
+                        .saturating_add(total_duration)
                 )
             )?;
         }
@@ -119,17 +127,21 @@ fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
     } else {
         None
     };
-    match (service.url.as_ref(), balanced_workload) {
-        (Some(url), _) if service.running.len() < 2 => writeln!(out, "  requests go to {url}")?,
-        (_, Some(workload)) if workload.port_forward => {
+    if let Some(url) = &service.url
+        && service.running.len() < 2
+    {
+        return writeln!(out, "  requests go to {url}");
+    }
+    match balanced_workload {
+        Some(workload) if workload.port_forward => {
             writeln!(out, "  requests go through a port-forward to its pods")?;
         }
-        (_, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
-        (_, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
-        (_, None) if service.managed.is_some() => {
+        Some(_) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
+        Some(_) => writeln!(out, "  requests go to the node port of its Service")?,
+        None if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
         }
-        (_, None) if service.nodes().count() > 1 => {
+        None if service.nodes().count() > 1 => {
             let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
             let role = service
                 .client
@@ -143,7 +155,7 @@ fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
                 nodes.join(", ")
             )?;
         }
-        (_, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
+        None => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
     Ok(())
 }
@@ -151,50 +163,50 @@ fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
 fn write_program(program: &Program, out: &mut String) -> std::fmt::Result {
     let line = |words: &[Template]| words.iter().map(Template::text).collect::<Vec<_>>().join(" ");
     writeln!(out, "  {} is started: {}", program.name, line(&program.command))?;
-    // The other nodes of a cluster have the same steps.
+    // All nodes of a cluster have the same steps, so they are shown only for the first, `NAME-0`.
     if program.cluster.is_some() && !program.name.ends_with("-0") {
         return Ok(());
     }
     for command in &program.init {
         writeln!(out, "    init: {}", line(command))?;
     }
-    let actions = (program.ready.iter().map(|probe| ("ready".to_owned(), probe)))
-        .chain(program.setup.iter().map(|step| ("setup".to_owned(), step)))
-        .chain(
-            program
-                .roles
-                .iter()
-                .map(|(role, probe)| (format!("role {role}"), probe)),
-        );
-    for (what, action) in actions {
+    let ready = program.ready.iter().map(|probe| ("ready".to_owned(), probe));
+    let setup = program.setup.iter().map(|step| ("setup".to_owned(), step));
+    let roles = program
+        .roles
+        .iter()
+        .map(|(role, probe)| (format!("role {role}"), probe));
+    for (purpose, action) in ready.chain(setup).chain(roles) {
         let call = match &action.call {
             NodeCall::Request(request) | NodeCall::Http(request) => request.line(),
             NodeCall::Command(words) => line(words),
             NodeCall::Label(label) => label.clone(),
         };
-        let that = action
+        let condition = action
             .that
             .as_ref()
             .map(|that| format!(", where {}", that.text()));
-        writeln!(out, "    {what}: {call}{}", that.unwrap_or_default())?;
+        writeln!(out, "    {purpose}: {call}{}", condition.unwrap_or_default())?;
     }
     Ok(())
 }
 
 /// Describes the requests of a load.
 fn describe_requests(spec: &RequestSpec) -> String {
-    let description = match (&spec.requests[..], &spec.targets) {
-        _ if let Some(model) = &spec.model => format!("operations of the model {}", model.model),
-        _ if spec.scenario.is_some() => format!("a scenario of the steps {}", spec.step_names().join(", ")),
-        (_, Some(file)) => format!("the requests of {}", file.display()),
-        ([request], None) => request.line(),
-        (several, None) => format!("{} requests in rotation", several.len()),
+    let mut description = if let Some(model) = &spec.model {
+        format!("operations of the model {}", model.model)
+    } else if spec.scenario.is_some() {
+        format!("a scenario of the steps {}", spec.step_names().join(", "))
+    } else if let Some(file) = &spec.targets {
+        format!("the requests of {}", file.display())
+    } else if let [request] = &spec.requests[..] {
+        request.line()
+    } else {
+        format!("{} requests in rotation", spec.requests.len())
     };
-    let description = description
-        + &spec
-            .think
-            .map(|think| format!(", thinking for {think}"))
-            .unwrap_or_default();
+    if let Some(think) = spec.think {
+        description = format!("{description}, thinking for {think}");
+    }
     match &spec.data {
         None => description,
         Some(data) => {

@@ -16,8 +16,11 @@ const MAX_KEYS_IN_HELP: usize = 8;
 #[derive(Clone, Debug)]
 pub struct Reader {
     title: &'static str,
+    /// The keys that the table may have.
     keys: Arc<[Key]>,
+    /// The keys and values that the file gives.
     entries: Arc<[Entry]>,
+    /// The keys that other crates add; passed on to nested tables.
     additions: Arc<[Addition]>,
     /// The scheme of the target's URL, if it is outside the HTTP family. It decides how requests are written.
     pub(crate) scheme: Option<Scheme>,
@@ -82,6 +85,7 @@ pub trait FromValue: Sized {
 /// # Panics
 /// If one of its keys is required.
 pub fn defaults<T: FromValue>() -> T {
+    // Reads `T` from the empty table `{}`, so that every key falls back to its default.
     let diagnostics = &mut Diagnostics::default();
     let empty_section = Section {
         title: "",
@@ -101,23 +105,24 @@ pub fn defaults<T: FromValue>() -> T {
 impl Field<'_> {
     /// Opens the value as a table with the keys of `section`.
     pub fn table(&self, section: &Section, diagnostics: &mut Diagnostics) -> Option<Reader> {
-        match (&self.node.value, self.kind) {
-            (_, Kind::Flat(_)) => Some(self.parent.clone()),
-            (Value::Table(entries), _) => {
-                let place = self.node.place.clone();
-                let additions = self.parent.additions.clone();
-                let table = Reader::new(section, entries, place, additions, diagnostics);
-                Some(Reader {
-                    scheme: self.parent.scheme,
-                    environment: self.parent.environment,
-                    variables: self.parent.variables.clone(),
-                    ..table
-                })
-            }
-            _ => self
-                .node
-                .wrong_type(format!("{} is a table", section.title), diagnostics),
+        // The keys of a flattened struct are in the parent table itself.
+        if matches!(self.kind, Kind::Flat(_)) {
+            return Some(self.parent.clone());
         }
+        let Value::Table(entries) = &self.node.value else {
+            return self
+                .node
+                .wrong_type(format!("{} is a table", section.title), diagnostics);
+        };
+        let place = self.node.place.clone();
+        let additions = self.parent.additions.clone();
+        let table = Reader::new(section, entries, place, additions, diagnostics);
+        Some(Reader {
+            scheme: self.parent.scheme,
+            environment: self.parent.environment,
+            variables: self.parent.variables.clone(),
+            ..table
+        })
     }
 }
 
@@ -142,12 +147,13 @@ impl Reader {
             place,
         };
         for entry in entries {
-            match reader.entry(&entry.key) {
-                _ if reader.key(&entry.key).is_none() => reader.report_unknown(entry, section, diagnostics),
-                Some(first) if first.key != entry.key => {
-                    diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
-                }
-                _ => {}
+            if reader.key(&entry.key).is_none() {
+                reader.report_unknown(entry, section, diagnostics);
+            } else if let Some(first) = reader.entry(&entry.key)
+                && first.key != entry.key
+            {
+                // The key is given in two spellings, such as `max_rate` and `max-rate`.
+                diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
             }
         }
         for key in reader.missing_keys() {
@@ -280,20 +286,17 @@ impl Reader {
                 diagnostics,
             )
         };
-        let written_value = match self.entries.iter().find(|entry| key.is_called(&entry.key)) {
-            // A flattened struct has no entry. It reads its keys from this table, so the empty value is only a
-            // stand-in.
-            _ if matches!(key.kind, Kind::Flat(_)) => {
-                read(key.name, &override_value(key.name, "{}"), diagnostics)
+        let written_value = if matches!(key.kind, Kind::Flat(_)) {
+            // A flattened struct has no entry. It reads its keys from this table, so the empty value is only a stand-in.
+            read(key.name, &override_value(key.name, "{}"), diagnostics)
+        } else if let Some(entry) = self.entries.iter().find(|entry| key.is_called(&entry.key)) {
+            read(&entry.key, &entry.node, diagnostics)
+        } else {
+            // `Reader::new` has already reported the keys that the table itself requires.
+            if key.required && !self.key(key.name).is_some_and(|declared| declared.required) {
+                self.report_missing(key, diagnostics);
             }
-            Some(entry) => read(&entry.key, &entry.node, diagnostics),
-            None => {
-                // `Reader::new` has already reported the keys that the table itself requires.
-                if key.required && !self.key(key.name).is_some_and(|declared| declared.required) {
-                    self.report_missing(key, diagnostics);
-                }
-                None
-            }
+            None
         };
         let default = || read(key.name, &override_value(key.name, key.default?), diagnostics);
         written_value.or_else(default).or_else(T::absent)
@@ -311,6 +314,7 @@ impl Reader {
     }
 
     /// Reports that the table lacks something.
+    #[deprecated = "report_incomplete"]
     pub fn lacks(&self, message: impl Into<String>, help: impl Into<String>, diagnostics: &mut Diagnostics) {
         diagnostics
             .at(&self.place, "F0202", message)
@@ -341,6 +345,7 @@ impl Reader {
     }
 
     /// Reports each of `keys` that the file gives without `needed`.
+    #[deprecated = "refuse_without"]
     pub fn only_with(&self, keys: &[&str], needed: &str, diagnostics: &mut Diagnostics) {
         if !self.has(needed) {
             let help = format!("add `{needed}`, or remove it");
@@ -349,6 +354,7 @@ impl Reader {
     }
 
     /// Reports `second` if the file also gives `first`. Returns whether it does.
+    #[deprecated = "refuse_together"]
     pub fn not_both(
         &self,
         [first, second]: [&str; 2],

@@ -112,6 +112,7 @@ impl<'a> Field<'a> {
         }
         let number = match &self.node.value {
             Value::Integer(number) => Some(*number),
+            // It does not fit an `i64`, so it fails the bounds below.
             Value::Beyond(_) => None,
             _ => {
                 return self
@@ -184,6 +185,7 @@ impl FromValue for String {
         let node = field.node.as_text();
         let text = match field.kind {
             Kind::Choice { .. } => field.choice(diagnostics)?,
+            // Free text may be written as a number or a boolean; a name may not.
             Kind::Text => field.element(&node).text(diagnostics)?,
             _ => field.text(diagnostics)?,
         };
@@ -349,9 +351,11 @@ impl<T: FromValue> FromValue for Vec<T> {
         let items = match (&node.value, field.kind) {
             (_, Kind::Pairs | Kind::Headers | Kind::Values) => return field.pairs(diagnostics),
             (Value::Array(items), Kind::Counts) => {
-                field.check_counts(items, diagnostics).map(|()| &items[..])?
+                field.check_counts(items, diagnostics)?;
+                items
             }
             (Value::Array(items), _) => items,
+            // A single name stands for a list of one.
             (_, Kind::Names) => return T::from_value(field, diagnostics).map(|one| vec![one]),
             (_, Kind::Tables(_)) => {
                 return node.wrong_type(format!("write `[[{name}]]` with two brackets"), diagnostics);
@@ -361,14 +365,16 @@ impl<T: FromValue> FromValue for Vec<T> {
             }
             _ => return node.wrong_type(format!("`{name}` is a list, in square brackets"), diagnostics),
         };
-        let read = |item: &Node| match (field.kind, item.text()) {
-            (Kind::Tables(_) | Kind::Counts, _) | (_, Some(_)) => {
+        let expects_strings = !matches!(field.kind, Kind::Tables(_) | Kind::Counts);
+        let read = |item: &Node| {
+            if !expects_strings || item.text().is_some() {
                 T::from_value(&field.element(item), diagnostics)
-            }
-            (Kind::Texts, _) if item.as_text().text().is_some() => {
+            } else if matches!(field.kind, Kind::Texts) && item.as_text().text().is_some() {
+                // Numbers and booleans are accepted as text: `["sleep", 5]`.
                 T::from_value(&field.element(&item.as_text()), diagnostics)
+            } else {
+                item.wrong_type(format!("`{name}` is a list of strings"), diagnostics)
             }
-            _ => item.wrong_type(format!("`{name}` is a list of strings"), diagnostics),
         };
         Some(items.iter().filter_map(read).collect())
     }
@@ -406,6 +412,7 @@ impl<T: FromValue> FromValue for Table<T> {
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let reader = field.table(T::KIND.tables().first()?, diagnostics)?;
+        // Reading `T` as a flattened struct reuses `reader`. Opening the table again would repeat its diagnostics.
         let flat = Field {
             parent: &reader,
             kind: Flat::<T>::KIND,

@@ -1,4 +1,4 @@
-//! `stages` of a load.
+//! Reads the `stages` of a load: consecutive linear ramps of its users or of its rate.
 
 use std::time::Duration;
 
@@ -25,9 +25,15 @@ keys! {
 pub(super) fn read(load: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Option<Pattern> {
     let tables = &load.keys.stages;
     let has_users = tables.first().is_some_and(|first| first.has("users"));
+    // The first stage decides which of the two keys all stages use.
+    let (required_key, forbidden_key) = if has_users {
+        ("users", "rate")
+    } else {
+        ("rate", "users")
+    };
     if let Some(mismatched) = tables
         .iter()
-        .find(|table| table.has("users") != has_users || table.has("rate") == has_users)
+        .find(|table| !table.has(required_key) || table.has(forbidden_key))
     {
         let help = "write `{ for = \"30s\", users = 50 }` or `{ for = \"30s\", rate = \"50/s\" }`";
         mismatched.lacks(
@@ -39,16 +45,20 @@ pub(super) fn read(load: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opt
     }
     Some(if has_users {
         Pattern::Users {
-            stages: targets(tables, |keys| keys.users)?,
+            stages: build_stages(tables, |keys| keys.users)?,
         }
     } else {
         Pattern::Stages {
-            stages: targets(tables, |keys| keys.rate)?,
+            stages: build_stages(tables, |keys| keys.rate)?,
         }
     })
 }
 
-fn targets<T>(tables: &[Table<StageKeys>], target: fn(&StageKeys) -> Option<T>) -> Option<Vec<Stage<T>>> {
+/// Builds a stage from each table. `target` selects the value that the stage ramps to.
+fn build_stages<T>(
+    tables: &[Table<StageKeys>],
+    target: fn(&StageKeys) -> Option<T>,
+) -> Option<Vec<Stage<T>>> {
     let stages = tables.iter().map(|Table { keys, .. }| {
         Some(Stage {
             length: keys.length,

@@ -19,17 +19,18 @@ pub(super) fn collect(
 ) -> Vec<Metric> {
     let mut kinds = BTreeMap::new();
     for (spec, table) in service.iter().flat_map(|service| &service.loads).zip(tables) {
-        for Capture { name, from } in spec.samples() {
-            let kind = if from.is_duration() {
+        for Capture { name, from: source } in spec.samples() {
+            let kind = if source.is_duration() {
                 Custom::Durations
-            } else if from.asks_duration() {
+            } else if source.asks_duration() {
+                // Not a duration itself, but it depends on the duration of the response.
                 Custom::Timed
             } else {
                 Custom::Numbers
             };
             // Several steps may record the same metric, but durations cannot be mixed with other values.
             let combined_kind = kinds.entry(name).or_insert(kind);
-            if (*combined_kind == Custom::Durations) != from.is_duration() {
+            if (*combined_kind == Custom::Durations) != source.is_duration() {
                 table
                     .invalid(
                         "name",
@@ -40,6 +41,7 @@ pub(super) fn collect(
                     .label("in this load")
                     .help("use two metrics");
             }
+            // `Timed` ranks above `Numbers`: if one sample depends on timing, the whole metric does.
             *combined_kind = kind.max(*combined_kind);
 
             if kinds.len() > MAX_METRICS {

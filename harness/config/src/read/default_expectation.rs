@@ -21,11 +21,11 @@ pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
         return Vec::new();
     };
     let loads = experiment.loads.iter().zip(&service.loads);
-    let plain = loads.filter(|(_, spec)| spec.model.is_none() && spec.register.is_none());
-    let mut names: Vec<_> = plain.map(|(load, _)| Some(load.name.clone())).collect();
+    let qualifying = loads.filter(|(_, spec)| spec.model.is_none() && spec.register.is_none());
+    let mut load_filters: Vec<_> = qualifying.map(|(load, _)| Some(load.name.clone())).collect();
     // If every load qualifies, one expectation without a load's name covers them together.
-    if names.len() == experiment.loads.len() {
-        names = vec![None];
+    if load_filters.len() == experiment.loads.len() {
+        load_filters = vec![None];
     }
     let expectation = |load| Expectation {
         name: DEFAULT_EXPECTATION.to_owned(),
@@ -44,5 +44,5 @@ pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
         grace: Duration::ZERO,
         is_default: true,
     };
-    names.into_iter().map(expectation).collect()
+    load_filters.into_iter().map(expectation).collect()
 }

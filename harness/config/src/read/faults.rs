@@ -48,10 +48,11 @@ pub(super) fn read(
 ) -> Option<Fault> {
     let target = format.fault_target(service)?;
     let keys = FaultKeys::read(table, diagnostics)?;
-    let found = supported_kind(table, target, service.is_some(), format, diagnostics);
-    let info = found.map(|(_, kind)| kind);
+    let family_and_kind = supported_kind(table, target, service.is_some(), format, diagnostics);
+    let info = family_and_kind.map(|(_, kind)| kind);
+    // The victims are read even if the kind is invalid, so that their mistakes are reported too.
     let selector = read_victims(table, keys.victims.0, info, target, format, diagnostics);
-    let (family, kind) = found?;
+    let (family, kind) = family_and_kind?;
 
     let fault = FaultTable {
         table,
@@ -61,6 +62,7 @@ pub(super) fn read(
         service: service.filter(|service| service.has_named_victims()),
     };
 
+    // Refuse the keys that only other families of faults have.
     let mut foreign_keys: Vec<&str> = format
         .faults
         .iter()
@@ -72,18 +74,17 @@ pub(super) fn read(
     foreign_keys.dedup();
     fault.refuse_for_kind(&foreign_keys, diagnostics);
 
-    let kind = (family.parse)(&fault, diagnostics)?;
-    if !kind.is_one_way() && !table.has("for") {
+    let action = (family.parse)(&fault, diagnostics)?;
+    if !action.is_one_way() && !table.has("for") {
         diagnostics
             .at(&table.place, "F0208", "`for` is missing in [[fault]]")
             .label("in this table")
             .help("write how long it lasts, `for = \"5s\"`: every fault ends by itself");
     }
+    let default_length = action.is_one_way().then_some(DEFAULT_SETTLING_TIME);
     Some(Fault {
-        length: keys
-            .length
-            .or(kind.is_one_way().then_some(DEFAULT_SETTLING_TIME))?,
-        kind,
+        length: keys.length.or(default_length)?,
+        kind: action,
         name: keys.name?,
         selector: selector?,
         at: keys.at?,
@@ -102,7 +103,7 @@ fn supported_kind<'a>(
 ) -> Option<(&'a FaultEntry, KindInfo)> {
     let name = table.choice("kind", diagnostics)?;
     let is_supported = |kind: &KindInfo| target.capabilities().contains(&kind.needs);
-    let found = format.faults.iter().find_map(|family| {
+    let family_and_kind = format.faults.iter().find_map(|family| {
         let kind = family
             .kinds
             .iter()
@@ -110,23 +111,27 @@ fn supported_kind<'a>(
         Some((family, *kind))
     });
 
-    if found.is_none() {
+    if family_and_kind.is_none() {
         let supported = format.fault_kinds().filter(is_supported).map(|kind| kind.name);
         let written = table.node("kind")?.text()?;
         let needs = format.fault_kinds().find(|kind| kind.name == name)?.needs;
-        let offers = |kind: &TargetKind| is_service && kind.capabilities.contains(&needs);
-        let other_targets_hint = match TargetKind::keys_where(offers) {
-            keys if keys.is_empty() => keys,
-            keys => format!("it needs {keys} in [target]; as it is, "),
+        let would_support = |other: &TargetKind| is_service && other.capabilities.contains(&needs);
+        let target_keys = TargetKind::keys_where(would_support);
+        let other_targets_hint = if target_keys.is_empty() {
+            String::new()
+        } else {
+            format!("it needs {target_keys} in [target]; as it is, ")
+        };
+        // F0701 says that the target has nothing for the fault to affect; F0210 is for any key that has no effect.
+        let code = if would_support(&TargetKind::PROGRAMS) {
+            "F0701"
+        } else {
+            "F0210"
         };
         table
             .invalid(
                 "kind",
-                if offers(&TargetKind::PROGRAMS) {
-                    "F0701"
-                } else {
-                    "F0210"
-                },
+                code,
                 format!("`{written}` is not supported for {}", target.noun()),
                 diagnostics,
             )
@@ -136,7 +141,7 @@ fn supported_kind<'a>(
                 quoted(supported, ", ")
             ));
     }
-    found
+    family_and_kind
 }
 
 /// Reads the victims, and refuses the keys by which other targets select theirs.
@@ -149,12 +154,10 @@ fn read_victims(
     diagnostics: &mut Diagnostics,
 ) -> Option<Selector> {
     let mut foreign_keys: Vec<&str> = SelectorKeys::SECTION.keys.iter().map(|key| key.name).collect();
-    foreign_keys.extend(
-        format
-            .fault_target(None)
-            .iter()
-            .flat_map(|plugin| plugin.selector_keys().0),
-    );
+    if let Some(plugin) = format.plugin {
+        let (plugin_keys, _) = plugin.fault_target().selector_keys();
+        foreign_keys.extend(plugin_keys);
+    }
     foreign_keys.sort_unstable();
     foreign_keys.dedup();
     if kind.is_some_and(|kind| kind.needs == Capability::Host) {

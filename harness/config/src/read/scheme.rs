@@ -24,23 +24,25 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
         return Ok(find(Scheme::DRIVER));
     }
     // Only the key `driver` selects a driver; no protocol or URL of that name does.
-    let find = |name: &str| if name == Scheme::DRIVER { None } else { find(name) };
+    let find_protocol = |name: &str| if name == Scheme::DRIVER { None } else { find(name) };
     // The key `protocol` decides only if there is no `url` with a scheme.
-    let from_protocol_key = node("protocol").and_then(Node::text).and_then(find);
-    let Some((url, written)) = node("url")
-        .map(first_url)
-        .and_then(|url| Some((url, url.text()?)))
-    else {
+    let from_protocol_key = node("protocol").and_then(Node::text).and_then(find_protocol);
+    let scheme_of_url = |url: &str| match url.split_once("://") {
+        Some((name, _)) => find_protocol(name),
+        None => from_protocol_key,
+    };
+
+    let Some(url) = node("url").map(first_url) else {
         return Ok(from_protocol_key);
     };
-    if !written.contains("{{") {
-        return Ok(written
-            .split_once("://")
-            .map_or(from_protocol_key, |(name, _)| find(name)));
+    let Some(written) = url.text() else {
+        return Ok(from_protocol_key);
+    };
+    let has_placeholder = written.contains("{{");
+    if !has_placeholder {
+        return Ok(scheme_of_url(written));
     }
-    let text = database_url::expand(written, &|name| file.environment?(name));
-    let text = text.map_err(|problem| (url.place.clone(), problem))?;
-    Ok(text
-        .split_once("://")
-        .map_or(from_protocol_key, |(name, _)| find(name)))
+    let expanded = database_url::expand(written, &|name| file.environment.and_then(|lookup| lookup(name)))
+        .map_err(|problem| (url.place.clone(), problem))?;
+    Ok(scheme_of_url(&expanded))
 }

@@ -154,28 +154,27 @@ pub(super) fn read(
     } else {
         &keys.fault[..]
     };
-    let read_fault = |table: &Reader| {
-        Some((
-            faults::read(table, service.as_ref(), format, diagnostics)?,
-            table.clone(),
-        ))
-    };
-    let faults;
-    (faults, places.faults) = fault_tables.iter().filter_map(read_fault).unzip();
+    let mut faults = Vec::new();
+    for table in fault_tables {
+        if let Some(fault) = faults::read(table, service.as_ref(), format, diagnostics) {
+            faults.push(fault);
+            places.faults.push(table.clone());
+        }
+    }
     let metrics = [
         format.metrics(),
         super::custom_metrics::collect(service.as_ref(), &places.loads, diagnostics),
     ]
     .concat();
     let expectations = read_expectations(&keys.expect, &keys.fault, &metrics, &mut places, diagnostics);
-    let plugin = if service.is_none() { format.plugin } else { None };
+    let plugin_under_test = if service.is_none() { format.plugin } else { None };
     let compare = keys.compare.map(|table| {
         places.gates = table.place_of("fail_if");
         let scope = Scope::new(FileKeys::SECTION, &format.additions);
         compare::read(
             &table,
             &scope,
-            plugin.map_or("target", |plugin| plugin.name()),
+            plugin_under_test.map_or("target", |plugin| plugin.name()),
             diagnostics,
         )
     });
@@ -201,7 +200,7 @@ pub(super) fn read(
     if let Some(plugin) = format.plugin {
         plugin.derive_settings(&mut experiment);
     }
-    if let Some(plugin) = plugin {
+    if let Some(plugin) = plugin_under_test {
         plugin.validate(&experiment, &phases, &places.loads, &places.faults, diagnostics);
     }
     validate::check(&experiment, format, &places, diagnostics);
@@ -219,9 +218,13 @@ fn read_service(
     keys: &FileKeys,
     diagnostics: &mut Diagnostics,
 ) -> Option<Service> {
+    // The list of known variables is empty, so any variable in the request keys of `[target]` is reported.
     service::variables::require_in_request(target, &[], diagnostics);
     let (service, is_grpc) = service::read_target(file, target, &keys.program, diagnostics);
-    (!service.has_containers() || !service.running.is_empty()).then(|| Service {
+    if service.has_containers() && service.running.is_empty() {
+        return None;
+    }
+    Some(Service {
         checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
         ..service
     })
@@ -275,9 +278,10 @@ fn read_loads(
             Some(plugin) => plugin.read_load(table, is_service, diagnostics),
             None => Some(Extension::default()),
         };
+        let Flat(request_keys) = &table.keys.requests;
         let spec = if is_service {
             let target = service.as_ref().and_then(|service| service.url.as_ref());
-            table.keys.requests.0.to_spec(table, target, diagnostics)
+            request_keys.to_spec(table, target, diagnostics)
         } else {
             table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
             None
@@ -288,15 +292,14 @@ fn read_loads(
         else {
             continue;
         };
-        match (&mut service, spec) {
-            (Some(service), Some(spec)) => {
-                service
-                    .checks
-                    .extend(table.keys.requests.0.to_check(&name, &spec, table, diagnostics));
-                service.loads.push(RequestSpec { think, ..spec });
-            }
-            (Some(_), None) => continue,
-            (None, _) => {}
+        if let Some(service) = &mut service {
+            let Some(spec) = spec else {
+                continue;
+            };
+            service
+                .checks
+                .extend(request_keys.to_check(&name, &spec, table, diagnostics));
+            service.loads.push(RequestSpec { think, ..spec });
         }
         places.loads.push(table.reader.clone());
         loads.push(Load {
@@ -316,24 +319,29 @@ fn read_safety(
     mut service: Option<&mut Service>,
     diagnostics: &mut Diagnostics,
 ) -> Safety {
-    let (keys, table) = table.map_or_else(|| (defaults(), None), |table| (table.keys, Some(table.reader)));
-    match (
-        service.as_mut().and_then(|service| service.compose.as_mut()),
-        &table,
-    ) {
-        (Some(compose), _) if compose.project.is_none() => compose.shared = keys.shared,
-        (_, Some(table)) => table.refuse(
+    let (keys, mut table) = match table {
+        Some(table) => (table.keys, Some(table.reader)),
+        None => (defaults::<SafetyKeys>(), None),
+    };
+
+    // With `project`, the user has started the containers, not Tally.
+    let compose = service.as_mut().and_then(|service| service.compose.as_mut());
+    if let Some(compose) = compose
+        && compose.project.is_none()
+    {
+        compose.shared = keys.shared;
+    } else if let Some(table) = &table {
+        table.refuse(
             &["shared"],
             "it applies to a Compose file that Tally starts: remove it",
             diagnostics,
-        ),
-        (_, None) => {}
+        );
     }
 
-    match (&mut service, &table) {
-        (Some(service), _) => service.hosts = keys.hosts,
-        (None, Some(table)) => table.refuse(&["hosts", "max_rate"], NEEDS_TARGET, diagnostics),
-        (None, None) => {}
+    if let Some(service) = &mut service {
+        service.hosts = keys.hosts;
+    } else if let Some(table) = &table {
+        table.refuse(&["hosts", "max_rate"], NEEDS_TARGET, diagnostics);
     }
     if let (Some(service), Some(table)) = (&service, &table)
         && *service.kind() == crate::TargetKind::PODS
@@ -343,7 +351,6 @@ fn read_safety(
 
     // Without a workload, `contexts` applies to the load agents, so it is removed before the workload's keys are
     // checked.
-    let mut table = table;
     if let Some(service) = service.as_mut().filter(|service| service.workload.is_none()) {
         service.agent_contexts.clone_from(&keys.workload.0.contexts);
         table = table.map(|table| table.map_entries(|entry| entry.key != "contexts"));

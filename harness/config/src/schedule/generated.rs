@@ -26,10 +26,11 @@ pub struct Arrival {
     pub due: u64,
 }
 
-/// Merges the loads by due time. Requests that are due at once keep the order of the file.
+/// Merges the loads by due time. Requests that are due at the same time keep the order of the file.
 #[derive(Clone, Debug)]
 pub(super) struct Merge {
-    n: u32,
+    /// The number in the trial that the next arrival gets.
+    next_number: u32,
     loads: Vec<Generator>,
 }
 
@@ -51,14 +52,14 @@ impl Iterator for Merge {
 
         let generator = &mut self.loads[load];
         let arrival = Arrival {
-            n: self.n,
+            n: self.next_number,
             load: load as u16,
             ordinal: generator.arrival_count,
             due,
         };
         generator.times.next();
         generator.arrival_count += 1;
-        self.n += 1;
+        self.next_number += 1;
         Some(arrival)
     }
 }
@@ -66,12 +67,12 @@ impl Iterator for Merge {
 /// The arrivals of some loads, in order of due time. Blocks are cached, so a lookup near a recent one is fast.
 #[derive(Debug, Default)]
 pub struct Generated {
-    /// The state before each block, and after the last.
-    states: Arc<[Merge]>,
+    /// The state of the generators before each block, and after the last.
+    checkpoints: Arc<[Merge]>,
     /// The indices of the selected loads.
     loads: Vec<u16>,
-    /// For each state, how many arrivals these loads have before it.
-    starts: Vec<u32>,
+    /// For each checkpoint, how many arrivals the selected loads have before it.
+    block_starts: Vec<u32>,
     /// The most recently generated blocks, newest first, each with the index of its first arrival.
     cache: Mutex<VecDeque<(u32, Vec<Arrival>)>>,
 }
@@ -85,16 +86,17 @@ impl Generated {
             arrival_count: 0,
         });
         let mut merge = Merge {
-            n: 0,
+            next_number: 0,
             loads: loads.collect(),
         };
 
-        let mut states = vec![merge.clone()];
+        // Run through all arrivals once, and keep only the state at each block boundary.
+        let mut checkpoints = vec![merge.clone()];
         while merge.by_ref().take(REQUESTS_PER_BLOCK).count() > 0 {
-            states.push(merge.clone());
+            checkpoints.push(merge.clone());
         }
         Self {
-            states: states.into(),
+            checkpoints: checkpoints.into(),
             ..Self::default()
         }
         .of_loads(&all)
@@ -109,16 +111,16 @@ impl Generated {
                 .sum()
         };
         Self {
-            states: Arc::clone(&self.states),
+            checkpoints: Arc::clone(&self.checkpoints),
             loads: loads.to_vec(),
-            starts: self.states.iter().map(arrivals_before).collect(),
+            block_starts: self.checkpoints.iter().map(arrivals_before).collect(),
             cache: Mutex::default(),
         }
     }
 
-    /// How many there are.
+    /// The number of arrivals of the selected loads.
     pub fn count(&self) -> u64 {
-        self.starts.last().copied().unwrap_or(0).into()
+        self.block_starts.last().copied().unwrap_or(0).into()
     }
 
     /// The arrival with this index among the selected loads. Its block is generated again unless it is cached.
@@ -136,9 +138,9 @@ impl Generated {
             return Some(*arrival);
         }
 
-        let block_index = self.starts.partition_point(|start| *start <= index) - 1;
-        let start = self.starts[block_index];
-        let block = self.states[block_index].clone().take(REQUESTS_PER_BLOCK);
+        let block_index = self.block_starts.partition_point(|start| *start <= index) - 1;
+        let start = self.block_starts[block_index];
+        let block = self.checkpoints[block_index].clone().take(REQUESTS_PER_BLOCK);
         let block: Vec<Arrival> = block
             .filter(|arrival| self.loads.contains(&arrival.load))
             .collect();
@@ -150,7 +152,7 @@ impl Generated {
 
     /// The arrivals of all loads of the plan.
     pub(super) fn all(&self) -> impl Iterator<Item = Arrival> {
-        self.states.first().cloned().into_iter().flatten()
+        self.checkpoints.first().cloned().into_iter().flatten()
     }
 }
 
@@ -180,7 +182,7 @@ mod tests {
                 Stream::new(experiment.seed, &own.name, "arrivals"),
             );
             sorted.extend((0..).zip(times).map(|(ordinal, due)| Arrival {
-                n: 0,
+                next_number: 0,
                 load,
                 ordinal,
                 due,
