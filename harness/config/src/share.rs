@@ -3,21 +3,21 @@
 //!
 //! Requests are numbered by due time, so all agents have the same load at every moment.
 
-/// One of `of` interleaved parts of the request numbers. Part 1 of 3 has the numbers 1, 4, 7 and so on.
+/// One of `parts` interleaved parts of the request numbers. Part 1 of 3 has the numbers 1, 4, 7 and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     index: u32,
-    of: u32,
+    parts: u32,
 }
 
 impl Share {
     /// Everything.
-    pub const ALL: Self = Self { index: 0, of: 1 };
+    pub const ALL: Self = Self { index: 0, parts: 1 };
 
-    /// Part `index` (from 0) of `of`; none if there is no such part.
-    pub const fn new(index: u32, of: u32) -> Option<Self> {
-        if index < of {
-            Some(Self { index, of })
+    /// Part `index` (from 0) of `parts`; none if there is no such part.
+    pub const fn new(index: u32, parts: u32) -> Option<Self> {
+        if index < parts {
+            Some(Self { index, parts })
         } else {
             None
         }
@@ -29,27 +29,31 @@ impl Share {
     }
 
     /// How many parts there are, at least 1.
+    #[deprecated = "parts"]
     pub const fn of(self) -> u32 {
-        self.of
+        self.parts
     }
 
     /// How many of the numbers below `total` are in this part.
     #[inline]
     pub const fn len(self, total: u64) -> u64 {
-        total.saturating_sub(self.index as u64).div_ceil(self.of as u64)
+        total
+            .saturating_sub(self.index as u64)
+            .div_ceil(self.parts as u64)
     }
 
     /// The request number at `position` (from 0) within this part.
     #[inline]
     pub const fn nth(self, position: u64) -> u64 {
         position
-            .saturating_mul(self.of as u64)
+            .saturating_mul(self.parts as u64)
             .saturating_add(self.index as u64)
     }
 
-    /// The index of the part that has request `n`, if there are `of` parts (at least 1).
-    pub const fn holder(n: u64, of: u32) -> u32 {
-        (n % of as u64) as u32
+    /// The index of the part that has request `n`, if there are `parts` parts (at least 1).
+    #[deprecated = "part_of_request"]
+    pub const fn holder(n: u64, parts: u32) -> u32 {
+        (n % parts as u64) as u32
     }
 }
 

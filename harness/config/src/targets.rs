@@ -214,12 +214,12 @@ impl TargetKind {
         self.features.contains(&feature)
     }
 
-    /// The keys that choose one of the kinds for which `is_meant` holds, as a message lists them.
-    pub fn keys_where(is_meant: impl Fn(&Self) -> bool) -> String {
+    /// The keys that choose one of the kinds for which `predicate` holds, as a message lists them.
+    pub fn keys_where(predicate: impl Fn(&Self) -> bool) -> String {
         quoted(
             Self::ALL
                 .iter()
-                .filter(|kind| is_meant(kind))
+                .filter(|kind| predicate(kind))
                 .map(|kind| kind.key),
             " or ",
         )

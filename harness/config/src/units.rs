@@ -16,18 +16,19 @@ pub fn rate(text: &str) -> Option<Rate> {
         "h" => 3_600,
         _ => return None,
     };
+    // A rate is kept in millionths per second: number * 1,000,000 / period.
     Some(Rate::from_micro(number.times(1_000_000, period_seconds)))
 }
 
 /// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
 pub(crate) fn format_seconds(seconds: f64) -> String {
-    let size = seconds.abs();
-    let (value, unit) = match size {
-        _ if size == 0.0 => (0.0, "s"),
-        _ if size < 1e-6 => (seconds * 1e9, "ns"),
-        _ if size < 1e-3 => (seconds * 1e6, "us"),
-        _ if size < 1.0 => (seconds * 1e3, "ms"),
-        _ if size < 120.0 => (seconds, "s"),
+    let magnitude = seconds.abs();
+    let (value, unit) = match magnitude {
+        _ if magnitude == 0.0 => (0.0, "s"),
+        _ if magnitude < 1e-6 => (seconds * 1e9, "ns"),
+        _ if magnitude < 1e-3 => (seconds * 1e6, "us"),
+        _ if magnitude < 1.0 => (seconds * 1e3, "ms"),
+        _ if magnitude < 120.0 => (seconds, "s"),
         _ => (seconds / 60.0, "min"),
     };
     format!("{} {unit}", format_number(value))
@@ -60,12 +61,12 @@ pub(crate) fn format_percent(value: f64) -> String {
 
 /// Formats integers exactly, and other numbers to about three significant digits.
 pub(crate) fn format_number(value: f64) -> String {
-    let size = value.abs();
-    let digits = match size {
+    let magnitude = value.abs();
+    let digits = match magnitude {
         _ if value.fract() == 0.0 => 0,
-        _ if size >= 100.0 => 0,
-        _ if size >= 10.0 => 1,
-        _ if size >= 1.0 => 2,
+        _ if magnitude >= 100.0 => 0,
+        _ if magnitude >= 10.0 => 1,
+        _ if magnitude >= 1.0 => 2,
         _ => 4,
     };
     let text = format!("{value:.digits$}");

@@ -29,6 +29,7 @@ pub(crate) struct Places {
     pub(crate) faults: Vec<Reader>,
     pub(crate) expectations: Vec<Place>,
     pub(crate) expectation_tables: Vec<Reader>,
+    /// The place of a comparison's `fail_if`.
     pub(crate) gates: Place,
 }
 
@@ -87,16 +88,16 @@ fn check_bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
         let Pattern::Burst { at, length, .. } = load.pattern else {
             continue;
         };
-        let [begin, phase] = [at, measure].map(format_duration);
+        let [at_text, measure_text] = [at, measure].map(format_duration);
         let remaining = exact_seconds(measure.saturating_sub(at));
         if at >= measure {
-            let message = format!("the burst begins {begin} into a measure phase of {phase}");
+            let message = format!("the burst begins {at_text} into a measure phase of {measure_text}");
             table
                 .invalid("at", "F0604", message, diagnostics)
                 .label("never happens")
                 .help("`at` counts from the start of the measure phase");
         } else if at.saturating_add(length) > measure {
-            let message = format!("the burst ends after the measure phase of {phase}");
+            let message = format!("the burst ends after the measure phase of {measure_text}");
             table
                 .invalid("for", "F0604", message, diagnostics)
                 .label("cut off")
@@ -149,7 +150,7 @@ fn check_request_limit(experiment: &Experiment, places: &Places, diagnostics: &m
             .iter()
             .zip(&places.loads)
             .max_by_key(|(load, _)| requests_of(&load.pattern));
-        let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
+        let place = largest.map_or_else(Place::top, |(_, table)| table.place_of("name"));
         diagnostics
             .at(&place, "F0605", format!("a trial would have {total} requests"))
             .label("most of them come from this load")
@@ -195,6 +196,7 @@ fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut 
         .map(|(index, load)| {
             let phases = experiment.phases;
             let arrivals = match &load.pattern {
+                // Stages begin with the warm-up, so it cannot be left out of their schedule.
                 stages @ Pattern::Stages { .. } => stages.expected_requests(phases.warmup, phases.measure),
                 other => other.expected_requests(Duration::ZERO, phases.measure),
             };

@@ -74,8 +74,8 @@ const FUNCTIONS: &[Word] = &[
 pub fn vocabulary(format: &Format) -> Vec<Meaning> {
     let mut all: Vec<Meaning> = Vec::new();
     for meaning in all_meanings(format) {
-        let known = |other: &Meaning| other.topic == meaning.topic && other.name == meaning.name;
-        if !all.iter().any(known) {
+        let is_duplicate = |other: &Meaning| other.topic == meaning.topic && other.name == meaning.name;
+        if !all.iter().any(is_duplicate) {
             all.push(meaning);
         }
     }
@@ -88,20 +88,21 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     let is_percentile = name
         .strip_prefix('p')
         .is_some_and(|share| share.parse::<f64>().is_ok());
-    // All percentiles share the first entry, `p99`.
-    let name = if is_percentile { FUNCTIONS[0].0 } else { name };
+    // All percentiles share one entry.
+    let name = if is_percentile { "p99" } else { name };
     // A value such as `fixed-3` is listed as `fixed-N`.
     let numbered = name
         .rsplit_once('-')
         .filter(|(_, number)| number.parse::<u32>().is_ok());
     let numbered = numbered.map(|(stem, _)| format!("{stem}-N"));
+    // A table may occur under several paths, of which `vocabulary` keeps only the first.
     let all = if name.contains('.') {
         all_meanings(format)
     } else {
         vocabulary(format)
     };
     let metrics = format.metrics();
-    let other = other_names(&metrics).filter(|(other, _)| *other == name);
+    let non_metrics = other_names(&metrics).filter(|(other, _)| *other == name);
     all.into_iter()
         .filter(|meaning| {
             // A key may be asked for with its table in front.
@@ -115,7 +116,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
             spellings.any(|spelling| spelling.eq_ignore_ascii_case(unqualified_name))
                 || numbered.as_deref() == Some(meaning.name)
         })
-        .chain(other.map(|word| Meaning::of("Not a metric", "", word)))
+        .chain(non_metrics.map(|word| Meaning::of("Not a metric", "", word)))
         .collect()
 }
 
@@ -153,8 +154,8 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
     collect_meanings(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
     // The most frequently used topics come first, the rest in the order of the file.
     values.sort_by_key(|value| {
-        let known = topics.iter().position(|(place, _)| *place == value.place);
-        known.unwrap_or(topics.len())
+        let rank = topics.iter().position(|(place, _)| *place == value.place);
+        rank.unwrap_or(topics.len())
     });
     let metrics = format
         .metrics()
@@ -167,7 +168,7 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
             .collect()
     };
     let metrics: Vec<Word> = metrics.collect();
-    let rest = [
+    let expectation_terms = [
         meanings_of("Metrics", "expect.that", &metrics),
         meanings_of("Functions of metrics", "expect.that", FUNCTIONS),
         meanings_of("Parts of a trial", "expect.when", TRIAL_PARTS),
@@ -177,7 +178,7 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
     codes.sort_unstable();
     values
         .into_iter()
-        .chain(rest.into_iter().flatten())
+        .chain(expectation_terms.into_iter().flatten())
         .chain(keys)
         .chain(meanings_of("Error codes", "", &codes))
         .collect()
@@ -188,14 +189,14 @@ fn collect_meanings(
     section: &Section,
     path: &str,
     format: &Format,
-    topics: &[Word],
+    topics: &[(&str, &str)],
     values: &mut Vec<Meaning>,
     keys: &mut Vec<Meaning>,
 ) {
     let section_keys = section.all_keys(&format.additions);
     for key in &section_keys {
         let place = format!("{path}{}", key.name);
-        let topic = topics.iter().find(|(known, _)| *known == place);
+        let topic = topics.iter().find(|(topic_place, _)| *topic_place == place);
         let topic = topic.map_or_else(
             || format!("Values of `{place}`"),
             |(_, topic)| (*topic).to_owned(),

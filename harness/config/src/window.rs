@@ -34,7 +34,8 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
         start: plan.measure_start(),
         end: plan.measure_end(),
     };
-    let named = |name: &Option<String>| {
+    // Without a name, all faults are selected.
+    let faults_named = |name: &Option<String>| {
         let name = name.clone();
         plan.faults
             .iter()
@@ -48,25 +49,32 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
             end: plan.end(),
         }],
         When::Before => {
-            let first = plan
+            let first_fault_start = plan
                 .faults
                 .iter()
                 .map(|fault| fault.start)
                 .min()
                 .unwrap_or(measure.end);
             // If the measure phase opens with a fault, the warm-up serves as the time before it.
-            let start = if first > measure.start { measure.start } else { 0 };
-            vec![Window { start, end: first }]
+            let start = if first_fault_start > measure.start {
+                measure.start
+            } else {
+                0
+            };
+            vec![Window {
+                start,
+                end: first_fault_start,
+            }]
         }
-        When::During(name) => named(name)
+        When::During(name) => faults_named(name)
             .map(|fault| Window {
                 start: fault.start,
                 end: fault.end,
             })
             .collect(),
-        When::After(name) => named(name)
+        When::After(name) => faults_named(name)
             .map(|fault| {
-                let next = plan
+                let next_fault_start = plan
                     .faults
                     .iter()
                     .map(|other| other.start)
@@ -74,7 +82,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
                     .min();
                 Window {
                     start: fault.end,
-                    end: next.unwrap_or(measure.end),
+                    end: next_fault_start.unwrap_or(measure.end),
                 }
             })
             .collect(),
@@ -86,7 +94,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
     merge(&windows)
 }
 
-/// `measure` without the time of any fault.
+/// `measure` without the time of any fault. Some of the windows may be empty.
 fn fault_free_windows(plan: &Plan, measure: Window) -> Vec<Window> {
     let mut free = vec![measure];
     for fault in &plan.faults {
@@ -108,6 +116,7 @@ fn fault_free_windows(plan: &Plan, measure: Window) -> Vec<Window> {
     free
 }
 
+/// Joins windows that overlap or touch.
 fn merge(sorted: &[Window]) -> Vec<Window> {
     let mut merged: Vec<Window> = Vec::with_capacity(sorted.len());
     for window in sorted {

@@ -17,10 +17,11 @@ pub struct Call {
     pub operands: [u64; 2],
     /// The steps of a transaction.
     pub steps: Vec<Self>,
-    /// What an earlier response of its iteration gave.
+    /// The value for `{{ captured }}`, from an earlier response of its iteration.
     pub captured: String,
     /// When the operation began, in nanoseconds since the trial's start, if an earlier request began it, as a lock's
     /// `prepare` does.
+    #[deprecated = "began_at"]
     pub since: Option<u64>,
     /// How often the service has refused it.
     pub(crate) refusals: u32,
@@ -46,6 +47,7 @@ impl Call {
     }
 
     /// The next operation on the same key and value, with what has been captured so far.
+    #[deprecated = "followed_by"]
     pub(crate) fn then(&self, function: &'static Function, reply: Option<&Reply>) -> Self {
         let captured = reply
             .and_then(|reply| reply.captured.as_ref())
@@ -69,12 +71,13 @@ impl Call {
     }
 
     /// The value that the call writes, or null if its function does not require one.
+    #[deprecated = "written_value"]
     pub(crate) fn written(&self) -> Value {
-        self.function
-            .variables
-            .contains(&"value")
-            .then_some(self.value)
-            .into()
+        if self.function.variables.contains(&"value") {
+            self.value.into()
+        } else {
+            Value::Null
+        }
     }
 
     /// The steps as Jepsen invokes them: `[["append", key, 1], ["r", key, null]]`.
@@ -129,6 +132,7 @@ impl Reply {
             _ if self.reads.is_empty() => return None,
             Returns::List => json!(self.elements()),
             Returns::Steps => {
+                // Each read `["r", key, null]` gets the list that it returned in place of the null.
                 let mut steps = call.micro_ops(Value::from);
                 let reads = steps.as_array_mut()?.iter_mut().filter(|step| step[0] == "r");
                 for (step, list) in reads.zip(&self.reads) {
@@ -144,7 +148,7 @@ impl Reply {
 /// How the request of a [`Call`] ended.
 #[derive(Debug)]
 pub struct Ended {
-    /// None if it failed, or its outcome is unknown.
+    /// What the response shows. None if the request failed, or its outcome is unknown.
     pub reply: Option<Reply>,
     /// It certainly had no effect.
     pub has_failed: bool,

@@ -20,8 +20,10 @@ pub struct Exposure {
     /// The advice to the user if `retained` is empty.
     pub remedy: &'static str,
     /// What reports call the intervals that span a fault. `FAULT` is a placeholder for the fault.
+    #[deprecated = "across_fault_name"]
     pub across: &'static str,
     /// The advice to the user if no interval spans a fault.
+    #[deprecated = "across_fault_remedy"]
     pub across_remedy: &'static str,
     /// What else has to occur.
     pub situations: Vec<Situation>,
@@ -54,7 +56,9 @@ impl Exposure {
 
     /// The exposure of a model in which the last read of a key reflects all writes to it, such as a set.
     pub(crate) fn of_accumulation(name: &'static str, history: &History, read_your_writes: bool) -> Self {
-        let (mut exposure, mut early_reads) = (Self::new(name), 0);
+        let mut exposure = Self::new(name);
+        // Reads that follow an acknowledged write while the load still runs.
+        let mut early_reads = 0;
         for ops in history.successes_by_key() {
             let (writes, reads): (Vec<&Operation>, Vec<_>) = ops.into_iter().partition(|op| op.is_write());
             if let Some(last) = reads.last() {
@@ -119,12 +123,11 @@ pub(crate) fn races(history: &History, conflicts: impl Fn(&Operation, &Operation
         let ops = indices.into_iter().map(|index| &history.operations[index]);
         let mut ops: Vec<_> = ops.filter(|op| op.outcome != Outcome::Unknown).collect();
         ops.sort_by_key(|op| op.start);
-        for (at, op) in ops.iter().enumerate() {
-            let mut earlier = ops[..at].iter().rev().take(MAX_LOOKBACK);
-            count +=
-                u64::from(earlier.any(|other| {
-                    op.start <= other.end && (op.is_ok() || other.is_ok()) && conflicts(other, op)
-                }));
+        for (position, op) in ops.iter().enumerate() {
+            let mut earlier = ops[..position].iter().rev().take(MAX_LOOKBACK);
+            let is_race = earlier
+                .any(|other| op.start <= other.end && (op.is_ok() || other.is_ok()) && conflicts(other, op));
+            count += u64::from(is_race);
         }
     }
     count

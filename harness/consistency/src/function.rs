@@ -24,11 +24,12 @@ pub enum Returns {
 pub struct Function {
     /// Its key in `[[load]]`.
     pub name: &'static str,
-    /// The help of that key. Of the models that share a key, the first gives it.
+    /// The help of that key. If several models share the key, the help of the first is shown.
     pub help: &'static str,
     /// The placeholders that its request may have. One that ends in `?` is optional.
     pub variables: &'static [&'static str],
     /// Which of `value`, `applied` and `capture` its table may have.
+    #[deprecated = "result_keys"]
     pub results: &'static [&'static str],
     /// See [`Returns`].
     pub returns: Returns,
@@ -68,7 +69,7 @@ impl Function {
         }
     }
 
-    /// Accompanies another operation, and is no part of the history.
+    /// An operation that only supports another one, and is not part of the history.
     pub(crate) const fn auxiliary(name: &'static str, help: &'static str) -> Self {
         Self {
             variables: &["key?", "value?"],

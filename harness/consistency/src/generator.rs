@@ -38,7 +38,7 @@ pub trait Generator: std::fmt::Debug + Send {
     /// A user's pause is over: it sends `call`, or its iteration has ended.
     fn resume(&mut self, _at: Moment<'_>, _call: Option<&Call>) {}
 
-    /// A pausing user whose next operation has become due at another time, and that time.
+    /// Moves the end of a pause, if needed. Returns the user, and the new time of its next operation.
     fn reschedule(&mut self, _at: Moment<'_>) -> Option<(u32, u64)> {
         None
     }
@@ -46,7 +46,7 @@ pub trait Generator: std::fmt::Debug + Send {
     /// A read of each key that has been in use.
     fn final_reads(&self) -> Vec<Call>;
 
-    /// How much `reply` lacks of what `key` has to hold in the end, such as a number of elements. The key is read
+    /// How much of the expected content of `key` is missing from `reply`, such as a number of elements. The key is read
     /// again while this number shrinks.
     fn missing(&self, _key: u32, _reply: &Reply) -> usize {
         0
@@ -75,6 +75,7 @@ pub struct Workload {
     /// After how many acknowledged writes a key that grows is replaced.
     pub writes_per_key: u32,
     /// How many different values are written; none if they are unique.
+    #[deprecated = "distinct_values"]
     pub values: Option<u32>,
     /// How long a lock is held, in nanoseconds.
     pub hold: u64,
@@ -83,6 +84,7 @@ pub struct Workload {
     /// Whether its clients are spread over several nodes.
     pub is_spread: bool,
     /// Whether it is the only load.
+    #[deprecated = "is_only_load"]
     pub is_alone: bool,
     /// Whether the service starts without data.
     pub starts_empty: bool,
@@ -127,7 +129,8 @@ impl Workload {
     /// load has one key, is the only load, and the key is `known_empty`.
     pub(crate) fn is_keyed(&self, function: &Function, known_empty: bool) -> Result<bool, Refusal> {
         let is_keyed = self.get(function).is_none_or(|operation| operation.has_key);
-        if is_keyed || (self.keys == 1 && self.is_alone && known_empty) {
+        let allows_fixed_name = self.keys == 1 && self.is_alone && known_empty;
+        if is_keyed || allows_fixed_name {
             return Ok(is_keyed);
         }
         Err(Refusal {

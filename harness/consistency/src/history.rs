@@ -225,7 +225,7 @@ pub struct History {
     pub(crate) symbols: Symbols,
     /// What each key holds at first.
     pub(crate) initial: Symbol,
-    /// See [`History::declare`].
+    /// How the keys start, if the experiment chose them. See [`History::declare`].
     pub(crate) declared: Option<InitialState>,
 }
 
@@ -264,24 +264,26 @@ impl History {
         }
     }
 
-    /// Clears `is_final` on all operations but the last successful read of each key. `marked` has the sorted indices
+    /// Clears `is_final` on all operations but the last successful read of each key. `explicit` has the sorted indices
     /// of the operations whose flag the file states, which are left alone.
-    pub(crate) fn keep_last_final(&mut self, marked: &[usize]) {
+    pub(crate) fn keep_last_final(&mut self, explicit: &[usize]) {
         for indices in self.by_key() {
             let ops = &mut self.operations;
-            let is_read = |at: &usize| ops[*at].is_ok() && ops[*at].function() == "read";
-            let last = indices
+            let is_read = |index: &usize| ops[*index].is_ok() && ops[*index].function() == "read";
+            let last_read = indices
                 .iter()
                 .copied()
                 .filter(is_read)
-                .max_by_key(|at| ops[*at].start);
-            for at in indices {
-                ops[at].is_final &= Some(at) == last || marked.binary_search(&at).is_ok();
+                .max_by_key(|index| ops[*index].start);
+            for index in indices {
+                if Some(index) != last_read && explicit.binary_search(&index).is_err() {
+                    ops[index].is_final = false;
+                }
             }
         }
     }
 
-    /// Notes that the experiment chose the keys and values, not Tally. So values are only meant to be unique, and keys start as
+    /// Notes that the experiment chose the keys and values, not Tally. Values may then repeat, and keys start as
     /// `initial` says.
     pub const fn declare(&mut self, initial: InitialState) {
         self.declared = Some(initial);
@@ -310,6 +312,7 @@ impl History {
                 entry.end
             },
             outcome: match entry.outcome {
+                // Only a declined compare-and-set says something about the value. Others keep just `is_declined`.
                 Outcome::Mismatch if !matches!(action, Action::Cas(..)) => Outcome::Fail,
                 outcome => outcome,
             },
@@ -333,11 +336,14 @@ impl History {
 
     /// The indices of each key's operations, in the order in which the keys appear.
     pub fn by_key(&self) -> Vec<Vec<usize>> {
-        let (mut groups, mut places) = (Vec::<Vec<usize>>::new(), FxHashMap::default());
+        let mut groups: Vec<Vec<usize>> = Vec::new();
+        let mut group_of_key = FxHashMap::default();
         for (index, op) in self.operations.iter().enumerate() {
-            let place = *places.entry(op.key).or_insert(groups.len());
-            groups.resize_with(groups.len().max(place + 1), Vec::new);
-            groups[place].push(index);
+            let group = *group_of_key.entry(op.key).or_insert(groups.len());
+            if group == groups.len() {
+                groups.push(Vec::new());
+            }
+            groups[group].push(index);
         }
         groups
     }
@@ -361,7 +367,8 @@ impl History {
 
     /// An operation with its arguments and result: `cas 3 to 4 (mismatch)`. The steps of a transaction are separated by `; `.
     pub fn describe(&self, op: &Operation) -> String {
-        let (function, show) = (op.function(), |symbol: &Symbol| self.symbols.show(*symbol));
+        let function = op.function();
+        let show = |symbol: &Symbol| self.symbols.show(*symbol);
         let step = |step: &MicroOp| match step {
             MicroOp::Append(key, value) => format!("append {} to key {}", show(value), show(key)),
             MicroOp::Read(key, list) if op.is_ok() => {
@@ -395,6 +402,8 @@ impl History {
     }
 
     /// Explains why `reader` cannot have returned `value`, given one of the operations that write it, if there is any.
+    /// Returns the sentence, and the indices of the operations that it names.
+    #[deprecated = "explain_unexpected_value"]
     pub(crate) fn unexpected(
         &self,
         reader: usize,
@@ -431,6 +440,7 @@ pub(crate) fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>
     }
 }
 
+/// Decodes an integer, which may be written as a string.
 pub(crate) fn integer(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }

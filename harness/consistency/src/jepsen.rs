@@ -92,7 +92,9 @@ fn is_read(event: &Event) -> bool {
 
 /// An operation that has not completed.
 struct Invocation {
+    /// Its time in an export of Tally, and otherwise the same as `position`.
     start: i64,
+    /// The number of its event in the file, from 0.
     position: i64,
     event: Event,
     /// A read that was invoked with `nil` among pairs. As in `jepsen.independent`, it belongs to the key of its completion.
@@ -101,17 +103,20 @@ struct Invocation {
 
 struct Reader<'a> {
     conventions: &'a Conventions,
+    /// Whether values are read as `[key value]` pairs.
     has_pairs: bool,
     imported: Imported,
     /// The operation that each process has invoked and not yet completed.
     open: BTreeMap<u64, Invocation>,
+    /// How many events have been read.
     position: i64,
     /// The indices of the operations that have an explicit `final?`.
-    marked: Vec<usize>,
+    with_explicit_final: Vec<usize>,
 }
 
 impl<'a> Reader<'a> {
-    /// The outer error is one of syntax, which does not depend on `has_pairs`.
+    /// The outer error is a syntax error, which is final. The inner error says that an event does not fit, so the
+    /// caller may try again with the opposite `has_pairs`.
     fn read(
         text: &str,
         model: AnyModel,
@@ -132,7 +137,7 @@ impl<'a> Reader<'a> {
             imported,
             open: BTreeMap::new(),
             position: 0,
-            marked: Vec::new(),
+            with_explicit_final: Vec::new(),
         };
         for event in Events::new(text) {
             let event = event?;
@@ -158,10 +163,12 @@ impl<'a> Reader<'a> {
                 "the file has no operations of clients".to_owned(),
             ));
         }
-        if times.len() as i64 != self.position || !times.is_sorted() || times.first() == times.last() {
+        let all_have_times = times.len() as i64 == self.position;
+        let times_advance = times.is_sorted() && times.first() != times.last();
+        if !all_have_times || !times_advance {
             times.clear();
         }
-        history.keep_last_final(&self.marked);
+        history.keep_last_final(&self.with_explicit_final);
         history.sort();
         Ok(self.imported)
     }
@@ -194,7 +201,7 @@ impl<'a> Reader<'a> {
         };
 
         let lacks_key = self.split_key_and_value(&mut event)?;
-        let is_empty = event.function == "dequeue" && event.error.as_deref() == Some("empty");
+        let found_queue_empty = event.function == "dequeue" && event.error.as_deref() == Some("empty");
         let is_mismatch =
             self.conventions.failed_cas_is_mismatch || event.error.as_deref() == Some("mismatch");
         let outcome = match event.kind {
@@ -213,7 +220,8 @@ impl<'a> Reader<'a> {
                 return Ok(());
             }
             Type::Ok => Outcome::Ok,
-            Type::Fail if is_empty => {
+            // Jepsen records a dequeue from an empty queue as a failure. Here it is a successful read of nothing.
+            Type::Fail if found_queue_empty => {
                 event.value = Value::Null;
                 Outcome::Ok
             }
@@ -246,6 +254,7 @@ impl<'a> Reader<'a> {
             }
             return Ok(false);
         }
+        // The values of these completions are never used, so they may have any form.
         if matches!(event.kind, Type::Fail | Type::Info) {
             return Ok(false);
         }
@@ -267,11 +276,12 @@ impl<'a> Reader<'a> {
         if invocation.lacks_key {
             return Ok(());
         }
-        let (Imported { history, origin, .. }, event) = (&mut self.imported, invocation.event);
+        let Imported { history, origin, .. } = &mut self.imported;
+        let event = invocation.event;
         let is_uninformative = self.conventions.nil_is_unknown && event.value.is_null() && is_read(&event);
         let may_be_final = history.model.kind().is_last_read_final;
         if event.is_final.is_some() {
-            self.marked.push(history.operations.len());
+            self.with_explicit_final.push(history.operations.len());
         }
         history.push(&Entry {
             id: event.index.unwrap_or(invocation.position as u64),
@@ -282,6 +292,7 @@ impl<'a> Reader<'a> {
             function: &event.function,
             key: event.key,
             value: event.value,
+            // Tally's exports mark their final reads. In other files, `keep_last_final` picks them later.
             is_final: event.is_final.unwrap_or(may_be_final && origin.is_none()),
         })
     }
@@ -292,12 +303,14 @@ impl Invocation {
     /// them.
     fn complete(&mut self, completion: Event, model: AnyModel) -> Result<(), String> {
         // If the supposed key is a list, the value is more likely a set of two elements than a `[key value]` pair.
-        if std::mem::take(&mut self.lacks_key) && (completion.key.is_null() || completion.key.is_array()) {
+        if self.lacks_key && (completion.key.is_null() || completion.key.is_array()) {
             return Err(NO_PAIR.to_owned());
         }
+        self.lacks_key = false;
         let event = &mut self.event;
         let has_result = match model.kind().function(&event.function) {
             Some(function) => function.returns != Returns::Nothing,
+            // Files may use names that the model does not declare, such as `get`. Of those, these two are writes.
             None => !matches!(event.function.as_str(), "put" | "append"),
         };
         if has_result || event.value.is_null() {

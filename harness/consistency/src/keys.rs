@@ -14,7 +14,7 @@ const MAX_TRIES: u8 = 8;
 /// How many of the most recently written keys are remembered.
 const MAX_RECENT_KEYS: usize = 8;
 
-/// An operation that has to be applied once, or to be declined if the flag is false.
+/// An operation, and the outcome that it must have once: applied (true) or declined (false).
 pub(crate) type Goal = (&'static Function, bool);
 
 #[derive(Debug)]
@@ -32,18 +32,20 @@ pub(crate) struct Keys<S> {
     /// The keys in use.
     pub(crate) active: Vec<u32>,
     /// The keys in use that were written last and hold something, the latest first.
+    #[deprecated = "recently_written"]
     pub(crate) written: VecDeque<u32>,
     /// The write that the opening begins with.
-    first: Goal,
+    first_write: Goal,
     /// The goals of the opening that are still open, each with the tries that it has left.
     goals: Vec<(Goal, u8)>,
+    /// The value of the latest write. Counting it up keeps values unique.
     last_value: u64,
 }
 
 impl<S: Default> Keys<S> {
     /// The opening is `write`, and then the `goals` on a key that holds something.
     pub(crate) fn new(workload: &Workload, write: &'static Function, goals: &[Goal]) -> Self {
-        let first = (write, true);
+        let first_write = (write, true);
         Self {
             all: (0..workload.keys as usize)
                 .map(|slot| Key {
@@ -53,8 +55,8 @@ impl<S: Default> Keys<S> {
                 .collect(),
             active: (0..workload.keys).collect(),
             written: VecDeque::new(),
-            first,
-            goals: [first]
+            first_write,
+            goals: [first_write]
                 .iter()
                 .chain(goals)
                 .map(|goal| (*goal, MAX_TRIES))
@@ -85,7 +87,8 @@ impl<S: Default> Keys<S> {
 
     /// Puts a new key in the place of `key`, and returns it.
     pub(crate) fn replace(&mut self, key: u32) -> u32 {
-        let (slot, new) = (self.all[key as usize].slot.take(), self.all.len() as u32);
+        let slot = self.all[key as usize].slot.take();
+        let new = self.all.len() as u32;
         if let Some(slot) = slot {
             self.active[slot] = new;
         }
@@ -98,27 +101,34 @@ impl<S: Default> Keys<S> {
 
     /// A call with a new value, if it writes one.
     pub(crate) fn call(&mut self, function: &'static Function, key: u32) -> Call {
-        self.last_value += u64::from(function.variables.contains(&"value"));
+        if function.variables.contains(&"value") {
+            self.last_value += 1;
+        }
         Call::new(function, key, self.last_value)
     }
 
     /// The next goal of the opening that is not `postponed`, and its key.
+    #[deprecated = "try_next_goal"]
     pub(crate) fn opening(&mut self, postponed: Option<&Function>) -> Option<(Goal, u32)> {
         let written = self.written.front().copied();
         // All goals but the first write have to wait until some key holds a value.
-        let (goal, tries) = self.goals.iter_mut().find(|(goal, tries)| {
-            *tries > 0 && (*goal == self.first || written.is_some()) && Some(goal.0) != postponed
+        let (goal, tries_left) = self.goals.iter_mut().find(|(goal, tries_left)| {
+            let (function, _) = *goal;
+            let can_start = *goal == self.first_write || written.is_some();
+            *tries_left > 0 && can_start && Some(function) != postponed
         })?;
-        *tries -= 1;
+        *tries_left -= 1;
         Some((*goal, written.unwrap_or(self.active[0])))
     }
 
     /// Marks `goal` as reached, so that the opening no longer tries it.
+    #[deprecated = "mark_reached"]
     pub(crate) fn reach(&mut self, goal: Goal) {
         self.goals.retain(|(open, _)| *open != goal);
     }
 
     /// Notes that `key` holds something new.
+    #[deprecated = "note_write"]
     pub(crate) fn wrote(&mut self, key: u32) {
         if self.is_active(key) {
             self.written.retain(|other| *other != key);
@@ -128,6 +138,7 @@ impl<S: Default> Keys<S> {
     }
 
     /// One call of `function` for each key that has been in use.
+    #[deprecated = "call_per_key"]
     pub(crate) fn each(&self, function: &'static Function) -> Vec<Call> {
         (0..self.all.len() as u32)
             .map(|key| Call::new(function, key, 0))
@@ -139,7 +150,8 @@ impl<S: Default> Keys<S> {
 pub(crate) type Collections = Keys<BTreeSet<u64>>;
 
 impl Collections {
-    /// A key with fewer than `limit` elements.
+    /// Draws a key. If it already has `limit` elements, it is replaced, and the new key is returned.
+    #[deprecated = "draw_with_room"]
     pub(crate) fn draw_below(&mut self, limit: u32, draw: &mut Draw<'_>) -> u32 {
         let key = self.draw(draw);
         if self.state(key).len() >= limit as usize {

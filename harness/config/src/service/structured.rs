@@ -47,6 +47,7 @@ fn to_json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Opt
             format!("{{{}}}", members.collect::<Option<Vec<_>>>()?.join(","))
         }
         Value::Text { .. } => json_string(Template::from_value(&field.element(node), diagnostics)?.text()),
+        // Other values, such as numbers and booleans, are written without quotes.
         _ => field.element(&node.as_text()).text(diagnostics)?.to_owned(),
     })
 }
@@ -56,9 +57,11 @@ fn json_string(mut rest: &str) -> String {
     let mut out = String::from('"');
     while !rest.is_empty() {
         let (text, after) = rest.split_at(rest.find("{{").unwrap_or(rest.len()));
-        let (placeholder, after) = after.split_at(after.find("}}").map_or(after.len(), |end| end + 2));
+        let (placeholder, after) =
+            after.split_at(after.find("}}").map_or(after.len(), |end| end + "}}".len()));
         let quoted = serde_json::Value::from(text).to_string();
-        out.extend([&quoted[1..quoted.len() - 1], placeholder]);
+        let without_quotes = &quoted[1..quoted.len() - 1];
+        out.extend([without_quotes, placeholder]);
         rest = after;
     }
     out + "\""

@@ -99,7 +99,10 @@ pub(crate) fn read_target(
         diagnostics,
     );
     // A driver (the user's program for another protocol) that is itself the service gets its port from the environment.
-    if let (Some(_), Some(program), Ok(port)) = (driver, programs.last_mut(), Template::parse("{{ port }}")) {
+    if driver.is_some()
+        && let Some(program) = programs.last_mut()
+        && let Ok(port) = Template::parse("{{ port }}")
+    {
         program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
     }
 
@@ -115,9 +118,9 @@ pub(crate) fn read_target(
         let help = "add `url = \"http://127.0.0.1:8080\"`, or a `[[program]]` that starts it";
         target.lacks("[target] does not say where the service is", help, diagnostics);
     }
-    check_identity(target, diagnostics);
+    check_client_certificate(target, diagnostics);
 
-    let is_grpc = is_grpc(file, target, diagnostics);
+    let is_grpc = detect_grpc(file, target, diagnostics);
     let default_timeout = default_ready_timeout(target, !programs.is_empty());
     let urls = keys.url.as_ref().map_or(&[][..], |urls| &urls.0);
     if urls.len() > 1 {
@@ -131,6 +134,7 @@ pub(crate) fn read_target(
         workload,
         managed,
         programs,
+        // Only with `pods` does a workload have nodes for a topology to describe.
         topology: if target.has("workload") && !target.has("pods") {
             Topology::default()
         } else {
@@ -165,7 +169,7 @@ pub(crate) fn read_target(
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
 
-    service.url_path = written_path(target);
+    service.url_path = path_with_placeholders(target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
     if service.has_containers() && service.running.is_empty() {
@@ -182,7 +186,7 @@ pub(crate) fn read_target(
 }
 
 /// Reports a client certificate without its key, or the reverse.
-fn check_identity(target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) {
+fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) {
     let keys = &target.keys;
     if keys.cert.is_some() != keys.key.is_some() {
         let (given, missing) = if keys.key.is_some() {
@@ -201,13 +205,15 @@ fn check_identity(target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) {
     }
 }
 
-/// See [`Service::url_path`].
-fn written_path(target: &Reader) -> Option<String> {
+/// The path of an HTTP `url` as written, if it has placeholders. See [`Service::url_path`].
+fn path_with_placeholders(target: &Reader) -> Option<String> {
     let written = super::database_url::first_url(target.node("url")?).text()?;
     let (_, path) = written.rsplit("://").next()?.split_once('/')?;
-    (target.scheme.is_none() && path.contains("{{")).then(|| path.to_owned())
+    let is_http = target.scheme.is_none();
+    (is_http && path.contains("{{")).then(|| path.to_owned())
 }
 
+/// Reads `error`, the condition under which a response with a successful status counts as an error.
 fn read_error(target: &Table<TargetKeys>, is_grpc: bool, diagnostics: &mut Diagnostics) -> Option<Check> {
     let (text, node) = target.keys.error.as_ref()?;
     let check = super::variables::condition(text, node, target, is_grpc, diagnostics)?;
@@ -243,7 +249,7 @@ fn default_ready_timeout(target: &Reader, has_programs: bool) -> Duration {
 }
 
 /// Whether the file makes gRPC calls. Reports HTTP requests mixed with them, and keys of the other protocol.
-fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) -> bool {
+fn detect_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) -> bool {
     let loads = file.node("load").map_or(&[][..], Node::elements);
     let is_targets_file = |node: &Node| {
         loads
@@ -251,10 +257,11 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
             .filter_map(|load| load.get("targets"))
             .any(|targets| std::ptr::eq(targets, node))
     };
-    let is_call = |node: &&Node| {
-        file.scheme.is_none() && !is_targets_file(node) && node.text().is_some_and(Request::names_call)
-    };
-    let (calls, http_requests): (Vec<&Node>, Vec<&Node>) = request_nodes(file).into_iter().partition(is_call);
+    let is_over_http = file.scheme.is_none();
+    let is_grpc_call =
+        |node: &&Node| is_over_http && !is_targets_file(node) && node.text().is_some_and(Request::names_call);
+    let (calls, http_requests): (Vec<&Node>, Vec<&Node>) =
+        request_nodes(file).into_iter().partition(is_grpc_call);
     if calls.is_empty() {
         let help = "no request is a gRPC call: write `request = \"GRPC shop.Orders/Create\"`, or remove it";
         target.refuse(&["proto", "import_paths"], help, diagnostics);
@@ -305,10 +312,16 @@ fn request_nodes(file: &Reader) -> Vec<&Node> {
                         .chain(entries_named("targets"))
                         .map(|entry| &entry.node),
                 );
-                let lists = [
+                let keys_with_steps = [
                     "requests", "steps", "one_of", "else", "login", "setup", "teardown",
                 ];
-                pending.extend(lists.into_iter().flat_map(entries_named).map(|entry| &entry.node));
+                pending.extend(
+                    keys_with_steps
+                        .into_iter()
+                        .flat_map(entries_named)
+                        .map(|entry| &entry.node),
+                );
+                // A model's operation, such as `read`, is either a request or a table that contains one.
                 for operation in FunctionKeys::SECTION
                     .keys
                     .iter()

@@ -8,6 +8,9 @@ use super::database_url::{DatabaseUrl, expand};
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue};
 
+/// Stands for the default port of a scheme that has none, so that its URLs must name a port.
+const NO_DEFAULT_PORT: u16 = 0;
+
 /// Scheme, host, port and path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -27,13 +30,15 @@ pub struct Url {
 impl Url {
     /// `host:port`, as in the `Host` header: without the port that the scheme has anyway.
     pub fn authority(&self) -> String {
-        let host = if self.host.contains(':') {
+        let is_ipv6 = self.host.contains(':');
+        let host = if is_ipv6 {
             format!("[{}]", self.host)
         } else {
             self.host.clone()
         };
         let standard_port = if self.secure { 443 } else { 80 };
-        if self.port == standard_port && self.scheme.is_none() {
+        let is_http = self.scheme.is_none();
+        if is_http && self.port == standard_port {
             host
         } else {
             format!("{host}:{}", self.port)
@@ -50,15 +55,15 @@ impl Url {
 
     /// `other_scheme` is the name and default port of a scheme that is allowed beside those of HTTP and gRPC.
     fn parse_with(text: &str, other_scheme: Option<(&str, u16)>) -> Result<Self, (String, String)> {
-        let wrong = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
+        let error = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
         let example = "write `http://127.0.0.1:8080`";
-        let whole = if text.contains("://") {
+        let with_scheme = if text.contains("://") {
             text.to_owned()
         } else {
             format!("http://{text}")
         };
-        let Ok(uri) = whole.parse::<http::Uri>() else {
-            return wrong("this is not a valid URL", example);
+        let Ok(uri) = with_scheme.parse::<http::Uri>() else {
+            return error("this is not a valid URL", example);
         };
 
         let other_scheme = other_scheme.filter(|(name, _)| uri.scheme_str() == Some(name));
@@ -67,7 +72,7 @@ impl Url {
             Some("http" | "grpc") => false,
             Some("https" | "grpcs") => true,
             _ => {
-                return wrong(
+                return error(
                     "the scheme is not supported",
                     "use http, https, grpc or grpcs; in an experiment file also redis, rediss, postgres or a `driver`",
                 );
@@ -75,10 +80,10 @@ impl Url {
         };
 
         let Some(authority) = uri.authority() else {
-            return wrong("this URL has no host", example);
+            return error("this URL has no host", example);
         };
         if authority.as_str().contains('@') {
-            return wrong(
+            return error(
                 "a URL must not contain credentials",
                 if other_scheme.is_some() {
                     "remove them; a driver can read them from its `environment`"
@@ -89,20 +94,22 @@ impl Url {
         }
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
         if host.is_empty() {
-            return wrong("this URL has no host", example);
+            return error("this URL has no host", example);
         }
 
         let default_port = other_scheme.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
+        // `port_u16` is `None` for both a missing and an invalid port. A colon tells them apart, unless it is within
+        // the brackets of an IPv6 address.
         let after_brackets = authority
             .as_str()
             .rsplit_once(']')
             .map_or(authority.as_str(), |(_, rest)| rest);
         let port = match authority.port_u16() {
-            None if default_port == 0 => {
-                return wrong("this URL has no port", "write `nats://127.0.0.1:4222`");
+            None if default_port == NO_DEFAULT_PORT => {
+                return error("this URL has no port", "write `nats://127.0.0.1:4222`");
             }
             None if !after_brackets.contains(':') => default_port,
-            None | Some(0) => return wrong("a port is from 1 to 65535", example),
+            None | Some(0) => return error("a port is from 1 to 65535", example),
             Some(port) => port,
         };
 
@@ -120,6 +127,7 @@ impl Url {
 impl FromValue for Url {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?;
+        // A database's URL may also have a login, so only its address is parsed here.
         let database_url = if field.name == "url" {
             DatabaseUrl::of(field.parent)
         } else {
@@ -162,8 +170,8 @@ impl TryFrom<String> for Url {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        // A stored URL was valid when it was written. Outside HTTP it always has a port, so it needs no default (0).
-        let other_scheme = text.split_once("://").map(|(name, _)| (name, 0));
+        // A stored URL was valid when it was written. Outside HTTP it always has a port, so it needs no default.
+        let other_scheme = text.split_once("://").map(|(name, _)| (name, NO_DEFAULT_PORT));
         Self::parse(&text)
             .or_else(|_| Self::parse_with(&text, other_scheme))
             .map_err(|(problem, _)| problem)

@@ -25,6 +25,12 @@ pub const COUNTERS: [&str; 3] = ["vu", "iteration", "vu_iteration"];
 /// The most variables of a file. Checking their uses takes quadratic time.
 pub(crate) const MAX_VARIABLES: usize = 5_000;
 
+/// The most uses of unset variables that are reported for one string.
+const MAX_REPORTS_PER_STRING: usize = 100;
+
+/// Stands in for a key that the user chose, such as the name of a header.
+const USER_KEY: &str = "";
+
 /// The variables of all loads.
 pub(crate) fn declared(file: &Reader) -> Vec<String> {
     let VariableNames {
@@ -59,6 +65,7 @@ pub(super) fn declares_id(load: &Reader) -> bool {
 
 /// The variables that count as set when `load` begins. If another load declares `id`, it is a variable throughout the
 /// file, but in this load it still has its built-in value.
+#[deprecated = "initially_set"]
 pub(super) fn built_in(load: &Reader) -> Vec<String> {
     let id = load.variables.iter().find(|name| *name == "id");
     match id {
@@ -83,26 +90,26 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
             Value::Array(items) => pending.extend(items.iter().map(|item| (key, item))),
             Value::Table(entries) => {
                 // The user chooses the keys within these tables, so they are not keys of the file format.
-                let is_data = matches!(
+                let has_user_keys = matches!(
                     key,
-                    "capture" | "set" | "each" | "metric" | "body" | "form" | "headers" | ""
+                    "capture" | "set" | "each" | "metric" | "body" | "form" | "headers" | USER_KEY
                 );
                 for entry in entries {
                     match (entry.key.as_str(), &entry.node.value) {
-                        _ if is_data => {}
+                        _ if has_user_keys => {}
                         ("capture" | "set" | "each", Value::Table(variables)) => {
                             declared.extend(variables.iter().map(|entry| entry.key.clone()));
                         }
                         ("model", _) => declared.extend(model_variables()),
                         _ => {}
                     }
-                    // The key decides how the value is read: `check` as a condition, and the empty key as the user's
-                    // data.
+                    // The key decides how the value is read. Metrics and captures have the syntax of a `check`.
                     let child_key = match key {
                         "metric" | "capture" => "check",
-                        _ if is_data => "",
+                        _ if has_user_keys => USER_KEY,
                         _ => &entry.key,
                     };
+                    // A search that begins at a load's own keys meets `set` here, and not as an entry above.
                     if key == "set" {
                         declared.push(entry.key.clone());
                     }
@@ -110,15 +117,13 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
                 }
             }
             Value::Text { text, .. } if COUNTERS.iter().any(|name| text.contains(name)) => {
-                used.extend(
-                    match key {
-                        "if" | "while" | "until" | "check" => {
-                            Check::try_from(text.clone()).map(|check| check.names())
-                        }
-                        _ => Template::parse(text).map(|template| template.names().cloned().collect()),
+                let names = match key {
+                    "if" | "while" | "until" | "check" => {
+                        Check::try_from(text.clone()).map(|check| check.names())
                     }
-                    .unwrap_or_default(),
-                );
+                    _ => Template::parse(text).map(|template| template.names().cloned().collect()),
+                };
+                used.extend(names.unwrap_or_default());
             }
             _ => {}
         }
@@ -134,21 +139,23 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
     }
 }
 
-/// Turns `parsed` into an error if it uses a variable that the file does not declare. `unknown` lists those uses, given
+/// Turns `parsed` into an error if it uses a variable that the file does not declare. `undeclared_uses` lists those uses, given
 /// the declared names.
+#[deprecated = "reject_undeclared"]
 pub(crate) fn if_declared<T>(
     parsed: Result<T, ParseError>,
     table: &Reader,
-    unknown: impl Fn(&T, &[String]) -> Vec<ParseError>,
+    undeclared_uses: impl Fn(&T, &[String]) -> Vec<ParseError>,
 ) -> Result<T, ParseError> {
     let parsed = parsed?;
-    unknown(&parsed, &table.variables)
+    undeclared_uses(&parsed, &table.variables)
         .into_iter()
         .next()
         .map_or(Ok(parsed), Err)
 }
 
 /// Reports a syntax error in the string `node` at its place in the file.
+#[deprecated = "report_parse_error"]
 pub(super) fn located<T>(
     parsed: Result<T, ParseError>,
     node: &Node,
@@ -184,18 +191,18 @@ pub(super) fn condition(
     )
 }
 
-/// Reports the variables that the request of `table` uses, and that are not among `known`.
-pub(crate) fn require_in_request(table: &Reader, known: &[String], diagnostics: &mut Diagnostics) {
+/// Reports the variables that the request of `table` uses, and that are not among `already_set`.
+pub(crate) fn require_in_request(table: &Reader, already_set: &[String], diagnostics: &mut Diagnostics) {
     for key in ["request", "headers", "body", "form", "multipart"] {
-        require_in_templates(table.node(key), table, known, diagnostics);
+        require_in_templates(table.node(key), table, already_set, diagnostics);
     }
 }
 
-/// Reports the variables that the templates in `node` use, and that are not among `known`.
+/// Reports the variables that the templates in `node` use, and that are not among `already_set`.
 pub(super) fn require_in_templates(
     node: Option<&Node>,
     table: &Reader,
-    known: &[String],
+    already_set: &[String],
     diagnostics: &mut Diagnostics,
 ) {
     let names = |text: &str| {
@@ -204,32 +211,32 @@ pub(super) fn require_in_templates(
             .map(|(name, start)| (name.clone(), start))
             .collect())
     };
-    report_unset(Vec::from_iter(node), table, known, &names, diagnostics);
+    report_unset(Vec::from_iter(node), table, already_set, &names, diagnostics);
 }
 
-/// Reports the variables that the conditions under `keys` use, and that are not among `known`.
+/// Reports the variables that the conditions under `keys` use, and that are not among `already_set`.
 pub(crate) fn require_in_conditions(
     keys: &[&str],
     table: &Reader,
-    known: &[String],
+    already_set: &[String],
     diagnostics: &mut Diagnostics,
 ) {
     let names = |text: &str| Check::try_from(text.to_owned()).map(|check| check.located_names());
     report_unset(
         keys.iter().filter_map(|key| table.node(key)).collect(),
         table,
-        known,
+        already_set,
         &names,
         diagnostics,
     );
 }
 
-/// Reports each use of a declared variable that is not among `known`. `names` lists the names in a string with their
+/// Reports each use of a declared variable that is not among `already_set`. `names` lists the names in a string with their
 /// offsets. Syntax errors and undeclared names were already reported when the strings were read.
 fn report_unset(
     mut pending: Vec<&Node>,
     table: &Reader,
-    known: &[String],
+    already_set: &[String],
     names: &dyn Fn(&str) -> Result<Vec<(Name, usize)>, ParseError>,
     diagnostics: &mut Diagnostics,
 ) {
@@ -247,9 +254,12 @@ fn report_unset(
                     .filter_map(|(name, start)| Some((name.as_variable()?, *start)));
                 let is_unset = |name: &str| {
                     table.variables.iter().any(|variable| variable == name)
-                        && known.iter().all(|variable| variable != name)
+                        && already_set.iter().all(|variable| variable != name)
                 };
-                for (name, start) in variables.filter(|(name, _)| is_unset(name)).take(100) {
+                for (name, start) in variables
+                    .filter(|(name, _)| is_unset(name))
+                    .take(MAX_REPORTS_PER_STRING)
+                {
                     let help = if name == "id" {
                         "a variable `id` replaces the built-in `{{ id }}` in its whole load: to use both, call it `item_id`"
                     } else {

@@ -13,7 +13,7 @@ use crate::keys::{Field, FromValue, Kind, Reader, defaults};
 /// An existing Deployment or StatefulSet behind a Service and, if it has one, under an autoscaler.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workload {
-    /// Which object.
+    /// Its namespace, kind and name.
     pub object: WorkloadName,
     /// Its Service, if several lead to its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +42,7 @@ pub struct Workload {
     pub scaler: Option<String>,
     /// Contexts of the kubeconfig that may be used; at least one.
     pub contexts: Vec<String>,
-    /// Pods that a fault leaves ready.
+    /// How many pods must stay ready during a fault.
     pub min_ready: u32,
 }
 
@@ -124,6 +124,7 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
     }
 
     target.refuse(&["command"], STARTS_NOTHING, diagnostics);
+    // A driver is still a program that Tally starts, and these keys then apply to it.
     if !target.has("driver") {
         target.refuse(&["environment", "working_dir"], STARTS_NOTHING, diagnostics);
     }
@@ -136,13 +137,15 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
     }
 
     let object = keys.workload.clone()?;
-    let autoscalers = ["scaler", "manifest", "patch"]
+    let autoscaler_keys = ["scaler", "manifest", "patch"]
         .into_iter()
         .filter(|key| target.has(key));
     let help = "use only one of `scaler`, `manifest` and `patch`";
-    target.refuse(&autoscalers.skip(1).collect::<Vec<_>>(), help, diagnostics);
+    let all_but_first: Vec<_> = autoscaler_keys.skip(1).collect();
+    target.refuse(&all_but_first, help, diagnostics);
     Some(Workload {
         service: keys.service.clone(),
+        // An invalid `port` was already reported when [target] was read.
         port: target
             .get::<PortName>("port", &mut Diagnostics::default())
             .as_deref()
@@ -237,9 +240,10 @@ impl WorkloadName {
     /// What is wrong, and what to write.
     pub fn parse(text: &str) -> Result<Self, (String, String)> {
         let example = "write namespace, kind and name: `shop/deployment/checkout`";
-        let wrong = |what: String| Err((what, example.to_owned()));
+        let error = |what: String| Err((what, example.to_owned()));
+        // A label selector may itself contain slashes: `db/pods/cnpg.io/cluster=pg`.
         if let [namespace, "pods", labels] = text.splitn(3, '/').collect::<Vec<_>>()[..]
-            && is_name(namespace)
+            && is_kubernetes_name(namespace)
             && labels.contains('=')
         {
             return Ok(Self {
@@ -251,20 +255,23 @@ impl WorkloadName {
 
         let parts: Vec<&str> = text.split('/').collect();
         let [namespace, kind, name] = parts[..] else {
-            return wrong(format!("`{}` is not a workload name", text.escape_debug()));
+            return error(format!("`{}` is not a workload name", text.escape_debug()));
         };
         let kind = match kind.to_ascii_lowercase().as_str() {
             "deployment" | "deployments" | "deploy" => WorkloadKind::Deployment,
             "statefulset" | "statefulsets" | "sts" => WorkloadKind::StatefulSet,
             other => {
-                return wrong(format!(
+                return error(format!(
                     "`{}` is not a kind of workload: use deployment or statefulset",
                     other.escape_debug()
                 ));
             }
         };
-        if let Some(bad) = [namespace, name].into_iter().find(|part| !is_name(part)) {
-            return wrong(format!("`{}` is not a valid Kubernetes name", bad.escape_debug()));
+        if let Some(bad) = [namespace, name]
+            .into_iter()
+            .find(|part| !is_kubernetes_name(part))
+        {
+            return error(format!("`{}` is not a valid Kubernetes name", bad.escape_debug()));
         }
 
         Ok(Self {
@@ -276,7 +283,7 @@ impl WorkloadName {
 }
 
 /// A DNS subdomain, as names of objects must be (Kubernetes, "Object Names and IDs").
-fn is_name(text: &str) -> bool {
+fn is_kubernetes_name(text: &str) -> bool {
     let is_name_byte = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
     let is_valid_end = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
     text.len() <= 253

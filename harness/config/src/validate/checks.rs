@@ -20,7 +20,7 @@ pub(super) fn check(
     let loads = || experiment.loads.iter().map(|load| &load.name).zip(&service.loads);
     // Invalid steps and checks were dropped. After any diagnostic, the rules that need them all are skipped, so that
     // one mistake is reported once.
-    let is_complete = diagnostics.count() == 0;
+    let is_fully_read = diagnostics.count() == 0;
     for check in &service.checks {
         let declares_check =
             |table: &&Reader| table.node("name").and_then(|name| name.text()) == Some(&check.name);
@@ -36,28 +36,20 @@ pub(super) fn check(
                 selectable_names.extend(steps.map(|step| format!("{load}.{}", step.name)));
             }
             selectable_names.push(load.clone());
-            let scenario = if applies_to(check, load) && is_complete {
-                spec.scenario.as_ref()
-            } else {
-                None
+            if !is_fully_read || !applies_to(check, load) {
+                continue;
+            }
+            let Some(scenario) = &spec.scenario else {
+                continue;
             };
-            match (scenario, &check.after) {
-                (Some(scenario), Some(after)) => {
-                    check_read_back(check, after, load, scenario, table, diagnostics);
-                }
-                (Some(scenario), None)
-                    if check
-                        .that
-                        .names()
-                        .iter()
-                        .any(|name| scenario.variable(name).is_some()) =>
-                {
-                    table
-                        .invalid("that", "F0461", "this check has no variables", diagnostics)
-                        .label("here")
-                        .help("write it as `check` of the step");
-                }
-                _ => {}
+            let is_variable = |name: &Name| scenario.variable(name).is_some();
+            if let Some(read_back) = &check.after {
+                check_read_back(check, read_back, load, scenario, table, diagnostics);
+            } else if check.that.names().iter().any(is_variable) {
+                table
+                    .invalid("that", "F0461", "this check has no variables", diagnostics)
+                    .label("here")
+                    .help("write it as `check` of the step");
             }
         }
 
@@ -76,12 +68,12 @@ pub(super) fn check(
                 .label("here")
                 .help(one_of(load, selectable_names.iter().map(String::as_str)));
         }
-        if check
+        let reads_back_generated_value = check
             .after
             .iter()
-            .flat_map(|after| item_names(&after.request))
-            .any(|name| matches!(name, Name::Generated(_)))
-        {
+            .flat_map(|after| path_and_body_names(&after.request))
+            .any(|name| matches!(name, Name::Generated(_)));
+        if reads_back_generated_value {
             table
                 .invalid(
                     "request",
@@ -94,7 +86,7 @@ pub(super) fn check(
         }
     }
 
-    if is_complete {
+    if is_fully_read {
         report_unchecked_loads(experiment, service, places, diagnostics);
     }
 }
@@ -122,7 +114,8 @@ fn report_unchecked_loads(
         }
 
         let has_effects = spec.scenario.as_ref().is_some_and(has_effects) && table.has("steps");
-        if has_effects && service.checks_of(load, true).next().is_none() {
+        let has_read_back = service.checks_of(load, true).next().is_some();
+        if has_effects && !has_read_back {
             table
                 .invalid(
                     "name",
@@ -149,7 +142,7 @@ fn has_effects(scenario: &Scenario) -> bool {
 }
 
 /// The names in the path and body of a request.
-fn item_names(request: &Request) -> impl Iterator<Item = &Name> {
+fn path_and_body_names(request: &Request) -> impl Iterator<Item = &Name> {
     request
         .body
         .iter()
@@ -189,6 +182,7 @@ fn check_read_back(
         diagnostics,
     );
     let unique = unique_variables(scenario);
+    // A value that the read-back itself generates is new, so it cannot identify the item that was written.
     let request_is_unique = after
         .request
         .templates()
@@ -209,6 +203,7 @@ fn check_read_back(
 
 /// The variables whose values belong to one iteration.
 fn unique_variables(scenario: &Scenario) -> Vec<&String> {
+    // The login and the teardown are not part of an iteration.
     let steps = &scenario.steps[scenario.login.end..scenario.teardown];
     let captured = steps
         .iter()
@@ -223,8 +218,8 @@ fn unique_variables(scenario: &Scenario) -> Vec<&String> {
     unique
 }
 
-/// Whether `name` differs between iterations. `variables` are the variables known to do so. Random text counts from 12
-/// characters.
+/// Whether `name` differs between iterations. `variables` are the variables known to do so. Random text is taken to be
+/// unique if it has at least 12 characters.
 fn is_unique(name: &Name, scenario: &Scenario, variables: &[&String]) -> bool {
     match scenario.variable(name) {
         Some(name) => variables.iter().any(|unique| *unique == name),

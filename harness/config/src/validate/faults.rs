@@ -17,24 +17,23 @@ pub(super) fn check(
     tables: &[Reader],
     diagnostics: &mut Diagnostics,
 ) {
-    let all = &experiment.faults;
+    let faults = &experiment.faults;
     let measure = experiment.phases.measure;
-    for (index, (fault, table)) in all.iter().zip(tables).enumerate() {
+    for (index, (fault, table)) in faults.iter().zip(tables).enumerate() {
         check_limits(fault, experiment, table, diagnostics);
         check_repetition(fault, measure, table, diagnostics);
-        check_schedule(fault, all, measure, table, diagnostics);
+        check_schedule(fault, faults, measure, table, diagnostics);
 
-        let overlap = all[..index]
-            .iter()
-            .filter(|other| !fault.shares_schedule(other) && !target.may_overlap(fault, other))
-            .find_map(|other| {
-                Some((
-                    other,
-                    target.overlap(&fault.selector, &other.selector)?,
-                    end_of_overlap(fault, other, measure)?,
-                ))
-            });
-        if let Some((other, (victims, key), end)) = overlap {
+        for other in &faults[..index] {
+            if fault.shares_schedule(other) || target.may_overlap(fault, other) {
+                continue;
+            }
+            let Some((victims, selector_key)) = target.overlap(&fault.selector, &other.selector) else {
+                continue;
+            };
+            let Some(end) = end_of_overlap(fault, other, measure) else {
+                continue;
+            };
             let message = format!(
                 "`{}` overlaps `{}`, which also hits {victims}",
                 fault.name, other.name
@@ -43,9 +42,11 @@ pub(super) fn check(
                 .invalid("at", "F0602", message, diagnostics)
                 .label("their effects could not be told apart")
                 .help(format!(
-                    "begin at {} s or later, or give each {key} of its own",
+                    "begin at {} s or later, or give each {selector_key} of its own",
                     exact_seconds(end)
                 ));
+            // One overlap is reported for each fault.
+            break;
         }
     }
 }
@@ -54,14 +55,14 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
     let name = &fault.name;
     let measure = experiment.phases.measure;
     let max_length = experiment.safety.max_fault;
-    let [at, phase] = [fault.at, measure].map(format_duration);
+    let [at, measure_text] = [fault.at, measure].map(format_duration);
     let remaining = exact_seconds(measure.saturating_sub(fault.at));
     if fault.at >= measure {
         table
             .invalid(
                 "at",
                 "F0601",
-                format!("`{name}` begins {at} into a measure phase of {phase}"),
+                format!("`{name}` begins {at} into a measure phase of {measure_text}"),
                 diagnostics,
             )
             .label("outside of the measure phase")
@@ -71,7 +72,7 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
             .invalid(
                 "for",
                 "F0601",
-                format!("`{name}` ends after the measure phase of {phase}"),
+                format!("`{name}` ends after the measure phase of {measure_text}"),
                 diagnostics,
             )
             .label("outside of the measure phase")
@@ -100,7 +101,8 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
 
 /// Refuses a fault that is repeated before it ends, or too often.
 fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
-    let (name, Some(every)) = (&fault.name, fault.every) else {
+    let name = &fault.name;
+    let Some(every) = fault.every else {
         return;
     };
     if every <= fault.span() {
@@ -131,13 +133,13 @@ fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostic
 /// all of them, and a time slot for each.
 fn check_schedule(
     fault: &Fault,
-    all: &[Fault],
+    faults: &[Fault],
     measure: Duration,
     table: &Reader,
     diagnostics: &mut Diagnostics,
 ) {
     let Some(name) = &fault.schedule else { return };
-    let (members, slots) = fault.slots(all, measure);
+    let (members, slots) = fault.slots(faults, measure);
     let first = members[0];
     let count = members.len();
     let slots = slots.take(count).count();
@@ -153,6 +155,7 @@ fn check_schedule(
         )
     } else if slots < count && fault.name == first.name {
         (
+            // Reported once for the whole schedule, at its first fault.
             format!("schedule `{name}` has {count} faults and time for {slots}"),
             "shorten `every`, or lengthen `measure`",
         )

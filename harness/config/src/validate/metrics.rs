@@ -9,6 +9,7 @@ use crate::{Experiment, Feature, Metric, MetricRef, Service, TargetKind, When};
 
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    // An experiment without a service tests Tally's platform, which is a plugin.
     let subject = experiment
         .service()
         .map_or(Subject::Plugin, |service| service.kind().subject());
@@ -76,8 +77,9 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             continue;
         }
 
-        let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
-        if let Some((metric, help)) = metrics.clone().find_map(unchecked) {
+        let undetectable_with_help =
+            |metric| Some((metric, missing_check_help(experiment.service()?, metric)?));
+        if let Some((metric, help)) = metrics.clone().find_map(undetectable_with_help) {
             let message = format!(
                 "no check in this file can detect `{}`, so it is always 0",
                 metric.name()
@@ -114,16 +116,18 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
 }
 
 /// If no check in the file can detect the violations that `metric` counts, the help text that says what to change.
-fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
+fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str> {
     let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
-    let has_keys = service.loads.iter().any(|spec| spec.register.is_some());
+    // A load with `reads` or `writes` has its keys checked as registers.
+    let has_register = service.loads.iter().any(|spec| spec.register.is_some());
     let mut models = service.loads.iter().filter_map(|spec| spec.model.as_ref());
+    if models.any(|model| model.detects(metric)) {
+        return None;
+    }
+    let all_have_models = !service.loads.is_empty() && service.loads.iter().all(|spec| spec.model.is_some());
     match metric {
-        _ if models.any(|model| model.detects(metric)) => None,
-        Metric::Wrong if has_keys => None,
-        Metric::Lost | Metric::Wrong | Metric::Duplicated | Metric::Conflicting
-            if !service.loads.is_empty() && service.loads.iter().all(|spec| spec.model.is_some()) =>
-        {
+        Metric::Wrong if has_register => None,
+        Metric::Lost | Metric::Wrong | Metric::Duplicated | Metric::Conflicting if all_have_models => {
             Some("leave this out: any violation of a model makes the run unsafe")
         }
         Metric::Lost | Metric::Wrong if read_backs().next().is_none() => {
@@ -132,7 +136,9 @@ fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
         Metric::Duplicated if read_backs().all(|after| after.count.is_none()) => {
             Some("add `count` to a [[check]] with `when = \"after\"`, or leave this out")
         }
-        Metric::Conflicting if !has_keys => Some("say which keys the loads use, with `reads` and `writes`"),
+        Metric::Conflicting if !has_register => {
+            Some("say which keys the loads use, with `reads` and `writes`")
+        }
         _ => None,
     }
 }

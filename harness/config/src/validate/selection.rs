@@ -75,7 +75,7 @@ fn check_group(
         groups.map(|group| format!("{}.{}", load.name, group.name))
     });
     let groups: Vec<String> = groups.collect();
-    must_exist(
+    report_if_unknown(
         "group of steps",
         Some(selected),
         &groups,
@@ -87,7 +87,7 @@ fn check_group(
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let loads = experiment.load_names();
     for gate in experiment.compare.iter().flat_map(|compare| &compare.fail_if) {
-        must_exist(
+        report_if_unknown(
             "load or step",
             gate.load.as_deref(),
             &loads,
@@ -103,7 +103,8 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         };
         let selection = &expectation.selection;
         let nodes = &service.routed_nodes();
-        if selection.load.as_ref().is_some_and(|name| name.contains('.')) && expectation.counts_iterations() {
+        let selects_step = selection.load.as_ref().is_some_and(|name| name.contains('.'));
+        if selects_step && expectation.counts_iterations() {
             table
                 .invalid(
                     "load",
@@ -118,7 +119,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         if expectation.times_groups() {
             check_group(experiment, expectation, table, diagnostics);
         } else {
-            must_exist(
+            report_if_unknown(
                 "load or step",
                 selection.load.as_deref(),
                 &loads,
@@ -126,7 +127,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 diagnostics,
             );
         }
-        must_exist(
+        report_if_unknown(
             "target node",
             selection.node.as_deref(),
             nodes,
@@ -154,7 +155,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             .filter(|key| table.has(key))
         {
             let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
-            if let Some(metric) = metrics.find(|metric| !is_measured_by(key, *metric)) {
+            if let Some(metric) = metrics.find(|metric| !can_be_narrowed_by(key, *metric)) {
                 let help = match (key, metric) {
                     ("status", _) => "`responses` counts those with this status: `rate(responses) < 1%`",
                     (_, Metric::TimeToRecover) => "`answer_gap` is the outage of one node",
@@ -174,7 +175,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     }
 }
 
-fn must_exist(
+fn report_if_unknown(
     what: &str,
     name: Option<&str>,
     known: &[String],
@@ -205,7 +206,8 @@ fn is_status(text: &str, service: &Service) -> bool {
         [b'1'..=b'5', b'x', b'x'] | [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => true,
         _ if service.is_grpc() => tally_request::Code::named(text).is_some() && text == text.to_uppercase(),
         code => {
-            service.syntax().is_some()
+            let is_other_protocol = service.syntax().is_some();
+            is_other_protocol
                 && code.len() > 1
                 && code
                     .iter()
@@ -216,7 +218,7 @@ fn is_status(text: &str, service: &Service) -> bool {
 
 /// Whether an expectation on `metric` may be narrowed by `key`, which is `load`, `node` or `status`. Correctness
 /// counters and `time_to_new_leader` accept `load`, although they are the same for every load.
-fn is_measured_by(key: &str, metric: Metric) -> bool {
+fn can_be_narrowed_by(key: &str, metric: Metric) -> bool {
     use Metric as M;
     match metric {
         M::Responses
@@ -236,6 +238,6 @@ fn is_measured_by(key: &str, metric: Metric) -> bool {
             key == "load"
         }
         _ if metric.as_custom().is_some() => true,
-        _ => metric.is_safety() && key == "load" || metric.is_of_requests() && key != "status",
+        _ => (metric.is_safety() && key == "load") || (metric.is_of_requests() && key != "status"),
     }
 }

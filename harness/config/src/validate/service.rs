@@ -15,16 +15,16 @@ pub(super) fn check(
 ) {
     check_own_connections(experiment, service, places, diagnostics);
 
-    let peak = (0..service.loads.len())
+    let peak_micro_rates = (0..service.loads.len())
         .map(|index| as_requests(experiment, index, experiment.loads[index].pattern.peak().micro()));
-    let peak = Rate::from_micro(peak.fold(0, u64::saturating_add));
+    let peak = Rate::from_micro(peak_micro_rates.fold(0, u64::saturating_add));
     if peak > experiment.safety.max_rate {
         let largest = experiment
             .loads
             .iter()
             .zip(&places.loads)
             .max_by_key(|(load, _)| load.pattern.peak());
-        let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
+        let place = largest.map_or_else(Place::top, |(_, table)| table.place_of("name"));
         diagnostics
             .at(&place, "F0901", format!("up to {peak} would be sent"))
             .label("most of them come from this load")

@@ -46,6 +46,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Consumes `prefix` if it comes next, and returns whether it did.
     fn eat(&mut self, prefix: &str) -> bool {
         let rest = self.rest.strip_prefix(prefix);
         self.rest = rest.unwrap_or(self.rest);
@@ -76,7 +77,7 @@ impl<'a> Reader<'a> {
         result
     }
 
-    /// Skips all that is no element: blanks, discarded elements and Clojure's metadata.
+    /// Skips blanks, discarded elements (`#_x`) and Clojure's metadata (`^x`).
     pub(super) fn skip(&mut self) -> Parsed<()> {
         loop {
             self.rest = skip_blank(self.rest);
@@ -88,7 +89,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Consumes `delimiter` if it comes next.
-    fn closes(&mut self, delimiter: &str) -> Parsed<bool> {
+    fn eat_closing(&mut self, delimiter: &str) -> Parsed<bool> {
         self.skip()?;
         Ok(self.eat(delimiter))
     }
@@ -104,14 +105,15 @@ impl<'a> Reader<'a> {
         }
         self.nested(|reader| {
             let mut entries = Vec::new();
-            while !reader.closes("}")? {
-                let name = if reader.eat(":") {
-                    Some(reader.keyword()?)
+            while !reader.eat_closing("}")? {
+                if reader.eat(":") {
+                    let name = reader.keyword()?;
+                    entries.push((name, reader.value()?));
                 } else {
-                    reader.value().map(|_| None)?
-                };
-                let value = reader.value()?;
-                entries.extend(name.map(|name| (name, value)));
+                    // Skip a key that is not a keyword, and its value.
+                    reader.value()?;
+                    reader.value()?;
+                }
             }
             Ok(entries)
         })
@@ -129,7 +131,7 @@ impl<'a> Reader<'a> {
             '"' => self.string().map(Value::String),
             ':' => self.keyword().map(Value::from),
             '\\' => self.named_character(),
-            '#' => self.dispatch(),
+            '#' => self.after_hash(),
             delimiter @ (']' | ')' | '}') => Err(invalid(&format!("unexpected `{delimiter}`"))),
             _ => {
                 self.rest = start;
@@ -148,7 +150,7 @@ impl<'a> Reader<'a> {
     fn items(&mut self, delimiter: &str) -> Parsed<Vec<Value>> {
         self.nested(|reader| {
             let mut items = Vec::new();
-            while !reader.closes(delimiter)? {
+            while !reader.eat_closing(delimiter)? {
                 items.push(reader.value()?);
             }
             Ok(items)
@@ -157,7 +159,8 @@ impl<'a> Reader<'a> {
 
     /// Maps and sets are sorted, so that equal ones are written alike.
     fn map(&mut self) -> Parsed<Value> {
-        let (mut items, mut entries) = (self.items("}")?.into_iter(), Vec::new());
+        let mut items = self.items("}")?.into_iter();
+        let mut entries = Vec::new();
         while let Some(key) = items.next() {
             let value = items
                 .next()
@@ -169,14 +172,15 @@ impl<'a> Reader<'a> {
     }
 
     /// What follows a `#`.
-    fn dispatch(&mut self) -> Parsed<Value> {
+    fn after_hash(&mut self) -> Parsed<Value> {
         if self.eat("{") {
             let mut items = self.items("}")?;
+            // `Ok` sorts before `Err`: first the integers by value, then the rest by their text.
             items.sort_by_cached_key(|item| item.as_i64().ok_or_else(|| item.to_string()));
             return Ok(Value::Array(items));
         }
         if self.eat("\"") {
-            return self.pattern();
+            return self.regex();
         }
         match self.token() {
             "" => Err(invalid("`#` has no tag")),
@@ -186,8 +190,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A regular expression, whose backslashes are its own.
-    fn pattern(&mut self) -> Parsed<Value> {
+    /// A regular expression, in which backslashes are kept as written.
+    fn regex(&mut self) -> Parsed<Value> {
         let mut text = String::new();
         loop {
             match self.character()? {
@@ -288,10 +292,11 @@ fn atom(token: &str) -> Parsed<Value> {
     }
 }
 
+/// Reads `12`, a big integer `12N`, `0xC`, `2r1100` (radix 2), a ratio `1/2`, `1.5` or an exact decimal `1.50M`.
 /// A number that 64 bits would round stays text, so that it equals only itself.
 fn number(sign: &str, text: &str) -> Option<Value> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|digit| digit.is_ascii_digit());
-    let exact = |digits: &str, radix: u32| {
+    let integer_or_text = |digits: &str, radix: u32| {
         let magnitude = i128::from_str_radix(digits, radix).ok();
         let number =
             magnitude.and_then(|n| Number::from_i128(if sign.is_empty() { n } else { n.checked_neg()? }));
@@ -299,7 +304,7 @@ fn number(sign: &str, text: &str) -> Option<Value> {
     };
     let in_radix = |digits: &str, radix: u32| {
         let is_valid = (2..=36).contains(&radix) && digits.chars().all(|digit| digit.is_digit(radix));
-        (is_valid && !digits.is_empty()).then(|| exact(digits, radix))
+        (is_valid && !digits.is_empty()).then(|| integer_or_text(digits, radix))
     };
     if let Some(integer) = in_radix(text.strip_suffix('N').unwrap_or(text), 10) {
         return Some(integer);
@@ -310,21 +315,22 @@ fn number(sign: &str, text: &str) -> Option<Value> {
     if let Some((radix, digits)) = text.split_once(['r', 'R']) {
         return in_radix(digits, radix.parse().ok()?);
     }
-    if let Some((above, below)) = text.split_once('/') {
-        return (is_digits(above) && is_digits(below)).then(|| format!("{sign}{text}").into());
+    if let Some((numerator, denominator)) = text.split_once('/') {
+        return (is_digits(numerator) && is_digits(denominator)).then(|| format!("{sign}{text}").into());
     }
     let Some(decimal) = text.strip_suffix('M') else {
         let float = Number::from_f64(format!("{sign}{text}").parse().ok()?);
         return Some(float.map_or_else(|| format!("{sign}Inf").into(), Value::Number));
     };
+    // Parsed only to check the syntax. Trailing zeros are dropped, so that `1.50M` equals `1.5M`.
     decimal.parse::<f64>().ok()?;
-    let is_padded = decimal.contains('.') && !decimal.contains(['e', 'E']);
-    let shortest = if is_padded {
+    let has_plain_fraction = decimal.contains('.') && !decimal.contains(['e', 'E']);
+    let shortest = if has_plain_fraction {
         decimal.trim_end_matches('0').trim_end_matches('.')
     } else {
         decimal
     };
-    Some(exact(shortest, 10))
+    Some(integer_or_text(shortest, 10))
 }
 
 #[cfg(test)]

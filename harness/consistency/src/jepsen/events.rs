@@ -23,6 +23,7 @@ pub struct ParseError {
 impl ParseError {
     pub(super) fn at(text: &str, offset: usize, message: String) -> Self {
         let before = &text[..offset];
+        // Lines may end in LF, CR or both.
         let line = before.matches('\n').count().max(before.matches('\r').count()) + 1;
         let column = before
             .chars()
@@ -83,6 +84,7 @@ pub(super) struct Event {
     pub(super) client: Option<u64>,
 }
 
+/// The fields of an event as written, before their types are checked. `f` is the function.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fields {
@@ -136,22 +138,25 @@ pub(super) struct Events<'a> {
     text: &'a str,
     rest: &'a str,
     parse: fn(&str) -> Parsed<'_>,
+    /// Whether the file is a Jepsen log, in which a leading bracket does not open a list.
     is_log: bool,
+    /// Whether a bracket around the events is open.
     is_in_list: bool,
 }
 
 impl<'a> Events<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         let rest = skip_blank(text);
-        let first = rest.strip_prefix(['[', '(']).map_or(rest, skip_blank);
+        let first_event = rest.strip_prefix(['[', '(']).map_or(rest, skip_blank);
+        // EDN may begin with a tag (`#jepsen.history.Op{`) or a discarded element (`#_`).
         let is_tagged = |tag: &str| tag.starts_with(|c: char| c == '_' || c.is_alphabetic());
-        let is_log = !first.starts_with('{') && !first.strip_prefix('#').is_some_and(is_tagged);
+        let is_log = !first_event.starts_with('{') && !first_event.strip_prefix('#').is_some_and(is_tagged);
         Self {
             text,
             rest,
             parse: if is_log {
                 log_event
-            } else if is_json(first) {
+            } else if is_json(first_event) {
                 json_event
             } else {
                 edn_event
@@ -188,9 +193,13 @@ impl Iterator for Events<'_> {
                 return Some(event.map_err(|message| ParseError::at(text, offset, message)));
             }
         }
+        if !self.is_in_list {
+            return None;
+        }
+        // Cleared so that the error is returned only once.
+        self.is_in_list = false;
         let message = "the file ends before its list does";
-        std::mem::take(&mut self.is_in_list)
-            .then(|| Err(ParseError::at(text, text.len(), message.to_owned())))
+        Some(Err(ParseError::at(text, text.len(), message.to_owned())))
     }
 }
 
@@ -224,6 +233,7 @@ fn json_event(text: &str) -> Parsed<'_> {
 fn edn_event(text: &str) -> Parsed<'_> {
     let mut reader = Reader::new(text);
     reader.skip()?;
+    // After skipped text, the caller starts again: a bracket may follow, and an event needs its own offset.
     if reader.rest.len() < text.len() {
         return Ok((None, reader.rest));
     }
@@ -242,45 +252,44 @@ fn edn_event(text: &str) -> Parsed<'_> {
             "tally/client" => &mut fields.client,
             _ => continue,
         };
-        if !std::mem::replace(field, value).is_null() {
+        if !field.is_null() {
             return Err(format!("this event has `:{name}` twice"));
         }
+        *field = value;
     }
     Ok((Some(fields), reader.rest))
 }
 
 /// `INFO jepsen.util - 3 :ok :cas [1 2]`, with any prefix. The other lines of a log have no event.
 fn log_event(text: &str) -> Parsed<'_> {
-    fn word(text: &str) -> (&str, &str) {
+    fn split_word(text: &str) -> (&str, &str) {
         let text = text.trim_start();
         text.split_once(char::is_whitespace).unwrap_or((text, ""))
     }
     let (mut line, rest) = split_line(text);
-    let mut process = "";
+    // Look for the type, such as `:ok`. The word before it is the process.
+    let mut previous_word = "";
     while !line.is_empty() {
-        let (next, after) = word(line);
-        if let Some(kind) = next.strip_prefix(':').filter(|kind| Type::parse(kind).is_some())
-            && let (function, value) = word(after)
-        {
-            let (process, value) = match process.parse::<u64>() {
+        let (next, after) = split_word(line);
+        if let Some(kind) = next.strip_prefix(':').filter(|kind| Type::parse(kind).is_some()) {
+            let (function, value) = split_word(after);
+            let (process, value) = match previous_word.parse::<u64>() {
                 Ok(number) if matches!(kind, "invoke" | "ok") => (number.into(), Reader::new(value).value()?),
                 Ok(number) => (number.into(), Value::Null),
-                Err(_) if process == ":nemesis" => ("nemesis".into(), Value::Null),
+                Err(_) if previous_word == ":nemesis" => ("nemesis".into(), Value::Null),
                 Err(_) => break,
             };
-            let (r#type, f) = (kind.into(), function.trim_start_matches(':').into());
-            return Ok((
-                Some(Fields {
-                    r#type,
-                    process,
-                    f,
-                    value,
-                    ..Fields::default()
-                }),
-                rest,
-            ));
+            let fields = Fields {
+                r#type: kind.into(),
+                process,
+                f: function.trim_start_matches(':').into(),
+                value,
+                ..Fields::default()
+            };
+            return Ok((Some(fields), rest));
         }
-        (process, line) = (next, after);
+        previous_word = next;
+        line = after;
     }
     Ok((None, rest))
 }

@@ -94,6 +94,7 @@ fn events_in_order(ops: &[Operation], nemesis: &[(i64, String)]) -> Vec<(i64, Ev
         .map(|(at, (time, _))| (*time, Event::Nemesis(at)))
         .collect();
     for (at, op) in ops.iter().enumerate() {
+        // An unknown outcome has no end time. Its `info` event leaves it open wherever that event stands.
         let end = if op.outcome == Outcome::Unknown {
             op.start
         } else {
@@ -101,8 +102,8 @@ fn events_in_order(ops: &[Operation], nemesis: &[(i64, String)]) -> Vec<(i64, Ev
         };
         events.extend([(op.start, Event::Invocation(at)), (end, Event::Completion(at))]);
     }
-    events.push((0, Event::Origin));
-    events.sort_unstable_by_key(|(time, event)| (*event != Event::Origin, *time, *event));
+    events.sort_unstable();
+    events.insert(0, (0, Event::Origin));
     events
 }
 
@@ -113,7 +114,7 @@ struct Processes<'a> {
     /// The process of each operation, by the operation's index.
     of_operation: Vec<u64>,
     /// The clients of a lock that have an open operation under their own number.
-    busy: BTreeSet<u64>,
+    busy_holders: BTreeSet<u64>,
     /// The processes that can be reused.
     idle: BTreeSet<u64>,
     next_process: u64,
@@ -134,7 +135,7 @@ impl<'a> Processes<'a> {
         Self {
             history,
             of_operation: vec![0; history.operations.len()],
-            busy: BTreeSet::new(),
+            busy_holders: BTreeSet::new(),
             idle: BTreeSet::new(),
             next_process: holders.max().map_or(0, |last| last.wrapping_add(1)),
         }
@@ -142,7 +143,7 @@ impl<'a> Processes<'a> {
 
     fn invoke(&mut self, at: usize) -> u64 {
         let process = if let Some(client) = holder(self.history, &self.history.operations[at])
-            && self.busy.insert(client)
+            && self.busy_holders.insert(client)
         {
             client
         } else if let Some(idle) = self.idle.pop_first() {
@@ -158,7 +159,8 @@ impl<'a> Processes<'a> {
 
     fn complete(&mut self, at: usize) -> u64 {
         let process = self.of_operation[at];
-        if !self.busy.remove(&process) && self.history.operations[at].outcome != Outcome::Unknown {
+        let is_holder = self.busy_holders.remove(&process);
+        if !is_holder && self.history.operations[at].outcome != Outcome::Unknown {
             self.idle.insert(process);
         }
         process
@@ -168,12 +170,14 @@ impl<'a> Processes<'a> {
 struct Writer<'a> {
     history: &'a History,
     format: Format,
+    /// Whether values are written as `[key value]` pairs.
     has_pairs: bool,
 }
 
 impl Writer<'_> {
     fn keyword(&self, name: &str) -> String {
         match self.format {
+            // An EDN keyword cannot begin with a digit.
             Format::Edn if name.parse::<u64>().is_ok() => name.to_owned(),
             Format::Edn => format!(":{name}"),
             Format::Json => Value::from(name).to_string(),
@@ -184,7 +188,7 @@ impl Writer<'_> {
         self.data(&self.history.symbols.value(symbol))
     }
 
-    /// Clojure reads the strings that JSON writes.
+    /// Formats a value. Strings and numbers are written as JSON, which is valid EDN too.
     fn data(&self, value: &Value) -> String {
         match value {
             Value::Null if self.format == Format::Edn => "nil".to_owned(),
@@ -214,10 +218,11 @@ impl Writer<'_> {
 
     /// The fields of the completion of `op`, or of its invocation if there is no `outcome`.
     fn fields(&self, op: &Operation, process: u64, outcome: Option<Outcome>) -> Vec<(&'static str, String)> {
-        let is_empty = outcome == Some(Outcome::Ok) && matches!(op.action, Action::Dequeue(Symbol::NIL));
+        let found_queue_empty =
+            outcome == Some(Outcome::Ok) && matches!(op.action, Action::Dequeue(Symbol::NIL));
         let (kind, error) = match outcome {
             None => ("invoke", None),
-            Some(_) if is_empty => ("fail", Some("empty")),
+            Some(_) if found_queue_empty => ("fail", Some("empty")),
             Some(Outcome::Ok) => ("ok", None),
             Some(Outcome::Fail | Outcome::Mismatch) => ("fail", op.is_declined.then_some("mismatch")),
             Some(Outcome::Unknown) => ("info", None),
@@ -239,6 +244,7 @@ impl Writer<'_> {
         let client = holder(self.history, op).filter(|client| *client != process);
         fields.extend(client.map(|client| ("tally/client", client.to_string())));
         fields.extend(error.map(|error| ("error", self.keyword(error))));
+        // Where the last read would count as final by default, `false` is written too.
         if op.is_final || (self.history.model.kind().is_last_read_final && !op.is_write()) {
             fields.push(("final?", op.is_final.to_string()));
         }

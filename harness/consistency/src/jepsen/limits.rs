@@ -25,6 +25,7 @@ impl Allowance {
         self.depth -= 1;
     }
 
+    #[deprecated = "count_value"]
     pub(super) fn count(&mut self) -> Result<(), String> {
         self.values += 1;
         if self.values > MAX_VALUES {
@@ -36,15 +37,26 @@ impl Allowance {
 
 /// Checks the limits of the JSON object at the start of `text`, and leaves its syntax to the parser.
 pub(super) fn check_json(text: &str) -> Result<(), String> {
-    let (mut allowance, mut bytes, mut is_quoted) = (Allowance::default(), text.bytes(), false);
+    let mut allowance = Allowance::default();
+    let mut bytes = text.bytes();
+    let mut is_in_string = false;
     while let Some(byte) = bytes.next() {
-        match (byte, is_quoted) {
-            (b'"', _) => is_quoted = !is_quoted,
-            (b'\\', true) => _ = bytes.next(),
-            (b'[' | b'{', false) => allowance.enter().and_then(|()| allowance.count())?,
-            (b']' | b'}', false) if allowance.depth <= 1 => break,
-            (b']' | b'}', false) => allowance.leave(),
-            (b',' | b':', false) => allowance.count()?,
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' if is_in_string => {
+                // Skip the escaped byte, which may be a quote.
+                bytes.next();
+            }
+            _ if is_in_string => {}
+            b'[' | b'{' => {
+                allowance.enter()?;
+                allowance.count()?;
+            }
+            // The end of the event itself.
+            b']' | b'}' if allowance.depth <= 1 => break,
+            b']' | b'}' => allowance.leave(),
+            // Each separator is followed by one more key or value.
+            b',' | b':' => allowance.count()?,
             _ => {}
         }
     }

@@ -9,6 +9,9 @@ use crate::AnyModel;
 /// nemesis, so other checkers ignore it.
 pub(super) const FUNCTION: &str = "tally/run";
 
+/// A longer first event is not an origin, and is not worth reading twice.
+const MAX_ORIGIN_BYTES: usize = 1 << 20;
+
 /// What the operations of a run do not show.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
@@ -34,13 +37,15 @@ pub struct Reservation {
 impl Origin {
     /// Reads the origin from the first event of `text`. None unless Tally exported the file.
     pub fn of(text: &str) -> Option<Self> {
-        // A longer first event is no origin, and is not worth reading twice.
-        let start = &text[..text.floor_char_boundary(1 << 20)];
-        Self::from_event(&Events::new(start).next()?.ok()?)?.ok()
+        let start = &text[..text.floor_char_boundary(MAX_ORIGIN_BYTES)];
+        let first_event = Events::new(start).next()?.ok()?;
+        Self::from_event(&first_event)?.ok()
     }
 
+    /// None if `event` does not carry an origin, and an error if it carries a damaged one.
     pub(super) fn from_event(event: &Event) -> Option<Result<Self, String>> {
-        (event.process.is_none() && event.function == FUNCTION).then(|| {
+        let is_nemesis = event.process.is_none();
+        (is_nemesis && event.function == FUNCTION).then(|| {
             Self::deserialize(&event.value).map_err(|error| {
                 format!(
                     "the description of the run is damaged: {:.200}",

@@ -28,15 +28,13 @@ impl FromValue for Millionths {
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let share = match field
-            .node
-            .text()
-            .map(|text| Quantity::parse(&text.replace(' ', "")))
-        {
+        let share = match field.node.text() {
             None => f64::from_value(field, diagnostics)?,
-            Some(Some(Quantity::Share(share) | Quantity::Number(share))) => share,
-            // Any other text fails the range check below.
-            Some(_) => f64::NAN,
+            Some(text) => match Quantity::parse(&text.replace(' ', "")) {
+                Some(Quantity::Share(share) | Quantity::Number(share)) => share,
+                // Any other text fails the range check below.
+                _ => f64::NAN,
+            },
         };
         if !(0.0..=1.0).contains(&share) {
             return field.out_of_bounds(
@@ -60,18 +58,19 @@ impl FromValue for Repeat {
         let node = field.node.as_text();
         let text = node.text().unwrap_or_default();
         let (least, most) = text.split_once("..").unwrap_or((text, text));
-        match (
-            least.trim().parse(),
-            most.trim().parse(),
-            crate::units::duration(text),
-        ) {
-            (Ok(least), Ok(most @ 1..=MAX_PASSES), _) if least <= most => Some(Self::Times(least, most)),
-            (.., Some(time)) if (1..=DAY.into()).contains(&time.as_millis()) => Some(Self::For(time)),
-            _ => {
-                let bounds = "a count from 1 to 1000000, a range such as \"2..5\", or a duration of at most 24h; `each` takes a variable";
-                field.out_of_bounds(bounds, diagnostics)
-            }
+        if let Ok(least) = least.trim().parse()
+            && let Ok(most @ 1..=MAX_PASSES) = most.trim().parse()
+            && least <= most
+        {
+            return Some(Self::Times(least, most));
         }
+        if let Some(time) = crate::units::duration(text)
+            && (1..=DAY.into()).contains(&time.as_millis())
+        {
+            return Some(Self::For(time));
+        }
+        let bounds = "a count from 1 to 1000000, a range such as \"2..5\", or a duration of at most 24h; `each` takes a variable";
+        field.out_of_bounds(bounds, diagnostics)
     }
 }
 
@@ -85,21 +84,28 @@ pub(crate) struct Addressed {
 impl Addressed {
     /// Its origin, unless that is the `target`'s.
     pub(crate) fn other_origin(&self, target: Option<&Url>) -> Option<&Template> {
-        let parts = |url: &Url| (url.secure, url.host.to_lowercase(), url.port);
-        self.origin.as_ref().filter(|origin| {
-            !Url::parse(origin.text()).is_ok_and(|url| Some(parts(&url)) == target.map(parts))
-        })
+        let origin = self.origin.as_ref()?;
+        let server = |url: &Url| (url.secure, url.host.to_lowercase(), url.port);
+        let is_target = Url::parse(origin.text()).is_ok_and(|url| Some(server(&url)) == target.map(server));
+        if is_target { None } else { Some(origin) }
     }
 }
 
 impl FromValue for Addressed {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?.trim_end();
-        let follows_method = |start: &usize| text[..*start].trim().chars().all(|c| c.is_ascii_alphabetic());
-        let start = ["http://", "https://"]
+        // A URL later in the line, as in `GET /login?next=http://shop`, is part of the path.
+        let follows_method = |origin_start: &usize| {
+            text[..*origin_start]
+                .trim()
+                .chars()
+                .all(|c| c.is_ascii_alphabetic())
+        };
+        let origin_start = ["http://", "https://"]
             .iter()
             .find_map(|scheme| text.find(scheme).filter(follows_method));
-        let (Some(start), None) = (start, field.parent.scheme) else {
+        let is_http = field.parent.scheme.is_none();
+        let Some(origin_start) = origin_start.filter(|_| is_http) else {
             return Some(Self {
                 origin: None,
                 request: Request::from_value(field, diagnostics)?,
@@ -107,10 +113,14 @@ impl FromValue for Addressed {
         };
 
         let host_start = text.find("://")? + "://".len();
-        let end = text[host_start..]
+        let origin_end = text[host_start..]
             .find(['/', '?'])
             .map_or(text.len(), |length| host_start + length);
-        let origin = located(Template::parse(&text[start..end]), field.node, diagnostics)?;
+        let origin = located(
+            Template::parse(&text[origin_start..origin_end]),
+            field.node,
+            diagnostics,
+        )?;
 
         let problem = if origin
             .names()
@@ -128,18 +138,18 @@ impl FromValue for Addressed {
         };
         if let Some((message, help)) = problem {
             diagnostics
-                .at(&field.node.inside(start, end), "F0204", message)
+                .at(&field.node.inside(origin_start, origin_end), "F0204", message)
                 .label("here")
                 .help(help);
         }
 
         // The origin is replaced by spaces, so that a diagnostic about the path still points at the right column.
-        let path = text[end..].strip_prefix('/').unwrap_or(&text[end..]);
-        let line = format!(
-            "{}{}/{path}",
-            &text[..start],
-            " ".repeat(text.len() - path.len() - start - 1)
-        );
+        let path = text[origin_end..]
+            .strip_prefix('/')
+            .unwrap_or(&text[origin_end..]);
+        let method = &text[..origin_start];
+        let padding = " ".repeat(text.len() - path.len() - method.len() - "/".len());
+        let line = format!("{method}{padding}/{path}");
         let mut node = field.node.clone();
         if let Value::Text { text, .. } = &mut node.value {
             *text = line;
