@@ -8,16 +8,16 @@ use crate::read::FileKeys;
 
 /// The JSON Schema (draft 2020-12), for editors.
 pub fn schema(format: &Format) -> Value {
-    let mut schema = table(FileKeys::SECTION, format);
+    let mut schema = schema_of_table(FileKeys::SECTION, format);
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("Tally experiment");
     schema
 }
 
-fn table(section: &Section, format: &Format) -> Value {
+fn schema_of_table(section: &Section, format: &Format) -> Value {
     let mut properties = Map::new();
     let mut required = Vec::new();
-    let mut rules = Vec::new();
+    let mut alias_rules = Vec::new();
     for key in section.all_keys(&format.additions) {
         let mut property = schema_of_kind(&key.kind, format);
         let aliases = key.aliases();
@@ -25,15 +25,13 @@ fn table(section: &Section, format: &Format) -> Value {
             property["description"] = json!(format!("An alias of `{}`.", key.name));
             properties.insert(alias.clone(), property.clone());
         }
-        match (key.required, aliases.is_empty()) {
-            (true, true) => required.push(key.name),
-            (true, false) => {
-                let names = aliases.iter().map(String::as_str).chain([key.name]);
-                rules.push(
-                    json!({ "oneOf": names.map(|name| json!({ "required": [name] })).collect::<Vec<_>>() }),
-                );
-            }
-            (false, _) => {}
+        if key.required && aliases.is_empty() {
+            required.push(key.name);
+        } else if key.required {
+            // The key must be given under exactly one of its names.
+            let names = aliases.iter().map(String::as_str).chain([key.name]);
+            let alternatives: Vec<_> = names.map(|name| json!({ "required": [name] })).collect();
+            alias_rules.push(json!({ "oneOf": alternatives }));
         }
         property["description"] = json!(description(&key, format));
         if let Some(default) = key
@@ -45,8 +43,8 @@ fn table(section: &Section, format: &Format) -> Value {
         properties.insert(key.name.to_owned(), property);
     }
     let mut table = json!({ "type": "object", "additionalProperties": false, "properties": properties, "required": required });
-    if !rules.is_empty() {
-        table["allOf"] = json!(rules);
+    if !alias_rules.is_empty() {
+        table["allOf"] = json!(alias_rules);
     }
     table
 }
@@ -66,13 +64,13 @@ fn description(key: &Key, format: &Format) -> String {
 }
 
 fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
-    let text = |pattern: &str| json!({ "type": "string", "pattern": pattern });
+    let string_matching = |pattern: &str| json!({ "type": "string", "pattern": pattern });
     let nested = |kind| schema_of_kind(&kind, format);
     let scalar = json!({ "type": ["string", "number", "boolean"] });
 
     match kind {
         Kind::Text | Kind::Condition => json!({ "type": "string" }),
-        Kind::Name => text("^[A-Za-z0-9-]{1,40}$"),
+        Kind::Name => string_matching("^[A-Za-z0-9-]{1,40}$"),
         Kind::Label => json!({ "type": "string", "minLength": 1, "maxLength": 100 }),
         Kind::Values => json!({ "type": "object", "additionalProperties": {} }),
         Kind::Folder => {
@@ -81,9 +79,9 @@ fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
         Kind::Integer { min, max } => json!({ "type": "integer", "minimum": min, "maximum": max }),
         Kind::Number { min, max } => json!({ "type": "number", "minimum": min, "maximum": max }),
         Kind::Flag => json!({ "type": "boolean" }),
-        Kind::Duration { .. } => text("^([0-9]+(\\.[0-9]+)?(ns|us|ms|s|m|h))+$"),
-        Kind::Rate => text("^[0-9]+(\\.[0-9]+)?/(s|m|h)$"),
-        Kind::Size { .. } => text("^[0-9]+(\\.[0-9]+)?(B|kB|MB|GB|KiB|MiB|GiB)$"),
+        Kind::Duration { .. } => string_matching("^([0-9]+(\\.[0-9]+)?(ns|us|ms|s|m|h))+$"),
+        Kind::Rate => string_matching("^[0-9]+(\\.[0-9]+)?/(s|m|h)$"),
+        Kind::Size { .. } => string_matching("^[0-9]+(\\.[0-9]+)?(B|kB|MB|GB|KiB|MiB|GiB)$"),
         Kind::Choice { of, aliases, .. } => {
             json!({ "enum": of.iter().chain(*aliases).map(|(name, _)| name).collect::<Vec<_>>() })
         }
@@ -109,16 +107,17 @@ fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
         }
         Kind::Arms => json!({ "oneOf": [
             nested(Kind::Texts),
-            { "type": "object", "propertyNames": text("^[A-Za-z0-9_-]{1,40}$"), "additionalProperties": nested(Kind::Changes) },
+            { "type": "object", "propertyNames": string_matching("^[A-Za-z0-9_-]{1,40}$"), "additionalProperties": nested(Kind::Changes) },
         ] }),
-        Kind::Table(section) | Kind::Flat(section) => table(section, format),
-        Kind::Tables(section) => json!({ "type": "array", "items": table(section, format) }),
-        Kind::Custom(custom) => (custom.schema)(
-            &custom
+        Kind::Table(section) | Kind::Flat(section) => schema_of_table(section, format),
+        Kind::Tables(section) => json!({ "type": "array", "items": schema_of_table(section, format) }),
+        Kind::Custom(custom) => {
+            let table_schemas: Vec<_> = custom
                 .tables
                 .iter()
-                .map(|section| table(section, format))
-                .collect::<Vec<_>>(),
-        ),
+                .map(|section| schema_of_table(section, format))
+                .collect();
+            (custom.schema)(&table_schemas)
+        }
     }
 }

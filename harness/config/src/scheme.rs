@@ -12,7 +12,7 @@ type Rule = fn(&[Vec<Template>]) -> Option<(&'static str, &'static str)>;
 /// A protocol's part of the file format.
 #[derive(Clone, Copy, Debug)]
 pub struct Scheme {
-    /// Its URL schemes, which are also the values of `protocol`. Stored runs have the first.
+    /// Its URL schemes, which are also the values of `protocol`. Stored runs name the protocol by the first.
     pub names: &'static [&'static str],
     /// Its URL schemes with TLS.
     pub secure_names: &'static [&'static str],
@@ -22,7 +22,7 @@ pub struct Scheme {
     pub port: u16,
     /// The syntax of its requests.
     pub syntax: Syntax,
-    /// Commands that are refused, in groups with their remedy.
+    /// The commands that Tally refuses, as `(names, help text)`. A name may have several words.
     pub unsupported: &'static [(&'static [&'static str], &'static str)],
     /// Whether a word in upper case names a command, so that a line which begins with it needs no `;` before it.
     pub is_command: Option<fn(&str) -> bool>,
@@ -63,8 +63,8 @@ impl Scheme {
             .any(char::is_lowercase);
         let text = &match self.is_command {
             Some(is_command) => separate_lines(text, &|word| {
-                is_command(word)
-                    || starts_in_lower_case && !word.contains('.') && is_command(&word.to_ascii_uppercase())
+                let ignores_case = starts_in_lower_case && !word.contains('.');
+                is_command(word) || (ignores_case && is_command(&word.to_ascii_uppercase()))
             })?,
             None => text.to_owned(),
         };

@@ -107,7 +107,7 @@ pub struct Service {
     /// The requests of each load, in the order of the loads.
     #[serde(rename = "asks")]
     pub loads: Vec<RequestSpec>,
-    /// In the order of the file.
+    /// The checks of responses and the read-backs, in the order of the file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ServiceCheck>,
     /// The directory of the experiment file; paths in the file are relative to it.
@@ -120,7 +120,7 @@ pub struct Service {
     /// Hosts other than this machine that may receive load, and those that responses may lead to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
-    /// For a service that is no workload: the kubeconfig contexts from which agents may send the load.
+    /// For a service that is not a Kubernetes workload: the kubeconfig contexts from which agents may send the load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agent_contexts: Vec<String>,
     /// The image of those agents.
@@ -160,7 +160,7 @@ keys! {
         #[serde(default)]
         redirects: u8 = Kind::integer(0, 50), default 0;
         /// How much of a response is kept: headers and body, as sent. A larger HTTP body is counted, but checks cannot read it.
-        #[serde(rename = "max_answer", default = "max_response")]
+        #[serde(rename = "max_answer", default = "default_max_response")]
         max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB", alias "max_answer";
     }
     @derived {
@@ -177,14 +177,15 @@ const fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
-fn max_response() -> u64 {
+fn default_max_response() -> u64 {
     Connection::default().max_response
 }
 
 impl Connection {
     /// The longest that a request takes: every attempt, and the wait for a free connection.
     pub fn deadline(&self) -> Duration {
-        self.timeout * u32::from(self.attempts) + Duration::from_secs(1)
+        let connection_wait = Duration::from_secs(1);
+        self.timeout * u32::from(self.attempts) + connection_wait
     }
 }
 
@@ -233,7 +234,7 @@ impl Service {
         self.workload.as_ref()?.manifest.as_deref()
     }
 
-    /// Every file that the loads and the workload name, except those that a row chooses.
+    /// Every file that the loads and the workload name, except those whose path depends on a row of data.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let data = self
             .loads
@@ -292,7 +293,7 @@ impl Service {
             .flat_map(|spec| &spec.scenario)
             .flat_map(|scenario| &scenario.steps);
         self.connection.redirects > 0
-            || steps.any(|step| step.redirects > Some(0))
+            || steps.any(|step| step.redirects.is_some_and(|limit| limit > 0))
             || requests.any(|request| request.path.starts_with_captured())
     }
 
@@ -301,16 +302,17 @@ impl Service {
         let mut fingerprint = Fingerprint::default();
         fingerprint.add_fact("arrivals", arrivals);
         for spec in &self.loads {
+            // The label is hashed too, so it must stay as it is in stored runs.
             fingerprint.add_fact("ask", &spec.fingerprinted());
         }
         fingerprint.finish()
     }
 
-    /// The checks that apply to `load`. With `after`, these are its read-backs, which read acknowledged writes again;
+    /// The checks that apply to `load`. With `read_backs`, these are the ones that read acknowledged writes again;
     /// otherwise they are the checks of its own responses.
-    pub fn checks_of(&self, load: &str, after: bool) -> impl Iterator<Item = &ServiceCheck> {
+    pub fn checks_of(&self, load: &str, read_backs: bool) -> impl Iterator<Item = &ServiceCheck> {
         let applies = move |check: &&ServiceCheck| {
-            check.after.is_some() == after && check.load.as_deref().is_none_or(|name| name == load)
+            check.after.is_some() == read_backs && check.load.as_deref().is_none_or(|name| name == load)
         };
         self.checks.iter().filter(applies)
     }

@@ -7,9 +7,12 @@ use super::Service;
 
 /// Whether its path is relative to the target's URL. A whole URL and a captured one are not.
 fn is_relative(request: &Request) -> bool {
-    !request.is_absolute && !request.is_call() && request.path.text().starts_with('/')
+    let is_grpc = request.is_call();
+    !request.is_absolute && !is_grpc && request.path.text().starts_with('/')
 }
 
+/// Whether the path begins with the whole of `base`: `/api/orders` begins with `/api`, but `/apiary` does not. A
+/// placeholder, as in `/api{{ row.path }}`, counts as a boundary because its value may supply the slash.
 fn begins_with(request: &Request, base: &str) -> bool {
     let rest = request.path.text().strip_prefix(base);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?', '{']))
@@ -18,10 +21,14 @@ fn begins_with(request: &Request, base: &str) -> bool {
 impl Service {
     /// The path of an HTTP URL, without a final slash.
     fn base_path(&self) -> &str {
-        let url = self.url.as_ref().filter(|url| url.scheme.is_none());
-        url.and_then(|url| url.path.split('?').next())
-            .unwrap_or_default()
-            .trim_end_matches('/')
+        let Some(url) = &self.url else { return "" };
+        // A `Url` stores its scheme only for other protocols, such as Redis.
+        let is_http = url.scheme.is_none();
+        if !is_http {
+            return "";
+        }
+        let without_query = url.path.split('?').next().unwrap_or_default();
+        without_query.trim_end_matches('/')
     }
 
     /// The readiness probe prefixed with the base path, if that makes it a different request. A service at `/api` may
@@ -31,9 +38,9 @@ impl Service {
         if !is_relative(ready) || begins_with(ready, base) {
             return None;
         }
-        let mut below = ready.clone();
-        below.path = Template::parse(&format!("{base}{}", ready.path.text())).ok()?;
-        Some(below)
+        let mut prefixed = ready.clone();
+        prefixed.path = Template::parse(&format!("{base}{}", ready.path.text())).ok()?;
+        Some(prefixed)
     }
 
     /// Prefixes the relative paths of loads and read-backs with the base path. If a request of a load already begins
@@ -50,11 +57,14 @@ impl Service {
             .filter_map(|check| Some(&mut check.after.as_mut()?.request));
         for request in requests.chain(read_backs) {
             if is_relative(request) && !begins_with(request, &base) {
-                match Template::parse(&format!("{base}{}", request.path.text())) {
-                    Ok(path) if !are_paths_complete => request.path = path,
-                    _ => _ = self.outside_base_path.get_or_insert_with(|| request.line()),
+                let prefixed = Template::parse(&format!("{base}{}", request.path.text()));
+                if !are_paths_complete && let Ok(path) = prefixed {
+                    request.path = path;
+                } else if self.outside_base_path.is_none() {
+                    self.outside_base_path = Some(request.line());
                 }
             }
+            // The flag is needed only up to here and is not stored. Clearing it makes the request equal to its stored copy.
             request.is_absolute = false;
         }
     }

@@ -17,7 +17,7 @@ use crate::{choices, keys};
 
 /// The most iterations that a load sends to rehearse its read-backs.
 pub const REHEARSED_ITERATIONS: usize = 8;
-/// The most requests of those iterations together, apart from their logins and reads.
+/// The most requests that those iterations send in total, not counting logins and read-backs.
 pub const REHEARSED_REQUESTS: usize = 100;
 
 /// A condition that responses must meet.
@@ -43,7 +43,7 @@ pub struct ReadBack {
     /// The expression that counts the stored copies; the count must be 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<Check>,
-    /// How long a write may take to appear; the drain phase if there is none.
+    /// How long a write may take to appear. The default is the length of the drain phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Duration>,
     /// Whether a write that appears late is a failure.
@@ -129,7 +129,7 @@ pub(crate) fn read_checks(
         let request = content.complete(keys.request.as_ref(), table, diagnostics);
 
         if keys.when == Moment::Response {
-            let only_after = [
+            let read_back_keys = [
                 "request",
                 "count",
                 "within",
@@ -138,7 +138,7 @@ pub(crate) fn read_checks(
                 "nodes",
             ];
             let help = "add `when = \"after\"`, or remove it";
-            table.no_effect(&only_after, "for responses to the load", help, diagnostics);
+            table.no_effect(&read_back_keys, "for responses to the load", help, diagnostics);
         } else if !table.has("request") {
             let help = "add the read-back request: `request = \"GET /orders/{{ id }}\"`";
             table.lacks("`request` is missing for `when = \"after\"`", help, diagnostics);

@@ -34,7 +34,7 @@ pub struct Client {
     /// `url` as written, if it has a password or variables. Their values are looked up when they are needed, and never stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_url: Option<String>,
-    /// A driver that is a client of the service. One that is the service is among the programs instead.
+    /// The driver, if it connects to a separate service. A driver that embeds the service is in [`Service::programs`].
     pub driver: Option<Program>,
     /// The role of the node that gets all requests.
     pub follow: Option<String>,
@@ -138,8 +138,10 @@ impl Connection {
     /// Adds the files that the URL of `target` names, unless its keys name others.
     pub(super) fn with_files_of_url(mut self, target: &Reader) -> Self {
         if let Some(Ok(url)) = DatabaseUrl::of(target) {
+            // In libpq, `system` means the system's authorities, which are Tally's default.
             let authorities = url.get("sslrootcert").filter(|file| *file != "system");
             self.authorities = self.authorities.or(authorities.map(Into::into));
+            // Without `sslkey`, the key is expected in the certificate's file.
             let identity = url
                 .get("sslcert")
                 .map(|file| (file.into(), url.get("sslkey").unwrap_or(file).into()));
@@ -191,27 +193,31 @@ impl ClientKeys {
         url: Option<&Url>,
         diagnostics: &mut Diagnostics,
     ) -> Client {
-        let syntax = file.scheme.map(|scheme| scheme.syntax);
+        let url_scheme = url.and_then(|url| url.scheme.as_deref());
+        let is_secure = match (file.scheme, url_scheme) {
+            (Some(scheme), Some(name)) => scheme.secure_names.contains(&name),
+            _ => false,
+        };
         let mut client = Client {
-            syntax,
+            syntax: file.scheme.map(|scheme| scheme.syntax),
             protocol: file.scheme.map(|scheme| scheme.names[0].to_owned()),
-            is_secure: file
-                .scheme
-                .zip(url.and_then(|url| url.scheme.as_deref()))
-                .is_some_and(|(scheme, name)| scheme.secure_names.contains(&name)),
+            is_secure,
             follow: self.follow.clone(),
             follow_deposed: self.follow_deposed,
             ..Client::default()
         };
 
         self.check_protocol(file.scheme, target, url, diagnostics);
-        if file.scheme.is_none() || target.has("driver") {
+        let is_http_or_grpc = file.scheme.is_none();
+        if is_http_or_grpc || target.has("driver") {
             target.refuse(
                 &["username", "password", "database"],
                 "it does not apply to HTTP or a driver: remove it",
                 diagnostics,
             );
-            if let (Some(driver), None) = (&self.driver, self.embedded_driver(file, target)) {
+            if let Some(driver) = &self.driver
+                && self.embedded_driver(file, target).is_none()
+            {
                 client.driver = Some(Program {
                     command: driver.0.clone(),
                     environment: process.environment.clone(),
@@ -227,7 +233,8 @@ impl ClientKeys {
         if let Some(parts) = &parts {
             client.apply_url(parts, target);
         }
-        if !client.is_secure && (url.is_some() || !target.has("url")) {
+        let has_invalid_url = target.has("url") && url.is_none();
+        if !client.is_secure && !has_invalid_url {
             target.no_effect(
                 &["ca", "cert", "insecure"],
                 "without TLS",
@@ -273,9 +280,12 @@ impl ClientKeys {
             matches!(name, "http" | "grpc")
                 || matches!(name, "https" | "grpcs") && url.is_some_and(|url| url.secure)
         };
-        let matches_scheme =
-            |name: &str| scheme.map_or(is_http_family(name), |scheme| scheme.names.contains(&name));
+        // Neither the file nor its URL has a scheme if the protocol is HTTP or gRPC.
         let is_http_url = url.is_some_and(|url| url.scheme.is_none());
+        let is_valid_protocol = |name: &str| match scheme {
+            Some(scheme) => scheme.names.contains(&name) && !is_http_url,
+            None => is_http_family(name),
+        };
 
         if target.has("driver") {
             target.no_effect(
@@ -287,7 +297,7 @@ impl ClientKeys {
         } else if self
             .protocol
             .as_deref()
-            .is_some_and(|name| !matches_scheme(name) || scheme.is_some() && is_http_url)
+            .is_some_and(|name| !is_valid_protocol(name))
         {
             let message = if url.is_some() {
                 "`url` has another protocol"

@@ -21,7 +21,7 @@ pub struct Compose {
     pub file: PathBuf,
     /// Its name, if it already runs.
     pub project: Option<String>,
-    /// The service of each node.
+    /// The name of the Compose service of each node, in the order of [`Service::running`].
     pub services: Vec<String>,
     /// What a trial may use in place, although it is outside the project.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -46,10 +46,12 @@ keys! {
 impl Service {
     /// Whether its nodes are containers.
     pub const fn has_containers(&self) -> bool {
-        self.compose.is_some() || self.workload.is_some() && !self.running.is_empty()
+        let are_pods_nodes = self.workload.is_some() && !self.running.is_empty();
+        self.compose.is_some() || are_pods_nodes
     }
 
     /// The endpoints outside the service whose connections from its nodes a network fault can affect.
+    #[deprecated = "external_endpoints"]
     pub const fn outsiders(&self) -> &'static [&'static str] {
         if self.workload.is_some() {
             &[API_SERVER]
@@ -98,7 +100,7 @@ impl Service {
                 _ => node_name(&workload.object.name),
             };
             self.running = (0..count)
-                .map(|index| node(format!("{group}-{index}"), Some(&group)))
+                .map(|index| container_node(format!("{group}-{index}"), Some(&group)))
                 .collect();
         } else {
             target.no_effect(
@@ -126,7 +128,9 @@ impl Service {
             "it applies to programs that Tally starts: remove it",
             diagnostics,
         );
-        let ports = ports(keys, self.topology.port.take().as_deref(), target, diagnostics);
+        // The load port becomes the first port, which is the default, so the topology no longer needs to name it.
+        let load_port = self.topology.port.take();
+        let ports = node_ports(keys, load_port.as_deref(), target, diagnostics);
         for node in &mut self.running {
             // The first port is known by the name of its node, and the others as `NODE.PORT`.
             let keyed = ports.iter().enumerate().map(|(index, port)| Port {
@@ -143,7 +147,7 @@ impl Service {
 }
 
 /// The ports of every node. The first receives the load.
-fn ports(
+fn node_ports(
     keys: &ContainerKeys,
     load_port: Option<&str>,
     target: &Reader,
@@ -162,35 +166,30 @@ fn ports(
 
     // Move the port that receives the load to the front, or add it there if it is an undeclared number.
     let Some(load_port) = load_port else { return ports };
-    match (
-        ports.iter().position(|port| port.is_called(load_port)),
-        load_port.parse(),
-    ) {
-        (Some(index), _) => ports[..=index].rotate_right(1),
-        (None, Ok(number)) => ports.insert(
-            0,
-            Port {
-                name: load_port.to_owned(),
-                key: String::new(),
-                fixed: Some(number),
-            },
-        ),
-        (None, Err(_)) => {
-            target
-                .invalid(
-                    "port",
-                    "F0507",
-                    format!("no port is named `{}`", load_port.escape_debug()),
-                    diagnostics,
-                )
-                .label("refers to nothing")
-                .help("write its number, or name it in `ports`");
-        }
+    if let Some(index) = ports.iter().position(|port| port.is_called(load_port)) {
+        ports[..=index].rotate_right(1);
+    } else if let Ok(number) = load_port.parse() {
+        let undeclared = Port {
+            name: load_port.to_owned(),
+            key: String::new(),
+            fixed: Some(number),
+        };
+        ports.insert(0, undeclared);
+    } else {
+        target
+            .invalid(
+                "port",
+                "F0507",
+                format!("no port is named `{}`", load_port.escape_debug()),
+                diagnostics,
+            )
+            .label("refers to nothing")
+            .help("write its number, or name it in `ports`");
     }
     ports
 }
 
-fn node(name: String, cluster: Option<&str>) -> Program {
+fn container_node(name: String, cluster: Option<&str>) -> Program {
     Program {
         name,
         cluster: cluster.map(str::to_owned),
@@ -206,13 +205,20 @@ pub fn node_name(name: &str) -> String {
 
 /// Whether `name` matches `pattern`, in which `*` stands for any text.
 fn matches_glob(pattern: &str, name: &str) -> bool {
-    let mut literals = pattern.split('*');
-    let rest = literals.next().and_then(|first| name.strip_prefix(first));
-    let Some(last) = literals.next_back() else {
+    let Some((prefix, after_prefix)) = pattern.split_once('*') else {
         return pattern == name;
     };
-    rest.and_then(|rest| literals.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
-        .is_some_and(|rest| rest.ends_with(last))
+    let (middle, suffix) = after_prefix.rsplit_once('*').unwrap_or(("", after_prefix));
+    let Some(mut rest) = name.strip_prefix(prefix) else {
+        return false;
+    };
+    for literal in middle.split('*') {
+        let Some((_, after)) = rest.split_once(literal) else {
+            return false;
+        };
+        rest = after;
+    }
+    rest.ends_with(suffix)
 }
 
 /// Each node with the name of its Compose service. The list is empty if the file or `services` was reported as invalid.
@@ -223,14 +229,14 @@ fn compose_nodes(
     target: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> Vec<(String, Program)> {
-    let read = match &file.compose {
+    let parsed = match &file.compose {
         Some((read, folder)) => read(&folder.join(path)),
         None => Err((
             "this command reads no Compose files".to_owned(),
             "use `tally run`".to_owned(),
         )),
     };
-    let read = read.and_then(|compose_services| {
+    let checked = parsed.and_then(|compose_services| {
         match compose_services
             .iter()
             .map(|service| service.replicas)
@@ -243,7 +249,7 @@ fn compose_nodes(
             )),
         }
     });
-    let compose_services = match read {
+    let compose_services = match checked {
         Ok(compose_services) => compose_services,
         Err((message, help)) => {
             target
@@ -288,13 +294,13 @@ fn compose_nodes(
                 .any(|pattern| matches_glob(pattern, &service.name))
     };
     let (targets, others): (Vec<_>, Vec<_>) = compose_services.iter().partition(receives_load);
-    let cluster = (targets.len() > 1).then(|| cluster_name(&targets, &names));
+    let target_cluster = (targets.len() > 1).then(|| cluster_name(&targets, &names));
 
     let mut nodes: Vec<(String, Program)> = Vec::new();
     for service in others.into_iter().chain(targets) {
         let name = node_name(&service.name);
         let is_scaled = service.replicas > 1;
-        let cluster = match cluster.as_deref() {
+        let cluster = match target_cluster.as_deref() {
             Some(cluster) if receives_load(&service) => Some(cluster),
             _ if is_scaled => Some(name.as_str()),
             _ => None,
@@ -308,13 +314,14 @@ fn compose_nodes(
             if nodes.iter().any(|(_, other)| other.name == name) {
                 diagnostics.same_name(&target.place_of("compose"), "node", &name);
             }
-            nodes.push((service.name.clone(), node(name, cluster)));
+            nodes.push((service.name.clone(), container_node(name, cluster)));
         }
     }
     nodes
 }
 
-/// What several services are called together: `etcd` for `etcd-1` and `etcd-2`.
+/// What several services are called together: `etcd` for `etcd-1` and `etcd-2`. Without a common stem it is `node`.
+/// The suffix `-all` keeps it apart from the names in `taken`.
 fn cluster_name(services: &[&ComposeService], taken: &[&str]) -> String {
     let stem = |service: &ComposeService| {
         node_name(service.name.trim_end_matches(|c: char| !c.is_ascii_alphabetic()))

@@ -43,19 +43,23 @@ keys! {
 }
 
 /// A field of a form; unlike a header, it may have any name.
-pub(crate) struct FormField(String, Template);
+pub(crate) struct FormField {
+    name: String,
+    value: Template,
+}
 
 impl crate::FromValue for FormField {
     fn from_value(field: &crate::Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        Some(Self(
-            field.name.to_owned(),
-            Template::from_value(field, diagnostics)?,
-        ))
+        Some(Self {
+            name: field.name.to_owned(),
+            value: Template::from_value(field, diagnostics)?,
+        })
     }
 }
 
 impl Content {
     /// Adds the headers and body to the `request` of `table`.
+    #[deprecated = "apply_to_request"]
     pub(super) fn complete(
         &self,
         request: Option<&Request>,
@@ -65,13 +69,15 @@ impl Content {
         let keys = [&["headers"][..], &BODIES].concat();
         table.only_with(&keys, "request", diagnostics);
         let mut request = request?.clone();
-        if request.syntax.is_some() {
+        let is_command = request.syntax.is_some();
+        let is_grpc = request.is_call();
+        if is_command {
             table.refuse(
                 &keys,
                 "it only applies to HTTP: write the whole command in `request`",
                 diagnostics,
             );
-        } else if request.is_call() {
+        } else if is_grpc {
             table.refuse(
                 &["form", "multipart"],
                 "write the message as JSON in `body`",
@@ -91,19 +97,19 @@ impl Content {
         request.parts = self
             .multipart
             .iter()
-            .map(|table| part(table, diagnostics))
+            .map(|table| read_part(table, diagnostics))
             .collect();
         if table.has("form") {
             let fields: Vec<_> = self
                 .form
                 .iter()
-                .map(|field| (field.0.clone(), field.1.clone()))
+                .map(|field| (field.name.clone(), field.value.clone()))
                 .collect();
             request.body = Template::form(&fields).ok();
         }
 
-        let is_content_type = |(name, value): &(String, Template), kind: &str| {
-            name.eq_ignore_ascii_case("content-type") && value.text().starts_with(kind)
+        let is_content_type = |(name, value): &(String, Template), content_type: &str| {
+            name.eq_ignore_ascii_case("content-type") && value.text().starts_with(content_type)
         };
         // A user's multipart content type is dropped, because it lacks Tally's boundary. A user's form content type is
         // kept.
@@ -120,9 +126,13 @@ impl Content {
         }
         // For multipart, an empty content type overrides the one in `[target]`. The real value contains the boundary,
         // and is added with the body.
-        for (key, kind) in [("form", "application/x-www-form-urlencoded"), ("multipart", "")] {
-            if table.has(key) && !add_header_if_absent(&mut request, "content-type", &Template::literal(kind))
-            {
+        for (key, content_type) in [("form", "application/x-www-form-urlencoded"), ("multipart", "")] {
+            if !table.has(key) {
+                continue;
+            }
+            let was_added =
+                add_header_if_absent(&mut request, "content-type", &Template::literal(content_type));
+            if !was_added {
                 let message = format!("`{key}` sets the header `content-type` itself");
                 table
                     .invalid("headers", "F0210", message, diagnostics)
@@ -146,7 +156,7 @@ fn add_header_if_absent(request: &mut Request, name: &str, value: &Template) -> 
     is_new
 }
 
-fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
+fn read_part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
     let keys = &table.keys;
     if table.has("value") == table.has("file") {
         table.lacks(

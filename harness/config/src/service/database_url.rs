@@ -34,6 +34,8 @@ const IGNORED_PARAMETERS: &[(&str, &[&str])] = &[
 ];
 const SUPPORTED_PARAMETERS: &str =
     "host port user password dbname application_name options sslmode sslrootcert sslcert sslkey";
+/// How much of the name of an unsupported parameter a message shows.
+const MAX_SHOWN_NAME_CHARS: usize = 40;
 const SSL_MODES: [&str; 6] = [
     "disable",
     "allow",
@@ -43,7 +45,7 @@ const SSL_MODES: [&str; 6] = [
     "verify-full",
 ];
 
-/// The parts of such a URL.
+/// The URL of a database, split into its parts.
 pub(crate) struct DatabaseUrl {
     /// The URL without its login, and with `sslmode` as its only parameter.
     pub(crate) address: String,
@@ -83,7 +85,7 @@ pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>
         .unwrap_or(login_start);
 
     let mut text = String::new();
-    for (part, within) in [
+    for (part, escaping) in [
         (&before_query[..login_start], Within::Text),
         (&before_query[login_start..login_end], Within::Form),
         (&before_query[login_end..], Within::Text),
@@ -111,7 +113,7 @@ pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>
             scope.environment.extend(value);
         }
         let bound = template
-            .bind(&scope, within)
+            .bind(&scope, escaping)
             .map_err(|error| (error.message, error.help))?;
         text.push_str(bound.fixed().unwrap_or_default());
     }
@@ -179,10 +181,15 @@ impl DatabaseUrl {
         }
 
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let (Some((name, value)), true) = (parameter.split_once('='), is_libpq) else {
-                return problem("the URL has an unsupported parameter", "remove it");
+            let unsupported = || problem("the URL has an unsupported parameter", "remove it");
+            if !is_libpq {
+                return unsupported();
+            }
+            let Some((name, value)) = parameter.split_once('=') else {
+                return unsupported();
             };
             let (name, value) = match (decode(name)?, decode(value)?) {
+                // libpq accepts this spelling for compatibility with JDBC.
                 (name, value) if name == "ssl" && value == "true" => {
                     ("sslmode".to_owned(), "require".to_owned())
                 }
@@ -219,6 +226,7 @@ impl DatabaseUrl {
             .get("port")
             .map(|port| format!(":{port}"))
             .unwrap_or_default();
+        // In libpq, a missing host means a Unix socket, and so does a directory (`/`) or an abstract name (`@`).
         match self.get("host").filter(|host| !host.starts_with(['/', '@'])) {
             None => problem(
                 "Tally does not connect to Unix sockets",
@@ -228,6 +236,7 @@ impl DatabaseUrl {
                 "the URL has several hosts",
                 "write a list, with one URL for each node",
             ),
+            // An IPv6 address from the parameter `host` has no brackets yet.
             Some(host) if host.contains(':') && !host.starts_with('[') => Ok(format!("[{host}]{port}")),
             Some(host) => Ok(format!("{host}{port}")),
         }
@@ -238,14 +247,17 @@ fn check_parameter(name: &str, value: &str) -> Result<(), Problem> {
     let is_ignored = IGNORED_PARAMETERS.iter().any(|(known, values)| {
         *known == name && (values.is_empty() || values.iter().any(|known| known.eq_ignore_ascii_case(value)))
     });
+    if name == "sslmode" && !SSL_MODES.contains(&value) {
+        return problem(
+            "unknown `sslmode`",
+            &format!("write one of {}", SSL_MODES.join(", ")),
+        );
+    }
+    if is_ignored || SUPPORTED_PARAMETERS.split(' ').any(|known| known == name) {
+        return Ok(());
+    }
+
     let help = match name {
-        "sslmode" if !SSL_MODES.contains(&value) => {
-            return problem(
-                "unknown `sslmode`",
-                &format!("write one of {}", SSL_MODES.join(", ")),
-            );
-        }
-        _ if is_ignored || SUPPORTED_PARAMETERS.split(' ').any(|known| known == name) => return Ok(()),
         "hostaddr" => "use `connect_to` in [target]",
         "target_session_attrs" => "remove it; in a cluster, `follow` in [target] selects the primary",
         "channel_binding" => {
@@ -256,7 +268,7 @@ fn check_parameter(name: &str, value: &str) -> Result<(), Problem> {
         }
         _ => "remove it; a setting of the server goes into `options=-c%20NAME%3DVALUE`",
     };
-    let name: String = name.chars().take(40).collect();
+    let name: String = name.chars().take(MAX_SHOWN_NAME_CHARS).collect();
     problem(
         format!("the URL's parameter `{}` is not supported", name.escape_debug()),
         help,

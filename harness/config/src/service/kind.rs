@@ -13,6 +13,7 @@ impl Service {
                 &TargetKind::COMPOSE
             }
         } else if self.has_containers() {
+            // Without Compose, the containers are the pods of a workload.
             &TargetKind::PODS
         } else if self.managed.is_some() {
             &TargetKind::CONTAINER
@@ -32,7 +33,12 @@ impl Service {
 
     /// Whether the load reaches it through a balancer of connections, such as a Kubernetes Service or a port-forward.
     pub const fn is_balanced(&self) -> bool {
-        matches!(&self.workload, Some(workload) if self.running.is_empty() || workload.service.is_some())
+        let Some(workload) = &self.workload else {
+            return false;
+        };
+        // Pods that are nodes are reached directly, unless the file names a Service.
+        let are_pods_nodes = !self.running.is_empty();
+        !are_pods_nodes || workload.service.is_some()
     }
 
     /// Why its pods cannot get this fault, and the remedy.

@@ -24,7 +24,7 @@ use crate::{choices, keys};
 pub struct ModelSpec {
     /// The model, with what the service promises.
     pub model: AnyModel,
-    /// One for each of the load's requests.
+    /// How to read the response to each of the load's requests, in the same order.
     pub operations: Vec<OperationSpec>,
     /// How many keys are in use at a time.
     pub keys: u32,
@@ -43,7 +43,7 @@ pub struct OperationSpec {
     pub function: String,
     /// Extracts its result.
     pub value: Option<Check>,
-    /// Whether it took effect.
+    /// The condition under which it took effect.
     pub applied: Option<Check>,
     /// Extracts `{{ captured }}`.
     pub capture: Option<Check>,
@@ -80,7 +80,7 @@ impl ModelSpec {
         self.functions().any(Function::consumes)
     }
 
-    /// The names under which results are reported.
+    /// The names under which the operations are reported; none if they are parts of transactions.
     pub fn step_names(&self) -> Vec<String> {
         if self.model.kind().has_transactions {
             return Vec::new();
@@ -217,7 +217,7 @@ impl Operation {
     fn to_spec(
         &self,
         function: &Function,
-        has_capture: bool,
+        has_earlier_capture: bool,
         load: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> OperationSpec {
@@ -235,30 +235,30 @@ impl Operation {
                 .variables
                 .iter()
                 .find(|declared| declared.trim_end_matches('?') == variable);
-            match (has_placeholder(&self.request, variable), declared) {
-                (true, None) => refuse(format!("`{name}` has no `{variable}`"), "remove the placeholder"),
-                (false, _) if variable == "expected" && has_placeholder(&self.request, "captured") => {}
-                (false, Some(declared)) if *declared == variable && self.request.body_file.is_none() => {
-                    refuse(
-                        format!("`{name}` does not send `{{{{ {variable} }}}}`"),
-                        "put the placeholder into the request",
-                    );
-                }
-                _ => {}
+            let is_sent = has_placeholder(&self.request, variable);
+            let is_required = declared.is_some_and(|declared| !declared.ends_with('?'));
+            let is_replaced = variable == "expected" && has_placeholder(&self.request, "captured");
+            if is_sent && declared.is_none() {
+                refuse(format!("`{name}` has no `{variable}`"), "remove the placeholder");
+            } else if is_required && !is_sent && !is_replaced && self.request.body_file.is_none() {
+                refuse(
+                    format!("`{name}` does not send `{{{{ {variable} }}}}`"),
+                    "put the placeholder into the request",
+                );
             }
         }
 
-        let text = self.request.body.as_ref().map_or("", Template::text);
+        let statement = self.request.body.as_ref().map_or("", Template::text);
         if name == "acquire"
             && self.request.syntax == Some(Syntax::Sql)
-            && text.to_lowercase().contains("_advisory_")
+            && statement.to_lowercase().contains("_advisory_")
         {
             refuse(
                 "an advisory lock belongs to a connection, and clients share connections".to_owned(),
                 "use a driver that keeps a connection for each owner",
             );
         }
-        if !has_capture && has_placeholder(&self.request, "captured") {
+        if !has_earlier_capture && has_placeholder(&self.request, "captured") {
             refuse(
                 format!("nothing is captured before `{name}`"),
                 "add `capture` to `dequeue`, `prepare`, `acquire`, or for a `cas` to `read`",
@@ -291,20 +291,20 @@ impl Operation {
 }
 
 impl ModelKeys {
-    /// The model and the requests of its operations; none if `load` has no valid model. `outer` declares all request
+    /// The model and the requests of its operations; none if `load` has no valid model. `load_section` declares all request
     /// keys of a load; those that cannot be combined with `model` are reported.
     pub(super) fn to_spec(
         &self,
         load: &Reader,
-        outer: &Section,
+        load_section: &Section,
         diagnostics: &mut Diagnostics,
     ) -> Option<(ModelSpec, Vec<Request>)> {
-        let mut model_keys: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
+        let model_keys: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
         load.only_with(&model_keys, "model", diagnostics);
         let model = self.model?.with(&self.promises(load));
         let kind = model.kind();
 
-        let non_model_keys: Vec<_> = outer
+        let non_model_keys: Vec<_> = load_section
             .all_keys(&[])
             .iter()
             .map(|key| key.name)
@@ -323,9 +323,12 @@ impl ModelKeys {
         let (required, optional) = *chosen_form.or(kind.forms.first())?;
         let context = format!("for `model = \"{}\"`", kind.name);
         let allowed_keys = [required, optional, &["keys"]].concat();
-        model_keys.retain(|key| *key != "model" && !allowed_keys.contains(key));
+        let inapplicable_keys: Vec<_> = model_keys
+            .into_iter()
+            .filter(|key| *key != "model" && !allowed_keys.contains(key))
+            .collect();
         load.no_effect(
-            &model_keys,
+            &inapplicable_keys,
             &context,
             &format!("remove it; this load can have `{}`", allowed_keys.join("`, `")),
             diagnostics,
@@ -347,8 +350,9 @@ impl ModelKeys {
             };
             // What a `read` captures is available only to `cas`; other captures are available to all later operations.
             let mut capturing = operations.iter().filter(|earlier| earlier.capture.is_some());
-            let has_capture = capturing.any(|earlier| earlier.function != "read" || function.name == "cas");
-            operations.push(operation.to_spec(function, has_capture, load, diagnostics));
+            let has_earlier_capture =
+                capturing.any(|earlier| earlier.function != "read" || function.name == "cas");
+            operations.push(operation.to_spec(function, has_earlier_capture, load, diagnostics));
             requests.push(operation.request.clone());
         }
 
@@ -364,7 +368,8 @@ impl ModelKeys {
     }
 
     fn check_combinations(&self, load: &Reader, diagnostics: &mut Diagnostics) {
-        if load.scheme.is_none() {
+        let is_http_or_grpc = load.scheme.is_none();
+        if is_http_or_grpc {
             load.refuse(
                 &["begin", "commit"],
                 "over HTTP, send all steps in one `transaction`",

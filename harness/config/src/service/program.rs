@@ -30,7 +30,7 @@ pub(super) const MAX_NODES: usize = 64;
 /// The most named ports of all nodes together.
 const MAX_PORTS: usize = 128;
 
-/// A program under test or one that it depends on; of a cluster, one node.
+/// One node of a program under test, or of a program that it depends on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Program {
@@ -90,16 +90,17 @@ pub struct ConfigFile {
 
 impl Program {
     /// The templates that configure it: its commands, environment and files.
+    #[deprecated = "templates"]
     pub fn words(&self) -> impl Iterator<Item = &Template> {
-        self.keyed_words().map(|(_, word)| word)
+        self.templates_by_key().map(|(_, template)| template)
     }
 
-    /// Like `words`, with the key of `[[program]]` that each template comes from.
-    fn keyed_words(&self) -> impl Iterator<Item = (&'static str, &Template)> {
-        (self.command.iter().map(|word| ("command", word)))
+    /// Its templates, with the key of `[[program]]` that each template comes from.
+    fn templates_by_key(&self) -> impl Iterator<Item = (&'static str, &Template)> {
+        (self.command.iter().map(|template| ("command", template)))
             .chain(self.environment.iter().map(|(_, value)| ("environment", value)))
             .chain(self.files.iter().map(|file| ("files", &file.text)))
-            .chain(self.init.iter().flatten().map(|word| ("init", word)))
+            .chain(self.init.iter().flatten().map(|template| ("init", template)))
     }
 
     /// The name of its `[[program]]`.
@@ -143,8 +144,8 @@ impl Service {
 
     /// The nodes of the program with this name, or the node with this name.
     pub fn nodes_of(&self, name: &str) -> Vec<&Program> {
-        let is_meant = |node: &&Program| node.name == name || node.group() == name;
-        self.nodes().filter(is_meant).collect()
+        let has_name = |node: &&Program| node.name == name || node.group() == name;
+        self.nodes().filter(has_name).collect()
     }
 
     /// The names of all clusters, nodes and single programs.
@@ -156,6 +157,7 @@ impl Service {
     }
 
     /// The first program that needs the nodes to be separate hosts: it uses their addresses, or its nodes have the same fixed port.
+    #[deprecated = "node_needing_own_host"]
     pub fn separate_host(&self) -> Option<&Program> {
         self.programs
             .iter()
@@ -293,9 +295,10 @@ pub(super) fn read_programs(
 
             // Where a cluster is involved, the name of a node must differ from those of all other nodes and clusters.
             let clashes = |other: &Program| {
-                (node.cluster.is_some() || other.cluster.is_some())
-                    && ([&other.name, other.group()].contains(&node.name.as_str())
-                        || other.name == node.group())
+                let involves_cluster = node.cluster.is_some() || other.cluster.is_some();
+                let shares_name =
+                    node.name == other.name || node.name == other.group() || other.name == node.group();
+                involves_cluster && shares_name
             };
             if programs.iter().any(|(_, other)| clashes(other)) {
                 diagnostics.same_name(&table.place_of("name"), "program or node", &node.name);
@@ -339,13 +342,9 @@ fn read_node(
     diagnostics: &mut Diagnostics,
 ) -> Option<Program> {
     let keys = ProgramKeys::read(table, diagnostics)?;
-    layout.name.as_ref()?;
+    let program_name = layout.name.as_ref()?;
     let node = Program {
-        cluster: if layout.count > 1 {
-            layout.name.clone()
-        } else {
-            None
-        },
+        cluster: (layout.count > 1).then(|| program_name.clone()),
         ports: layout.ports_of(index),
         is_awaited: keys.wait.unwrap_or(keys.ready.is_some() || keys.setup.is_some()),
         ready: keys.ready,
@@ -357,7 +356,8 @@ fn read_node(
             keys.command.unwrap_or(CommandLine(Vec::new())),
         )
     };
-    action::check(&node, false, table, diagnostics);
+    let is_pod = false;
+    action::check(&node, is_pod, table, diagnostics);
     Some(node)
 }
 

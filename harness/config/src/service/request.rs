@@ -29,7 +29,7 @@ pub struct RequestSpec {
     /// The expression that extracts the id of the created object from a response: `json('$.id')`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture: Option<Check>,
-    /// A table, a row for each request.
+    /// The data table that supplies a row of values to each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
     /// How users go through the requests, if they are not sent in rotation.
@@ -117,6 +117,7 @@ impl RequestSpec {
 
     /// The JSON that stands for these requests in the fingerprint. Paths are left out once the contents of the files
     /// are hashed.
+    #[deprecated = "fingerprint_json"]
     pub(super) fn fingerprinted(&self) -> String {
         let mut spec = self.clone();
         // Groups change nothing that is sent.
@@ -144,7 +145,7 @@ impl RequestSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Register {
-    /// The value must be unique to the request.
+    /// A write. Its value must be unique to the request.
     Writes {
         /// The key.
         key: Template,
@@ -289,12 +290,14 @@ impl RequestKeys {
         diagnostics: &mut Diagnostics,
     ) -> Option<ServiceCheck> {
         let conditions = self.response.0.check.as_ref()?;
-        if spec.scenario.is_some() && !load.has("steps") {
+        let is_single_step = spec.scenario.is_some() && !load.has("steps");
+        if is_single_step {
             return None;
         }
+        let is_grpc = spec.requests.iter().any(Request::is_call);
         Some(ServiceCheck {
             name: name.to_owned(),
-            that: conditions.to_check(load, spec.requests.iter().any(Request::is_call), diagnostics)?,
+            that: conditions.to_check(load, is_grpc, diagnostics)?,
             load: Some(name.to_owned()),
             after: None,
         })
@@ -320,7 +323,8 @@ impl RequestKeys {
         load.only_with(&["on_failure"], "steps", diagnostics);
         load.only_with(&["relogin"], "login", diagnostics);
         load.only_with(&["rows", "columns"], "data", diagnostics);
-        if load.scheme.is_some() {
+        let sends_commands = load.scheme.is_some();
+        if sends_commands {
             load.refuse(
                 &["targets"],
                 "it only applies to HTTP: use `request` with `data`",
@@ -370,19 +374,12 @@ impl RequestKeys {
     fn to_plain_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
         require_in_request(load, &built_in(load), diagnostics);
         self.refuse_generated_keys(load, diagnostics);
-        let mut requests = Vec::from_iter(self.content.0.complete(
-            self.request.as_ref().map(|addressed| &addressed.request),
-            load,
-            diagnostics,
-        ));
+        let single_request = self.request.as_ref().map(|addressed| &addressed.request);
+        let mut requests = Vec::new();
+        requests.extend(self.content.0.complete(single_request, load, diagnostics));
         for table in &self.requests {
-            requests.extend(
-                table
-                    .keys
-                    .content
-                    .0
-                    .complete(table.keys.request.as_ref(), table, diagnostics),
-            );
+            let content = &table.keys.content.0;
+            requests.extend(content.complete(table.keys.request.as_ref(), table, diagnostics));
         }
 
         let mut sources = ["request", "requests", "targets"]
@@ -462,7 +459,9 @@ impl RequestKeys {
 
 impl FromValue for Template {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let template = Self::parse(field.element(&field.node.as_text()).text(diagnostics)?);
+        // A number or a boolean is accepted as its text.
+        let text_node = field.node.as_text();
+        let template = Self::parse(field.element(&text_node).text(diagnostics)?);
         located(
             if_declared(template, field.parent, Self::unknown_variables),
             field.node,
@@ -493,13 +492,13 @@ impl FromValue for Request {
             .parent
             .scheme
             .map_or_else(|| Self::parse(text), |scheme| scheme.parse(text));
-        let unknown = |_: &Self, known: &[String]| {
+        let unknown_variables = |_: &Self, known: &[String]| {
             Template::parse(text)
                 .map(|line| line.unknown_variables(known))
                 .unwrap_or_default()
         };
         located(
-            if_declared(request, field.parent, unknown),
+            if_declared(request, field.parent, unknown_variables),
             field.node,
             diagnostics,
         )
@@ -509,6 +508,7 @@ impl FromValue for Request {
 /// A header or an environment variable.
 impl FromValue for (String, Template) {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        // The characters that HTTP allows in the name of a header (RFC 9110, "token").
         let is_token_byte = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
         if field.name.is_empty() || !field.name.bytes().all(is_token_byte) {
             let what = if matches!(field.kind, Kind::Headers) {
@@ -545,6 +545,8 @@ impl FromValue for CommandLine {
                 .label("empty")
                 .help("write the program first: `[\"./orders\", \"--port\", \"{{ port }}\"]`");
         }
-        (!words.is_empty() && words.len() == items.len()).then_some(Self(words))
+        // An invalid word was reported and left out.
+        let are_all_valid = words.len() == items.len();
+        (!words.is_empty() && are_all_valid).then_some(Self(words))
     }
 }

@@ -67,14 +67,15 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether `fault` can affect it if some of `among` are victims.
-    pub fn may_be_hit(&self, fault: &NetworkFault, among: &[String]) -> bool {
-        fault.links.has_port(&self.port.name) && fault.may_affect(&self.from, &self.to, among)
+    /// Whether `fault` can affect it when its victims are chosen from the nodes in `candidates`.
+    pub fn may_be_hit(&self, fault: &NetworkFault, candidates: &[String]) -> bool {
+        fault.links.has_port(&self.port.name) && fault.may_affect(&self.from, &self.to, candidates)
     }
 }
 
 impl Service {
     /// Whether the load goes to `node` itself, and not to a `url` in front of it.
+    #[deprecated = "is_reached_directly"]
     pub(super) const fn is_addressed(&self, node: &Program) -> bool {
         // Either nothing is in front of the nodes, or this node has its own URL.
         self.url.is_none() && !self.is_balanced() || node.url.is_some()
@@ -136,7 +137,10 @@ impl Service {
         let has_fixed_port = self.ports().iter().any(|(_, port)| port.fixed.is_some());
         let asks_for_namespaces =
             self.topology.links == Some(LinkMode::Namespaces) || self.separate_host().is_some();
-        if !self.has_cluster() && !has_fixed_port && !asks_for_namespaces && !self.has_containers() {
+        let may_use_namespaces =
+            self.has_cluster() || has_fixed_port || asks_for_namespaces || self.has_containers();
+        // Without namespaces, a fault reaches only the links that can go through a proxy.
+        if !may_use_namespaces {
             links.retain(|link| link.can_redirect);
         }
         links
@@ -152,26 +156,22 @@ impl Service {
             port: port.clone(),
             can_redirect,
         };
+        let load_to_url = |to: &str| link(LOAD, to, &Port::default(), true);
 
         // From the load to each node.
         let nodes_with_url = self.nodes().filter(|node| node.url.is_some());
-        let mut links: Vec<Link> = nodes_with_url
-            .map(|node| link(LOAD, &node.name, &Port::default(), true))
-            .collect();
-        for (to, port) in ports.iter().filter(|(to, _)| !self.nodes_of(to).is_empty()) {
+        let mut links: Vec<Link> = nodes_with_url.map(|node| load_to_url(&node.name)).collect();
+        let is_node = |owner: &str| !self.nodes_of(owner).is_empty();
+        for (to, port) in ports.iter().filter(|(to, _)| is_node(to)) {
             let receives_load = targets
                 .iter()
                 .any(|node| node.port_key(self.topology.port.as_deref()) == port.key);
-            links.push(link(
-                LOAD,
-                to,
-                port,
-                receives_load && self.url.is_none() && !self.is_balanced(),
-            ));
+            let can_redirect = receives_load && self.url.is_none() && !self.is_balanced();
+            links.push(link(LOAD, to, port, can_redirect));
         }
         // If no node is addressed directly, the load goes to the target's `url` or balancer.
         if !links.iter().any(|link| link.can_redirect) {
-            links.insert(0, link(LOAD, self.first_target_name(), &Port::default(), true));
+            links.insert(0, load_to_url(self.first_target_name()));
         }
 
         // From each node to the other ports. Tally cannot intercept the outgoing traffic of a node that it knows only
@@ -185,25 +185,21 @@ impl Service {
             let peers = self.nodes_of(from.group());
             let references = from.port_references().collect::<Vec<_>>();
             for (to, port) in ports.iter().filter(|(to, _)| *to != from.name) {
-                // The nodes of a cluster compare and exchange addresses, so all of them must know the same ones.
+                // The nodes of a cluster compare and exchange addresses, so none may be given a proxy's port for a peer.
                 let is_peer = peers.iter().any(|peer| peer.name == *to);
-                links.push(link(
-                    &from.name,
-                    to,
-                    port,
-                    !is_peer && references.contains(&port.key.as_str()),
-                ));
+                let can_redirect = !is_peer && references.contains(&port.key.as_str());
+                links.push(link(&from.name, to, port, can_redirect));
             }
         }
         links
     }
 
     /// A link of `fault` that would bypass a proxy, so that the fault needs network namespaces.
-    pub fn link_beyond_proxy(&self, fault: &NetworkFault, among: &[String]) -> Option<Link> {
+    pub fn link_beyond_proxy(&self, fault: &NetworkFault, candidates: &[String]) -> Option<Link> {
         let hit = self
             .links()
             .into_iter()
-            .filter(|link| link.may_be_hit(fault, among));
+            .filter(|link| link.may_be_hit(fault, candidates));
         let (proxied, direct): (Vec<Link>, Vec<Link>) = hit.partition(|link| link.can_redirect);
         let is_in_cluster = |name: &str| self.nodes_of(name).iter().any(|node| node.cluster.is_some());
         // A direct link from a node is assumed to carry traffic if it leads to a fixed port or connects nodes of
@@ -224,6 +220,7 @@ impl Service {
 
     /// Reports the keys of [`Topology`] that refer to nothing or have no effect.
     pub(super) fn check_topology(&self, table: &Reader, diagnostics: &mut Diagnostics) {
+        // For containers, `read_containers` checks these keys.
         if self.has_containers() {
             return;
         }
@@ -272,14 +269,14 @@ impl Service {
         let targets = self.targets();
         let ports = targets.iter().take(1).flat_map(|node| &node.ports);
         let ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
-        match (&self.topology.program, self.topology.port.as_deref()) {
-            (Some(program), _) if targets.is_empty() => {
-                unknown_name(table, "program", ("program", program), &names, diagnostics);
-            }
-            (_, Some(port)) if !ports.contains(&port) => {
-                unknown_name(table, "port", ("port", port), &ports, diagnostics);
-            }
-            _ => {}
+        if let Some(program) = &self.topology.program
+            && targets.is_empty()
+        {
+            unknown_name(table, "program", ("program", program), &names, diagnostics);
+        } else if let Some(port) = self.topology.port.as_deref()
+            && !ports.contains(&port)
+        {
+            unknown_name(table, "port", ("port", port), &ports, diagnostics);
         }
     }
 }

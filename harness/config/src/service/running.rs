@@ -69,24 +69,28 @@ impl FromValue for Urls {
             )?;
 
             let first = urls.first().unwrap_or(&url);
-            let (message, help) = if urls.contains(&url) {
-                ("this node is listed twice", "remove it")
-            } else if (&url.scheme, url.secure, &url.path) != (&first.scheme, first.secure, &first.path)
-                || login(parent) != login(field.parent)
-            {
-                (
+            let is_like_first = url.scheme == first.scheme
+                && url.secure == first.secure
+                && url.path == first.path
+                && login(parent) == login(field.parent);
+            let mut refuse = |message: &'static str, help: &'static str| {
+                diagnostics
+                    .at(&node.place, "F0210", message)
+                    .label("here")
+                    .help(help);
+            };
+            if urls.contains(&url) {
+                refuse("this node is listed twice", "remove it");
+                return None;
+            }
+            if !is_like_first {
+                refuse(
                     "the URLs of nodes may differ only in host and port",
                     "give it the scheme, login and path of the first",
-                )
-            } else {
-                urls.push(url);
-                continue;
-            };
-            diagnostics
-                .at(&node.place, "F0210", message)
-                .label("here")
-                .help(help);
-            return None;
+                );
+                return None;
+            }
+            urls.push(url);
         }
         Some(Self(urls))
     }
@@ -99,7 +103,8 @@ impl Service {
         let is_list = target
             .node("url")
             .is_some_and(|url| matches!(url.value, Value::Array(_)));
-        if self.managed.is_some() {
+        let is_docker_container = self.managed.is_some();
+        if is_docker_container {
             self.running = vec![Program {
                 name: self.first_target_name().to_owned(),
                 ..Program::default()
@@ -156,7 +161,8 @@ impl Service {
             node.setup = table
                 .get("setup", diagnostics)
                 .map_or_else(Vec::new, |List::<NodeAction>(steps)| steps);
-            action::check(node, self.workload.is_some(), &table, diagnostics);
+            let is_pod = self.workload.is_some();
+            action::check(node, is_pod, &table, diagnostics);
             action::split_labels(&mut node.roles);
             if diagnostics.count() > earlier_mistakes {
                 break; // the other nodes would repeat the mistake
@@ -166,11 +172,11 @@ impl Service {
 
     /// Reports `keys` of `table` as needing a kind of target that has nodes.
     pub(crate) fn refuse_node_keys(&self, table: &Reader, keys: &[&str], diagnostics: &mut Diagnostics) {
-        let others = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
+        let target_keys = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
         let help = if self.workload.is_some() {
             "make its pods nodes: add their number to [target], `pods = 3`".to_owned()
         } else {
-            format!("it needs a target with nodes, which has {others}")
+            format!("it needs a target with nodes, which has {target_keys}")
         };
         table.no_effect(keys, &format!("for {}", self.kind().noun), &help, diagnostics);
     }

@@ -31,9 +31,9 @@ pub enum Runtime {
 pub struct Managed {
     /// What runs it.
     pub runtime: Runtime,
-    /// Its name there.
+    /// The name or id of its container.
     pub name: String,
-    /// The runtime's other keys, as far as the file has them.
+    /// The runtime's other keys that the file sets. For Docker, that is only `container_port`.
     pub options: BTreeMap<String, String>,
 }
 
@@ -59,6 +59,7 @@ pub(crate) fn read(
 
     let help = "the target is a Docker container that is already running: remove it";
     target.refuse(&["workload", "command"], help, diagnostics);
+    // With a driver, these keys configure the process of the driver.
     if !target.has("driver") {
         target.refuse(&["environment", "working_dir"], help, diagnostics);
     }

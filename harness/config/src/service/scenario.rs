@@ -70,7 +70,7 @@ pub struct Scenario {
 /// A named group of steps: an entry of the scenario with `steps` or `one_of`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
-    /// Groups of one name count together.
+    /// Its name in reports. Groups with the same name are counted together.
     pub name: String,
     /// The indices of the group's steps in [`Scenario::steps`].
     pub steps: Range<usize>,
@@ -87,7 +87,7 @@ pub struct Step {
     /// The most redirects to follow. Overrides the target's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redirects: Option<u8>,
-    /// Steps of one name are reported together.
+    /// Its name in reports. Steps with the same name are counted together.
     pub name: String,
     /// The variables that are set before the request, in order.
     pub set: Vec<(String, Template)>,
@@ -151,15 +151,15 @@ impl Scenario {
     /// The think time that `sent` requests account for: their proportional share of the pauses that the scenario itself
     /// sets, up to those of one whole iteration.
     pub fn pauses_for(&self, sent: u32) -> Think {
-        let share = |seconds: fn(Think) -> f64| {
-            let (requests, pauses) = flow::pacing(&self.flow, &self.steps, seconds);
+        let prorated = |seconds: fn(Think) -> f64| {
+            let (requests, pauses) = flow::mean_requests_and_pauses(&self.flow, &self.steps, seconds);
             let share = (f64::from(sent) / requests).min(1.0);
             Duration::try_from_secs_f64(pauses * share).unwrap_or_default()
         };
 
         Think {
-            min: share(|think| think.min.as_secs_f64()),
-            max: share(|think| think.max.as_secs_f64()),
+            min: prorated(|think| think.min.as_secs_f64()),
+            max: prorated(|think| think.max.as_secs_f64()),
         }
     }
 
@@ -169,11 +169,13 @@ impl Scenario {
     }
 
     /// The steps that are measured: those of the login and of an iteration.
+    #[deprecated = "measured_steps"]
     pub fn measured(&self) -> &[Step] {
         &self.steps[self.login.start..self.teardown]
     }
 
     /// The flows of the setup, the login and the teardown.
+    #[deprecated = "setup_login_teardown"]
     pub fn flows_around(&self) -> [Flow; 3] {
         let ranges = [
             0..self.login.start,
@@ -261,7 +263,9 @@ impl Scenario {
 
     /// The mean number of requests of an iteration in which none fails.
     pub fn requests_per_iteration(&self) -> f64 {
-        flow::mean(&self.flow, &|_| 1.0, 0.0)
+        let cost_per_step = 1.0;
+        let cost_per_second = 0.0;
+        flow::mean_cost(&self.flow, &|_| cost_per_step, cost_per_second)
     }
 
     /// The approximate total think time of an iteration. `think` is the load's default for steps that set none.
@@ -272,10 +276,13 @@ impl Scenario {
                 .map_or(think, |range| range.max)
                 .as_secs_f64()
         };
-        Duration::try_from_secs_f64(flow::mean(&self.flow, &pause_after_step, 1.0)).unwrap_or(Duration::MAX)
+        let cost_per_second = 1.0;
+        let seconds = flow::mean_cost(&self.flow, &pause_after_step, cost_per_second);
+        Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 
     /// The think times that the steps and groups of an iteration set explicitly.
+    #[deprecated = "explicit_think_times"]
     pub fn own_pauses(&self) -> impl Iterator<Item = Think> {
         let steps = self.steps[self.login.end..self.teardown].iter();
         let blocks = flow::blocks(&self.flow).into_iter();
@@ -297,6 +304,7 @@ impl Scenario {
 
     /// Adds the load's headers to the `request` of a read-back, except those with a variable that may be unset after a
     /// write.
+    #[deprecated = "with_read_back_headers"]
     pub fn read_back(&self, request: &Request) -> Request {
         self.with_headers(request, &self.read_back_variables)
     }

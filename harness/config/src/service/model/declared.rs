@@ -28,6 +28,7 @@ const OPERATIONS: &([Key; 64], usize) = &{
     while let [kind, other_kinds @ ..] = kinds {
         let mut functions = kind.functions;
         while let [function, others @ ..] = functions {
+            // Look for a key of this name. A constant can use neither iterators nor `==` on strings.
             let mut index = 0;
             while index < count && !keys[index].name.eq_ignore_ascii_case(function.name) {
                 index += 1;
@@ -61,7 +62,11 @@ pub(crate) struct FunctionKeys(BTreeMap<&'static str, Operation>);
 impl FunctionKeys {
     pub(crate) const SECTION: &'static Section = &Section {
         title: "[[load]]",
-        keys: OPERATIONS.0.split_at(OPERATIONS.1).0,
+        keys: {
+            let (slots, count) = OPERATIONS;
+            let (filled, _unused) = slots.split_at(*count);
+            filled
+        },
         instead: &[],
     };
 

@@ -88,7 +88,7 @@ fn command_schema() -> serde_json::Value {
     json!({ "type": "array", "items": { "type": "string" } })
 }
 
-fn schema(tables: &[serde_json::Value]) -> serde_json::Value {
+fn action_schema(tables: &[serde_json::Value]) -> serde_json::Value {
     json!({ "oneOf": [{ "type": "string" }, command_schema(), tables[0]] })
 }
 
@@ -96,16 +96,16 @@ const ACTION: CustomKind = CustomKind {
     example: "\"GET /health\"",
     words: &[],
     tables: &[ActionKeys::SECTION],
-    schema,
+    schema: action_schema,
 };
 pub(crate) const STEPS: Kind = Kind::Custom(&CustomKind {
     example: "[\"PUT /tables/orders\"]",
-    schema: |tables| json!({ "type": "array", "items": schema(tables) }),
+    schema: |tables| json!({ "type": "array", "items": action_schema(tables) }),
     ..ACTION
 });
 pub(crate) const ROLES: Kind = Kind::Custom(&CustomKind {
     example: "{ leader = \"GET /leader\" }",
-    schema: |tables| json!({ "type": "object", "additionalProperties": schema(tables) }),
+    schema: |tables| json!({ "type": "object", "additionalProperties": action_schema(tables) }),
     ..ACTION
 });
 pub(super) const COMMANDS: Kind = Kind::Custom(&CustomKind {
@@ -149,11 +149,9 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         .iter()
         .filter(|key| table.has(key))
         .count();
-    if keys
-        .label
-        .as_ref()
-        .is_some_and(|label| label.matches('=').count() != 1 || label.contains([' ', '!', ',']))
-    {
+    // Spaces, `!` and `,` belong to Kubernetes' richer selectors, such as `a!=b,c`.
+    let is_single_label = |label: &str| label.matches('=').count() == 1 && !label.contains([' ', '!', ',']);
+    if keys.label.as_deref().is_some_and(|label| !is_single_label(label)) {
         table
             .invalid(
                 "label",
@@ -170,7 +168,8 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
         return None;
     }
-    if table.has("command") || table.scheme.is_some() {
+    let is_other_protocol = table.scheme.is_some();
+    if table.has("command") || is_other_protocol {
         table.refuse(
             &["headers", "body"],
             "it belongs to an HTTP request: remove it",
@@ -183,24 +182,21 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         body: keys.body.or(request.body),
         ..request
     };
-    let call = match (keys.request, keys.http) {
-        (Some(request), _) => NodeCall::Request(with_content(request)),
-        (_, Some((text, node))) => {
-            NodeCall::Http(with_content(located(Request::parse(&text), &node, diagnostics)?))
-        }
-        _ if call_count == 0 => {
-            table.refuse(
-                &["headers", "body", "port", "that"],
-                "a label needs no request: remove it",
-                diagnostics,
-            );
-            NodeCall::Label(keys.label.clone()?)
-        }
-        _ => {
-            let command = keys.command?.0;
-            table.refuse(&["port"], "pass `{{ port.NAME }}` to the command", diagnostics);
-            NodeCall::Command(command)
-        }
+    let call = if let Some(request) = keys.request {
+        NodeCall::Request(with_content(request))
+    } else if let Some((text, node)) = keys.http {
+        NodeCall::Http(with_content(located(Request::parse(&text), &node, diagnostics)?))
+    } else if call_count == 0 {
+        table.refuse(
+            &["headers", "body", "port", "that"],
+            "a label needs no request: remove it",
+            diagnostics,
+        );
+        NodeCall::Label(keys.label.clone()?)
+    } else {
+        let command = keys.command?.0;
+        table.refuse(&["port"], "pass `{{ port.NAME }}` to the command", diagnostics);
+        NodeCall::Command(command)
     };
 
     let on = keys.on.and_then(|on| match on.as_str() {
@@ -239,8 +235,8 @@ pub(crate) fn split_labels(roles: &mut Vec<(String, NodeAction)>) {
     roles.extend(label_roles);
 }
 
-/// Reports the ports and roles that the actions of `node` name and that it does not declare.
-pub(crate) fn check(node: &Program, has_labels: bool, table: &Reader, diagnostics: &mut Diagnostics) {
+/// Checks the probes and setup steps of `node` for undeclared ports and roles, and for keys without effect.
+pub(crate) fn check(node: &Program, is_pod: bool, table: &Reader, diagnostics: &mut Diagnostics) {
     let ports: Vec<&str> = node.ports.iter().map(|port| port.name.as_str()).collect();
     let roles: Vec<&str> = node.roles.iter().map(|(name, _)| name.as_str()).collect();
     let actions = (node.ready.iter().map(|action| ("ready", action)))
@@ -250,7 +246,7 @@ pub(crate) fn check(node: &Program, has_labels: bool, table: &Reader, diagnostic
         if let Some(port) = action.port.as_deref().filter(|port| !ports.contains(port)) {
             unknown_name(table, key, ("port", port), &ports, diagnostics);
         }
-        if action.label.is_some() && !(has_labels && key == "roles") {
+        if action.label.is_some() && !(is_pod && key == "roles") {
             table
                 .invalid(key, "F0210", "`label` has no effect here", diagnostics)
                 .label("only the roles of pods have labels")
@@ -283,9 +279,10 @@ pub(crate) struct List<T>(pub(crate) Vec<T>);
 impl<T: FromValue> FromValue for List<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         // In a list of commands, each element must be a list itself.
-        let fits = |item: &Node| !matches!(T::KIND, Kind::Texts) || matches!(item.value, Value::Array(_));
+        let holds_commands = matches!(T::KIND, Kind::Texts);
+        let has_right_shape = |item: &Node| !holds_commands || matches!(item.value, Value::Array(_));
         match &field.node.value {
-            Value::Array(items) if items.iter().all(fits) => {
+            Value::Array(items) if items.iter().all(has_right_shape) => {
                 let read = |node| {
                     T::from_value(
                         &Field {

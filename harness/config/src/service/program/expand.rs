@@ -111,12 +111,13 @@ impl Layout {
     /// unknown name.
     fn port_key(&self, index: usize, name: Option<&str>) -> Option<String> {
         let node = self.node(index);
-        match name {
-            Some(name) if self.ports.0.iter().position(|port| port.name == name)? > 0 => {
-                Some(format!("{node}.{name}"))
-            }
-            _ => Some(node),
-        }
+        let Some(name) = name else { return Some(node) };
+        let position = self.ports.0.iter().position(|port| port.name == name)?;
+        Some(if position == 0 {
+            node
+        } else {
+            format!("{node}.{name}")
+        })
     }
 
     /// Reports `vars` that hide a built-in placeholder, or that list the nodes of an unknown program.
@@ -152,7 +153,7 @@ impl Layout {
     ) -> (Reader, bool) {
         let added_bytes = Cell::new(0);
         let uses_host = Cell::new(false);
-        let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
+        let lookup = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
             // Stop growing; the excess is reported below.
             Some(_) if added_bytes.get() > MAX_EXPANSION_BYTES => Some(String::new()),
             Some((_, variable)) => {
@@ -160,6 +161,7 @@ impl Layout {
                 added_bytes.set(added_bytes.get() + text.len());
                 Some(text)
             }
+            // A bare `{{ port }}` already means the node's own first port, and is left for the trial.
             None if name == "port" => None,
             None => self.built_in(name, index, layouts, &uses_host),
         };
@@ -167,11 +169,12 @@ impl Layout {
         let expanded = table.map_entries(|entry| {
             let is_layout_key = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
             if !is_layout_key {
-                rewrite(&mut entry.node, &value);
+                rewrite(&mut entry.node, &lookup);
             }
             if ["ready", "setup", "roles"].contains(&entry.key.as_str()) {
-                rewrite_conditions(&mut entry.node, &value);
+                rewrite_conditions(&mut entry.node, &lookup);
             }
+            // Returning false drops the entry.
             !is_layout_key
         });
 
@@ -189,6 +192,7 @@ impl Layout {
         (expanded, uses_host.get())
     }
 
+    /// The text of `variable` for node `index`. Sets `uses_host` if it contains the address of a node.
     fn value_of(
         &self,
         variable: &Variable,
@@ -269,6 +273,7 @@ fn resolve_program_port(name: &str, layouts: &[Layout]) -> Option<String> {
                 (0..layout.count).find(|index| layout.name() == owner || layout.node(*index) == owner)?;
             layout.port_key(index, port)
         });
+    // A placeholder that already names the key stays as written.
     key.filter(|key| key != path).map(port_placeholder)
 }
 
@@ -276,12 +281,12 @@ fn resolve_program_port(name: &str, layouts: &[Layout]) -> Option<String> {
 pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &Service) -> Reader {
     let host = |node: &Program| match &node.url {
         Some(url) => Some(url.host.clone()),
-        // Only a service with one container has a name that is known beforehand.
+        // The name of a Compose service is a host name for this node only if the service has no other container.
         None if service.has_containers() => {
             let services = &service.compose.as_ref()?.services;
             let compose_service = services.get(service.nodes().position(|other| other.name == node.name)?)?;
-            (services.iter().filter(|other| *other == compose_service).count() == 1)
-                .then(|| compose_service.clone())
+            let replicas = services.iter().filter(|other| *other == compose_service).count();
+            (replicas == 1).then(|| compose_service.clone())
         }
         None if service.separate_host().is_none() => Some("127.0.0.1".to_owned()),
         None => {
@@ -293,7 +298,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
         Some(number) if service.has_containers() => Some(number.to_string()),
         _ => None,
     };
-    let port = |node: &Program| match &node.url {
+    let first_port = |node: &Program| match &node.url {
         Some(url) => Some(url.port.to_string()),
         None => container_port(node.ports.first()?),
     };
@@ -303,7 +308,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
     };
 
     let other_node = |name: &str| service.nodes_of(name).first().copied();
-    let value = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
+    let lookup = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
         ["node"] => Some(node.name.clone()),
         ["index"] => {
             let index = service
@@ -314,16 +319,17 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
         }
         ["host"] => host(node),
         ["host", owner] => host(other_node(owner)?),
-        ["port"] => port(node),
-        ["port", name] => other_node(name).map_or_else(|| named_port(node, name), port),
+        ["port"] => first_port(node),
+        // The name of a node takes precedence over that of one of this node's ports.
+        ["port", name] => other_node(name).map_or_else(|| named_port(node, name), first_port),
         ["port", owner, name] => named_port(other_node(owner)?, name),
         _ => None,
     };
 
     table.map_entries(|entry| {
         if keys.contains(&entry.key.as_str()) {
-            rewrite(&mut entry.node, &value);
-            rewrite_conditions(&mut entry.node, &value);
+            rewrite(&mut entry.node, &lookup);
+            rewrite_conditions(&mut entry.node, &lookup);
         }
         true
     })
@@ -338,22 +344,24 @@ pub(super) fn resolve_ports(table: &Reader, layouts: &[Layout]) -> Reader {
 }
 
 /// Substitutes in every string. An element of a list that becomes empty is removed, so that a flag can be given to some nodes only.
-fn rewrite(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
+fn rewrite(node: &mut Node, lookup: &dyn Fn(&str) -> Option<String>) {
     match &mut node.value {
         Value::Text { text, start } => {
-            let changed = substitute(text, value);
+            let changed = substitute(text, lookup);
             if changed != *text {
-                (*text, *start) = (changed, None);
+                *text = changed;
+                // Offsets in the new text no longer match the file.
+                *start = None;
             }
         }
         Value::Array(items) => items.retain_mut(|item| {
             let was_empty = item.text() == Some("");
-            rewrite(item, value);
+            rewrite(item, lookup);
             was_empty || item.text() != Some("")
         }),
         Value::Table(entries) => {
             for entry in entries {
-                rewrite(&mut entry.node, value);
+                rewrite(&mut entry.node, lookup);
             }
         }
         _ => {}
@@ -361,11 +369,11 @@ fn rewrite(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
 }
 
 /// Substitutes in the condition of every probe and setup step.
-fn rewrite_conditions(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
+fn rewrite_conditions(node: &mut Node, lookup: &dyn Fn(&str) -> Option<String>) {
     match &mut node.value {
         Value::Array(items) => {
             for item in items {
-                rewrite_conditions(item, value);
+                rewrite_conditions(item, lookup);
             }
         }
         Value::Table(entries) => {
@@ -373,13 +381,15 @@ fn rewrite_conditions(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
             let is_action = entries.iter().any(|entry| is_call(&entry.key));
             for entry in entries {
                 if !is_action {
-                    rewrite_conditions(&mut entry.node, value);
+                    rewrite_conditions(&mut entry.node, lookup);
                 } else if let ("that", Value::Text { text, start }) =
                     (entry.key.as_str(), &mut entry.node.value)
                 {
-                    let changed = substitute_names(text, value);
+                    let changed = substitute_names(text, lookup);
                     if changed != *text {
-                        (*text, *start) = (changed, None);
+                        *text = changed;
+                        // Offsets in the new text no longer match the file.
+                        *start = None;
                     }
                 }
             }
@@ -388,12 +398,13 @@ fn rewrite_conditions(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
     }
 }
 
-/// Replaces the names that `value` knows in a condition, outside its strings.
-fn substitute_names(condition: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
+/// Replaces the names that `lookup` knows in a condition, outside its strings.
+fn substitute_names(condition: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
     let is_name_char = |c: char| c.is_alphanumeric() || "_.-".contains(c);
     let mut out = String::new();
     let mut rest = condition;
     while let Some(first) = rest.chars().next() {
+        // The next token is a quoted string, a name, or any other single character.
         let length = match first {
             '\'' | '"' => string_length(rest, first),
             _ => rest
@@ -401,14 +412,15 @@ fn substitute_names(condition: &str, value: &dyn Fn(&str) -> Option<String>) -> 
                 .unwrap_or(rest.len())
                 .max(first.len_utf8()),
         };
-        let word = &rest[..length];
-        let is_name = Check::is_variable_name(word) || word.starts_with("port.") || word.starts_with("host.");
-        let replacement = if is_name { value(word) } else { None };
+        let token = &rest[..length];
+        let is_name =
+            Check::is_variable_name(token) || token.starts_with("port.") || token.starts_with("host.");
+        let replacement = if is_name { lookup(token) } else { None };
         match replacement {
             // The index is a number, so it gets no quotes.
-            Some(found) if word == "index" => out.push_str(&found),
+            Some(found) if token == "index" => out.push_str(&found),
             Some(found) => out.push_str(&operand(&found)),
-            None => out.push_str(word),
+            None => out.push_str(token),
         }
         rest = &rest[length..];
     }
@@ -423,10 +435,11 @@ fn string_length(text: &str, quote: char) -> usize {
         is_escaped = c == '\\' && !is_escaped;
         is_end
     });
-    end.map_or(text.len(), |end| end + 2)
+    end.map_or(text.len(), |content_length| content_length + 2 * quote.len_utf8())
 }
 
-/// A value as a condition writes it: a lone placeholder as its name, anything else as a string.
+/// Writes a value in the syntax of conditions. A lone placeholder without a filter, `{{ port.db }}`, becomes `port.db`;
+/// anything else becomes a quoted string.
 fn operand(value: &str) -> String {
     let inside = value.strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
     match inside.filter(|name| !name.contains(['{', '|'])) {
@@ -435,13 +448,13 @@ fn operand(value: &str) -> String {
     }
 }
 
-/// Replaces the placeholders that `value` knows.
-fn substitute(mut text: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
+/// Replaces the placeholders that `lookup` knows.
+fn substitute(mut text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
     let mut out = String::new();
     while let Some((before, rest)) = text.split_once("{{")
         && let Some((inside, after)) = rest.split_once("}}")
     {
-        match value(inside.trim()) {
+        match lookup(inside.trim()) {
             Some(found) => out.extend([before, &found]),
             None => out.extend([before, "{{", inside, "}}"]),
         }

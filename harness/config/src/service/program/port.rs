@@ -130,7 +130,9 @@ impl FromValue for Ports {
             name,
             fixed,
         };
-        let ports: Vec<Port> = if matches!(field.node.value, Value::Array(_)) && field.name == "ports" {
+        // Only `ports` may list bare names. `dependencies` already run, so their numbers must be given.
+        let is_name_list = matches!(field.node.value, Value::Array(_)) && field.name == "ports";
+        let ports: Vec<Port> = if is_name_list {
             let names = Vec::from_value(
                 &Field {
                     kind: Kind::Names,
@@ -177,12 +179,13 @@ pub(super) fn check_references(
         .collect();
 
     let mut reported = std::collections::BTreeSet::new();
-    for (key, template) in program.keyed_words() {
+    for (key, template) in program.templates_by_key() {
         for name in template.names() {
             let Name::Port(Some(name)) = name else { continue };
             if known.contains(&name.as_str()) || !reported.insert(name) {
                 continue;
             }
+            // A name such as `etcd-9` or `etcd.typo` was probably meant as a port of `etcd`, not as a spare one.
             let is_likely_owner = |node: &Program| {
                 (node.cluster.is_some() || !node.ports.is_empty()) && name.starts_with(node.group())
             };
@@ -202,6 +205,7 @@ pub(super) fn check_references(
             } else if !program.ports.is_empty() || nodes.iter().any(is_likely_owner) {
                 unknown_name(table, key, ("port", name), &known, diagnostics);
             } else if program.cluster.is_some() {
+                // A cluster gets no spare ports. Without known names, the help says how to declare one.
                 unknown_name(table, key, ("port", name), &[], diagnostics);
             }
         }
@@ -211,8 +215,8 @@ pub(super) fn check_references(
 /// Whether `written` looks like a misspelling of `program`. Short names (`db` and `lb`) and names that differ only in
 /// digits (`redis2` and `redis`) are taken to be similar on purpose.
 fn is_typo(written: &str, program: &str) -> bool {
-    let letters = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
+    let without_digits = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
     program.len() >= 4
-        && letters(written) != letters(program)
+        && without_digits(written) != without_digits(program)
         && strsim::damerau_levenshtein(&written.to_lowercase(), program) <= 1
 }

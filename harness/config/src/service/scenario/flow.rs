@@ -39,13 +39,13 @@ pub struct Block {
     pub repeat: Option<Repeat>,
     /// A variable, and the list or range that gives it a value for each pass.
     pub each: Option<(String, Template)>,
-    /// Tested before each pass.
+    /// The `while` condition, tested before each pass.
     pub as_long_as: Option<Check>,
-    /// Tested after each pass.
+    /// The condition that ends the loop, tested after each pass.
     pub until: Option<Check>,
     /// The variables that are set at the start of each pass.
     pub set: Vec<(String, Template)>,
-    /// The samples that are then taken, of variables and of the latest response.
+    /// The samples of custom metrics that are taken after `set`, from variables and the latest response.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<super::Capture>,
     /// The steps of a pass.
@@ -84,18 +84,26 @@ impl Block {
     }
 
     /// The number of values of `each`, if the file spells them out.
+    #[deprecated = "each_value_count"]
     pub(super) fn listed(&self) -> Option<u64> {
-        let list = Cell::from(self.each.as_ref()?.1.text());
+        let (_variable, values) = self.each.as_ref()?;
+        let list = Cell::from(values.text());
         match list.range() {
-            Some(range) => Some(range.size_hint().0 as u64),
+            Some(range) => {
+                // The lower bound of a range's size hint is its length.
+                let (length, _) = range.size_hint();
+                Some(length as u64)
+            }
             None => Some(list.elements()?.len() as u64),
         }
     }
 
     /// The mean number of passes; one if it depends on the service.
-    fn passes(&self) -> f64 {
+    fn mean_passes(&self) -> f64 {
+        if self.until.is_some() || self.as_long_as.is_some() {
+            return 1.0;
+        }
         match self.repeat {
-            _ if self.until.is_some() || self.as_long_as.is_some() => 1.0,
             Some(Repeat::Times(least, most)) => (least + most) as f64 / 2.0,
             _ => self.listed().unwrap_or(1) as f64,
         }
@@ -119,17 +127,18 @@ pub(super) fn blocks(flow: &[Vec<Branch>]) -> Vec<&Block> {
 /// The mean cost of one run through `flow`, assuming that every condition holds. The caller chooses the unit:
 /// `step_cost` gives the cost of a step by its index, and `cost_per_second` that of a pause. With costs of 1 and 0, the
 /// result counts requests.
-pub(super) fn mean(flow: &[Vec<Branch>], step_cost: &dyn Fn(usize) -> f64, cost_per_second: f64) -> f64 {
+pub(super) fn mean_cost(flow: &[Vec<Branch>], step_cost: &dyn Fn(usize) -> f64, cost_per_second: f64) -> f64 {
     let cost = |branch: &Branch| match &branch.block {
         None => branch.steps.clone().map(step_cost).sum(),
         Some(block) => {
-            let pass = mean(&block.body, step_cost, cost_per_second)
+            let pass = mean_cost(&block.body, step_cost, cost_per_second)
                 + block.think.map_or(0.0, |think| think.max.as_secs_f64()) * cost_per_second;
             match block.repeat {
+                // A timed loop lasts for its time, or for one pass if that is longer.
                 Some(Repeat::For(time)) if block.until.is_none() => {
                     pass.max(time.as_secs_f64() * cost_per_second)
                 }
-                _ => pass * block.passes(),
+                _ => pass * block.mean_passes(),
             }
         }
     };
@@ -146,20 +155,25 @@ pub(super) fn mean(flow: &[Vec<Branch>], step_cost: &dyn Fn(usize) -> f64, cost_
 /// The mean number of requests in one run through `flow`, and the mean sum of its pauses in seconds. `seconds` chooses
 /// the length of a pause from its range. A condition that guards a request is assumed to hold, and a loop without a
 /// count to make one pass.
-pub(super) fn pacing(flow: &[Vec<Branch>], steps: &[super::Step], seconds: fn(Think) -> f64) -> (f64, f64) {
+pub(super) fn mean_requests_and_pauses(
+    flow: &[Vec<Branch>],
+    steps: &[super::Step],
+    seconds: fn(Think) -> f64,
+) -> (f64, f64) {
     let of_branch = |branch: &Branch| match &branch.block {
         None => {
             let pauses = steps[branch.steps.clone()].iter().filter_map(|step| step.think);
             (branch.steps.len() as f64, pauses.map(seconds).sum())
         }
         Some(block) => {
-            let (requests, pauses) = pacing(&block.body, steps, seconds);
+            let (requests, pauses) = mean_requests_and_pauses(&block.body, steps, seconds);
+            // This condition guards no request, so it is assumed to be false.
             if block.condition.is_some() && requests == 0.0 {
-                return pacing(&block.otherwise, steps, seconds);
+                return mean_requests_and_pauses(&block.otherwise, steps, seconds);
             }
             (
-                requests * block.passes(),
-                (pauses + block.think.map_or(0.0, seconds)) * block.passes(),
+                requests * block.mean_passes(),
+                (pauses + block.think.map_or(0.0, seconds)) * block.mean_passes(),
             )
         }
     };
@@ -167,9 +181,9 @@ pub(super) fn pacing(flow: &[Vec<Branch>], steps: &[super::Step], seconds: fn(Th
     let mut total_requests = 0.0;
     let mut total_pauses = 0.0;
     for choice in flow {
-        let weights: f64 = choice.iter().map(|branch| f64::from(branch.weight)).sum();
+        let total_weight: f64 = choice.iter().map(|branch| f64::from(branch.weight)).sum();
         for branch in choice {
-            let share = f64::from(branch.weight) / weights;
+            let share = f64::from(branch.weight) / total_weight;
             let (requests, pauses) = of_branch(branch);
             total_requests = requests.mul_add(share, total_requests);
             total_pauses = pauses.mul_add(share, total_pauses);

@@ -135,6 +135,7 @@ pub(crate) struct Variable<T> {
 
 impl<T: FromValue> FromValue for Variable<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        // `id` is the only built-in name that a scenario may redefine.
         if !Check::is_variable_name(field.name) && field.name != "id" {
             let message = format!("`{}` cannot name a variable", field.name.escape_debug());
             let help = "use letters, digits and `_`, and no built-in name such as `n`, `status` or `count`: `item_count`";
@@ -152,26 +153,26 @@ impl<T: FromValue> FromValue for Variable<T> {
 }
 
 /// The name of a custom metric, and the expression of a sample.
-pub(crate) struct Sampled(pub(super) String, pub(super) (String, Node));
+pub(crate) struct Sampled {
+    pub(super) name: String,
+    /// Its unparsed text, and its node for diagnostics.
+    pub(super) expression: (String, Node),
+}
 
 impl FromValue for Sampled {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        if !(1..=100).contains(&field.name.len())
-            || !field
-                .name
-                .chars()
-                .all(|c| c.is_alphanumeric() || "_-".contains(c))
-        {
+        let is_name_char = |c: char| c.is_alphanumeric() || "_-".contains(c);
+        if !(1..=100).contains(&field.name.len()) || !field.name.chars().all(is_name_char) {
             let message = format!("`{}` cannot name a metric", field.name.escape_debug());
             diagnostics
                 .at(&field.node.place, "F0301", message)
                 .label("its name")
                 .help("use up to 100 letters, digits, `_` and `-`");
         }
-        Some(Self(
-            field.name.to_owned(),
-            FromValue::from_value(field, diagnostics)?,
-        ))
+        Some(Self {
+            name: field.name.to_owned(),
+            expression: FromValue::from_value(field, diagnostics)?,
+        })
     }
 }
 

@@ -61,7 +61,7 @@ pub(crate) fn read(
         help,
         diagnostics,
     );
-    if load.scheme.is_some() && load.has("steps") {
+    if sends_commands(load) && load.has("steps") {
         load.refuse(&["headers"], "it only applies to HTTP", diagnostics);
     }
     if keys.clear_cookies {
@@ -82,8 +82,8 @@ pub(crate) fn read(
             ..Scenario::default()
         },
         requests: Vec::new(),
-        known: built_in(load),
-        assigned: BTreeSet::new(),
+        certainly_set: built_in(load),
+        possibly_set: BTreeSet::new(),
         header_variables: BTreeSet::new(),
         has_sent: false,
         inherited: Inherited::default(),
@@ -94,14 +94,14 @@ pub(crate) fn read(
 
     builder.scenario.counters = counters(load);
     let (setup, _) = builder.read_part("setup", keys.setup.as_ref());
-    let after_setup = builder.known.clone();
-    builder.known.extend(builder.scenario.counters.clone());
+    let after_setup = builder.certainly_set.clone();
+    builder.certainly_set.extend(builder.scenario.counters.clone());
     let (login, steps) = builder.read_part("login", keys.login.as_ref());
     builder.scenario.login = steps;
     builder.scenario.set = builder.read_assignments(&keys.set);
     builder.read_iteration(load_keys);
     // The teardown belongs to no user, so it sees only the variables of the setup.
-    builder.known = after_setup;
+    builder.certainly_set = after_setup;
     let (teardown, steps) = builder.read_part("teardown", keys.teardown.as_ref());
     builder.scenario.teardown = steps.start;
     let other_flows = [setup, login, teardown];
@@ -109,6 +109,7 @@ pub(crate) fn read(
         builder.scenario.other_flows = Some(other_flows);
     }
 
+    // Each variable in the load's headers must be set for at least one request or read-back.
     if load.has("steps") {
         builder
             .header_variables
@@ -119,17 +120,25 @@ pub(crate) fn read(
     (builder.scenario, builder.requests)
 }
 
+/// Whether the protocol is one with commands, such as Redis or SQL, rather than HTTP or gRPC.
+const fn sends_commands(table: &Reader) -> bool {
+    table.scheme.is_some()
+}
+
 /// What a step inherits from the groups around it.
 #[derive(Clone, Default)]
 struct Inherited {
     /// `setup`, `login` or `teardown`; none in an iteration.
     part: Option<&'static str>,
+    /// The name for steps that have none of their own.
     name: Option<String>,
+    /// How many entries enclose this point.
     depth: usize,
+    /// Whether the user goes on after a failed step.
     continues: bool,
     is_optional: bool,
     /// Whether the step is in a loop, or is sent in parallel with others.
-    is_unordered: bool,
+    is_looped_or_parallel: bool,
 }
 
 /// Collects the steps and requests of a scenario in the order of the file, and tracks which variables are set.
@@ -137,9 +146,9 @@ struct Builder<'a> {
     scenario: Scenario,
     requests: Vec<Request>,
     /// The variables that are certainly set at this point.
-    known: Vec<String>,
+    certainly_set: Vec<String>,
     /// The variables that some entry up to this point sets, even if that entry may be skipped.
-    assigned: BTreeSet<String>,
+    possibly_set: BTreeSet<String>,
     /// The variables in the load's headers that are set before at least one request. A header that uses any other
     /// variable would never be sent.
     header_variables: BTreeSet<String>,
@@ -168,7 +177,7 @@ impl Builder<'_> {
                 name: Some(name),
                 ..Inherited::default()
             };
-            self.entry(table)
+            self.read_entry(table)
         });
         (flow.collect(), start..self.requests.len())
     }
@@ -186,15 +195,16 @@ impl Builder<'_> {
         if !load.has("steps") {
             let step = Step {
                 name: "request".to_owned(),
+                // The only request is the one that read-backs verify, and `tolerate` stays with the load.
                 effect: Some(Effect::Write),
                 tolerate: None,
                 ..self.step_with_checks(load_keys.response, load_keys.request, load)
             };
             self.push_step(step, load_keys.request, load_keys.content, load);
-            return self
-                .scenario
+            self.scenario
                 .flow
                 .push(vec![Branch::plain(start..self.requests.len())]);
+            return;
         }
 
         load.no_effect(
@@ -203,22 +213,23 @@ impl Builder<'_> {
             "move it into a step",
             self.diagnostics,
         );
-        require_in_conditions(&["check", "metric"], load, &self.known, self.diagnostics);
+        require_in_conditions(&["check", "metric"], load, &self.certainly_set, self.diagnostics);
         let earlier_diagnostics = self.diagnostics.count();
-        self.scenario.flow = keys.steps.iter().map(|entry| self.entry(entry)).collect();
-        let metrics = self.metrics(load_keys.response, self.is_grpc(), load);
+        self.scenario.flow = keys.steps.iter().map(|entry| self.read_entry(entry)).collect();
+        // The load's own metrics are sampled at every step of the iteration.
+        let metrics = self.read_metrics(load_keys.response, self.is_grpc(), load);
         for step in &mut self.scenario.steps[start..] {
             step.metrics.extend(metrics.clone());
         }
 
         // The history records an iteration with its last request, so one that is scheduled or counted needs a request.
         let has_users = |stages: &Node| stages.elements().iter().any(|stage| stage.get("users").is_some());
-        let is_closed = load.has("users") || load.node("stages").is_some_and(has_users);
-        let may_idle = is_closed
+        let is_closed_load = load.has("users") || load.node("stages").is_some_and(has_users);
+        let may_send_nothing = is_closed_load
             && !load.has("iterations")
             && !load.has("iterations_per_user")
             && self.requests.len() > start;
-        if !self.has_sent && !may_idle && self.diagnostics.count() == earlier_diagnostics {
+        if !self.has_sent && !may_send_nothing && self.diagnostics.count() == earlier_diagnostics {
             load.invalid(
                 "steps",
                 "F0205",
@@ -242,6 +253,7 @@ impl Builder<'_> {
         }
     }
 
+    /// Whether the latest request is a gRPC call.
     fn is_grpc(&self) -> bool {
         self.requests.last().is_some_and(Request::is_call)
     }
@@ -250,41 +262,49 @@ impl Builder<'_> {
     /// it.
     fn read_assignments(&mut self, variables: &[Variable<Structured>]) -> Vec<(String, Template)> {
         let set = |Variable { name, value, node }: &Variable<Structured>| {
-            require_in_templates(Some(node), self.load, &self.known, self.diagnostics);
-            self.known.push(name.clone());
-            self.assigned.insert(name.clone());
+            require_in_templates(Some(node), self.load, &self.certainly_set, self.diagnostics);
+            self.certainly_set.push(name.clone());
+            self.possibly_set.insert(name.clone());
             (name.clone(), value.0.clone())
         };
         variables.iter().map(set).collect()
     }
 
     /// Reads a condition or a value that need not depend on a response.
-    fn expression(&mut self, (text, node): &(String, Node), is_grpc: bool, table: &Reader) -> Option<Check> {
+    fn read_expression(
+        &mut self,
+        (text, node): &(String, Node),
+        is_grpc: bool,
+        table: &Reader,
+    ) -> Option<Check> {
         let parsed = if_declared(Check::try_from(text.clone()), table, Check::unknown_variables);
         let check = located(parsed, node, self.diagnostics)?;
-        if check.asks_response() && !is_grpc && table.scheme.is_none() {
+        if !check.asks_response() {
+            return Some(check);
+        }
+        // What a response offers depends on the protocol, so the text is parsed again for it.
+        let is_http = !is_grpc && !sends_commands(table);
+        if is_http {
             located(Check::of_attempt(text), node, self.diagnostics)
-        } else if check.asks_response() {
-            condition(text, node, table, is_grpc, self.diagnostics)
         } else {
-            Some(check)
+            condition(text, node, table, is_grpc, self.diagnostics)
         }
     }
 
-    fn metrics(&mut self, keys: &ResponseKeys, is_grpc: bool, table: &Reader) -> Vec<Capture> {
-        let read = |Sampled(name, text): &Sampled| {
+    fn read_metrics(&mut self, keys: &ResponseKeys, is_grpc: bool, table: &Reader) -> Vec<Capture> {
+        let read = |Sampled { name, expression }: &Sampled| {
             Some(Capture {
                 name: name.clone(),
-                from: self.expression(text, is_grpc, table)?,
+                from: self.read_expression(expression, is_grpc, table)?,
             })
         };
         let mut samples: Vec<Capture> = keys.metric.iter().filter_map(read).collect();
 
         // If one sample of a metric is a condition, its plain values count as conditions too, as in a check. A double
         // negation converts them.
-        for list in samples.chunk_by_mut(|a, b| a.name == b.name) {
-            if list.iter().any(|sample| sample.from.is_condition()) {
-                for sample in list
+        for same_metric in samples.chunk_by_mut(|a, b| a.name == b.name) {
+            if same_metric.iter().any(|sample| sample.from.is_condition()) {
+                for sample in same_metric
                     .iter_mut()
                     .filter(|sample| !sample.from.is_condition() && !sample.from.is_duration())
                 {
@@ -300,8 +320,13 @@ impl Builder<'_> {
     /// A step with the checks and metrics of `keys`.
     fn step_with_checks(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
         let is_grpc = request.is_some_and(|addressed| addressed.request.is_call());
-        require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
-        if is_grpc || table.scheme.is_some() {
+        require_in_conditions(
+            &["check", "capture"],
+            table,
+            &self.certainly_set,
+            self.diagnostics,
+        );
+        if is_grpc || sends_commands(table) {
             table.refuse(&["stream"], "it only applies to HTTP", self.diagnostics);
         }
 
@@ -310,7 +335,7 @@ impl Builder<'_> {
                 .check
                 .as_ref()
                 .and_then(|all| all.to_check(table, is_grpc, self.diagnostics)),
-            metrics: self.metrics(keys, is_grpc, table),
+            metrics: self.read_metrics(keys, is_grpc, table),
             stream: keys
                 .stream
                 .as_ref()
@@ -323,22 +348,21 @@ impl Builder<'_> {
     /// Adds an entry that has a request.
     fn read_step(&mut self, table: &Table<EntryKeys>) {
         let keys = &table.keys.step.0;
-        if table.scheme.is_some()
-            || keys
-                .request
-                .as_ref()
-                .is_some_and(|addressed| addressed.request.is_call())
-        {
+        let is_grpc = keys
+            .request
+            .as_ref()
+            .is_some_and(|addressed| addressed.request.is_call());
+        if is_grpc || sends_commands(table) {
             table.refuse(&["redirects"], "it only applies to HTTP", self.diagnostics);
         }
 
-        let numbered = || format!("step-{}", self.requests.len() + 1 - self.scenario.login.end);
+        let default_name = || format!("step-{}", self.requests.len() + 1 - self.scenario.login.end);
         let captures = keys.capture.iter().map(|capture| Capture {
             name: capture.name.clone(),
             from: capture.value.clone(),
         });
         let step = Step {
-            name: self.inherited.name.clone().unwrap_or_else(numbered),
+            name: self.inherited.name.clone().unwrap_or_else(default_name),
             set: self.read_assignments(&table.keys.set),
             captures: captures.collect(),
             think: table.keys.think,
@@ -348,9 +372,9 @@ impl Builder<'_> {
             is_optional: self.inherited.is_optional,
             ..self.step_with_checks(&keys.response.0, keys.request.as_ref(), table)
         };
-        self.assigned
+        self.possibly_set
             .extend(keys.capture.iter().map(|capture| capture.name.clone()));
-        if self.inherited.is_unordered {
+        if self.inherited.is_looped_or_parallel {
             let help = "an iteration has one item, which its steps change one after another";
             table.no_effect(
                 &["effect"],
@@ -360,7 +384,8 @@ impl Builder<'_> {
             );
         }
         self.push_step(step, keys.request.as_ref(), &keys.content.0, table);
-        require_in_conditions(&["metric"], table, &self.known, self.diagnostics);
+        // Checked last, because a metric may use what its own step captures.
+        require_in_conditions(&["metric"], table, &self.certainly_set, self.diagnostics);
     }
 
     /// Appends a step and its request, and marks the variables that it captures as set.
@@ -396,12 +421,12 @@ impl Builder<'_> {
         }
 
         if content.body_file.is_some() {
-            step.file_variables = self.known.join(" ");
+            step.file_variables = self.certainly_set.join(" ");
         }
-        require_in_request(table, &self.known, diagnostics);
+        require_in_request(table, &self.certainly_set, diagnostics);
         for name in scenario.headers.iter().flat_map(|(_, value)| value.names()) {
             if let Some(name) = self
-                .known
+                .certainly_set
                 .iter()
                 .find(|known| name.as_variable() == Some(known.as_str()))
             {
@@ -412,18 +437,19 @@ impl Builder<'_> {
         // Another server does not get the load's headers, because they may hold the target's credentials.
         let request = request.map(|request| match step.origin {
             Some(_) => request,
-            None => scenario.with_headers(&request, &self.known),
+            None => scenario.with_headers(&request, &self.certainly_set),
         });
-        self.known
+        self.certainly_set
             .extend(step.captures.iter().map(|capture| capture.name.clone()));
         // A read-back may use only the variables that are set after every step with an effect.
         if step.effect.is_some() {
-            if scenario.steps.iter().all(|step| step.effect.is_none()) {
-                scenario.read_back_variables = self.known.clone();
+            let is_first_effect = scenario.steps.iter().all(|step| step.effect.is_none());
+            if is_first_effect {
+                scenario.read_back_variables = self.certainly_set.clone();
             }
             scenario
                 .read_back_variables
-                .retain(|name| self.known.contains(name));
+                .retain(|name| self.certainly_set.contains(name));
         }
         if let Some(request) = request {
             self.requests.push(request);

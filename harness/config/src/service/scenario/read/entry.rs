@@ -1,7 +1,7 @@
 //! Reads one entry of a scenario's `steps`: a request, a group or a weighted choice, with the chance, condition and
 //! loop around it.
 //!
-//! The layers are read from the outside in: `with_chance` reads `chance`, `read_conditional` reads `if` and `else`, and
+//! The layers are read from the outside in: `read_with_chance` reads `chance`, `read_conditional` reads `if` and `else`, and
 //! `read_loop` reads the loop and its body. After a part that may be skipped, `rewind` forgets the variables that the
 //! part has set, so that later steps cannot rely on them.
 
@@ -32,7 +32,7 @@ struct Guarantees {
 impl Builder<'_> {
     fn guarantees(&self) -> Guarantees {
         Guarantees {
-            variables: self.known.clone(),
+            variables: self.certainly_set.clone(),
             has_sent: self.has_sent,
         }
     }
@@ -40,28 +40,29 @@ impl Builder<'_> {
     /// Restores the guarantees of an `earlier` point, and returns those that it replaces.
     fn rewind(&mut self, earlier: &Guarantees) -> Guarantees {
         let replaced = self.guarantees();
-        self.known.clone_from(&earlier.variables);
+        self.certainly_set.clone_from(&earlier.variables);
         self.has_sent = earlier.has_sent;
         replaced
     }
 
     /// Adds an entry of a list of steps, as a choice.
-    pub(super) fn entry(&mut self, entry: &Entry) -> Vec<Branch> {
+    pub(super) fn read_entry(&mut self, entry: &Entry) -> Vec<Branch> {
         let help = "list the alternatives in `one_of = [{ weight = 3, request = \"...\" }, ...]`";
         entry.refuse(&["weight"], help, self.diagnostics);
-        self.with_chance(entry)
+        self.read_with_chance(entry)
     }
 
     /// Reads an entry. A `chance` makes two weighted branches of it: one that takes the entry, and one that skips it or
     /// takes `else`.
-    fn with_chance(&mut self, entry: &Entry) -> Vec<Branch> {
+    fn read_with_chance(&mut self, entry: &Entry) -> Vec<Branch> {
         let before = self.guarantees();
         let start = self.requests.len();
         let choice = self.read_conditional(entry);
-        let has_else = entry.has("else") && !entry.has("if");
+        // If the entry has an `if`, its `else` belongs to that.
+        let has_else_for_chance = entry.has("else") && !entry.has("if");
         let chance = entry.keys.chance.map(|chance| chance.0);
         let Some(weight) = chance.filter(|chance| *chance < CERTAIN) else {
-            if has_else {
+            if has_else_for_chance {
                 entry.no_effect(
                     &["else"],
                     "in a step that is always taken",
@@ -79,7 +80,7 @@ impl Builder<'_> {
         }
 
         let else_start = self.requests.len();
-        let skipped = if has_else {
+        let skipped = if has_else_for_chance {
             let body = self.read_else(entry, &before);
             Branch {
                 block: Some(Box::new(Block {
@@ -93,7 +94,7 @@ impl Builder<'_> {
             Branch::plain(0..0)
         };
         vec![
-            branch(weight, choice, start..else_start),
+            into_branch(weight, choice, start..else_start),
             Branch {
                 weight: CERTAIN - weight,
                 ..skipped
@@ -109,7 +110,7 @@ impl Builder<'_> {
         self.inherited.depth += 1;
         self.inherited.continues = keys
             .on_failure
-            .map_or(outer.continues, |then| then == OnFailure::Continue);
+            .map_or(outer.continues, |action| action == OnFailure::Continue);
         self.inherited.is_optional |= keys.optional;
         outer
     }
@@ -120,8 +121,9 @@ impl Builder<'_> {
         let after_then = self.rewind(before);
         let outer = self.enter(entry);
         let entries = self.nested_entries("else", entry.keys.otherwise.as_ref(), entry);
-        let flow = entries.iter().map(|entry| self.entry(entry)).collect();
-        self.known.retain(|name| after_then.variables.contains(name));
+        let flow = entries.iter().map(|entry| self.read_entry(entry)).collect();
+        self.certainly_set
+            .retain(|name| after_then.variables.contains(name));
         self.has_sent &= after_then.has_sent;
         self.inherited = outer;
         flow
@@ -144,10 +146,11 @@ impl Builder<'_> {
 
         self.inherited.name = keys.name.clone().or_else(|| outer.name.clone());
         let before = self.guarantees();
-        let condition = if self.refuse_loop_variable(entry) {
+        let is_refused = self.refuse_loop_variable(entry);
+        let condition = if is_refused {
             None
         } else {
-            self.guard(keys.condition.as_ref(), entry)
+            self.read_guard(keys.condition.as_ref(), entry)
         };
         let mut block = Block {
             condition,
@@ -161,13 +164,16 @@ impl Builder<'_> {
         let steps = start..self.requests.len();
         let mut body = std::mem::take(&mut block.body);
         // A block that has nothing but its body is unwrapped where possible.
-        match block == Block::default() {
-            true if flow::is_plain(&body) => vec![Branch::plain(steps)],
-            true if body.len() == 1 => body.remove(0),
-            _ => vec![Branch {
+        let has_only_body = block == Block::default();
+        if has_only_body && flow::is_plain(&body) {
+            vec![Branch::plain(steps)]
+        } else if has_only_body && body.len() == 1 {
+            body.remove(0)
+        } else {
+            vec![Branch {
                 block: Some(Box::new(Block { body, ..block })),
                 ..Branch::plain(steps)
-            }],
+            }]
         }
     }
 
@@ -175,7 +181,7 @@ impl Builder<'_> {
     fn read_condition(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
         let written = written?;
         let (_, node) = written;
-        let check = self.expression(written, self.is_grpc(), entry)?;
+        let check = self.read_expression(written, self.is_grpc(), entry)?;
         if check.asks_response() && !self.has_sent {
             self.diagnostics
                 .at(&node.place, "F0461", "there may be no response yet")
@@ -189,12 +195,14 @@ impl Builder<'_> {
     /// Refuses a condition that never holds, because it needs a variable that nothing before it sets.
     fn refuse_unassigned(&mut self, check: &Check, node: &Node) {
         // A later pass or a second login also sees what later entries have set.
-        if self.inherited.is_unordered || self.inherited.part == Some("login") {
+        if self.inherited.is_looped_or_parallel || self.inherited.part == Some("login") {
             return;
         }
 
         let unassigned = check.required_variables().into_iter().find(|name| {
-            self.load.variables.contains(name) && !self.known.contains(name) && !self.assigned.contains(name)
+            self.load.variables.contains(name)
+                && !self.certainly_set.contains(name)
+                && !self.possibly_set.contains(name)
         });
         if let Some(name) = unassigned {
             self.diagnostics
@@ -235,10 +243,10 @@ impl Builder<'_> {
 
     /// Like [`Self::read_condition`], for `if` and `while`. The variables that the condition needs in order to be true
     /// count as set in the steps that it guards.
-    fn guard(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
+    fn read_guard(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
         let check = self.read_condition(written, entry)?;
         let required = check.required_variables().into_iter();
-        self.known
+        self.certainly_set
             .extend(required.filter(|name| self.load.variables.contains(name)));
         Some(check)
     }
@@ -258,15 +266,15 @@ impl Builder<'_> {
         let mut block = Block {
             repeat: keys.repeat,
             each: self.read_assignments(&keys.each).pop(),
-            as_long_as: self.guard(keys.as_long_as.as_ref(), entry),
+            as_long_as: self.read_guard(keys.as_long_as.as_ref(), entry),
             ..Block::default()
         };
-        let is_fixed = block
+        let is_literal_list = block
             .each
             .as_ref()
             .is_some_and(|(_, list)| list.names().next().is_none());
         // `each` has one variable. A list without placeholders is known now, so its length is checked too.
-        if keys.each.len() > 1 || is_fixed && !matches!(block.listed(), Some(1..=MAX_PASSES)) {
+        if keys.each.len() > 1 || is_literal_list && !matches!(block.listed(), Some(1..=MAX_PASSES)) {
             let help =
                 r#"write `each.page = "1..5"`, `each.size = ["S", "M"]` or `each.item = "{{ items }}"`"#;
             self.diagnostics
@@ -279,9 +287,12 @@ impl Builder<'_> {
                 .help(help);
         }
 
-        let was_unordered = self.inherited.is_unordered;
-        self.inherited.is_unordered |= block.is_loop() || entry.has("until") || keys.parallel;
+        let is_inside_loop_or_parallel = self.inherited.is_looped_or_parallel;
+        // `block.until` is read only after the body, whose captures it may use.
+        let is_loop = block.is_loop() || entry.has("until");
+        self.inherited.is_looped_or_parallel |= is_loop || keys.parallel;
         let is_group = entry.has("steps") || entry.has("one_of");
+        // An entry may only set variables, pause or take samples. With any other key of a step, it needs a request.
         let has_no_request = ["set", "think", "metric"].iter().any(|key| entry.has(key))
             && StepKeys::SECTION
                 .all_keys(&[])
@@ -299,7 +310,7 @@ impl Builder<'_> {
             block.set = self.read_assignments(&keys.set);
             block.think = keys.think;
             if !is_group && entry.has("metric") {
-                block.metrics = self.samples(entry);
+                block.metrics = self.read_standalone_metrics(entry);
             }
             block.body = self.read_group(entry);
             block.parallel = keys.parallel.then_some(start..self.requests.len());
@@ -311,14 +322,14 @@ impl Builder<'_> {
                 self.scenario.groups.push(Group {
                     name: name.clone(),
                     steps: start..self.requests.len(),
-                    is_repeated: was_unordered || block.is_loop() || entry.has("until"),
+                    is_repeated: is_inside_loop_or_parallel || is_loop,
                 });
             }
         } else {
             self.read_step(entry);
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];
         }
-        self.inherited.is_unordered = was_unordered;
+        self.inherited.is_looped_or_parallel = is_inside_loop_or_parallel;
 
         block.until = self.read_condition(keys.until.as_ref(), entry);
         // These loops may make no pass at all, so nothing that the body does is certain.
@@ -332,7 +343,7 @@ impl Builder<'_> {
     }
 
     /// The metrics of an entry without a request.
-    fn samples(&mut self, entry: &Entry) -> Vec<Capture> {
+    fn read_standalone_metrics(&mut self, entry: &Entry) -> Vec<Capture> {
         if !self.has_sent {
             self.diagnostics
                 .at(
@@ -343,8 +354,9 @@ impl Builder<'_> {
                 .label("a sample is recorded with the latest response")
                 .help("move it into the first step, or behind it");
         }
-        require_in_conditions(&["metric"], entry, &self.known, self.diagnostics);
-        self.metrics(&entry.keys.step.0.response.0, self.is_grpc(), entry)
+        require_in_conditions(&["metric"], entry, &self.certainly_set, self.diagnostics);
+        let step_keys = &entry.keys.step.0;
+        self.read_metrics(&step_keys.response.0, self.is_grpc(), entry)
     }
 
     /// The `steps` or the `one_of` of an entry.
@@ -366,8 +378,8 @@ impl Builder<'_> {
             };
             for table in &self.nested_entries("one_of", keys.one_of.as_ref(), entry) {
                 let start = self.requests.len();
-                let choice = self.with_chance(table);
-                branches.push(branch(table.keys.weight, choice, start..self.requests.len()));
+                let choice = self.read_with_chance(table);
+                branches.push(into_branch(table.keys.weight, choice, start..self.requests.len()));
                 let after_branch = self.rewind(&before);
                 common
                     .variables
@@ -381,12 +393,15 @@ impl Builder<'_> {
         let mut body = Vec::new();
         let mut captured = Vec::new();
         for table in &self.nested_entries("steps", keys.steps.as_ref(), entry) {
-            body.push(self.entry(table));
+            body.push(self.read_entry(table));
             if keys.parallel {
-                // None of these requests can use the response to another.
-                let first_new = before.variables.len().min(self.known.len());
-                captured.extend(self.known.drain(first_new..));
-                if !flow::is_plain(&body[body.len() - 1..]) || !table.has("request") || table.has("think") {
+                // None of these requests can use the response to another, so their variables are held back until the end.
+                let first_new = before.variables.len().min(self.certainly_set.len());
+                captured.extend(self.certainly_set.drain(first_new..));
+                let just_read = &body[body.len() - 1..];
+                let is_single_request =
+                    flow::is_plain(just_read) && table.has("request") && !table.has("think");
+                if !is_single_request {
                     self.diagnostics
                         .at(&table.place, "F0210", "parallel steps are single requests")
                         .label("in this step")
@@ -394,7 +409,7 @@ impl Builder<'_> {
                 }
             }
         }
-        self.known.extend(captured);
+        self.certainly_set.extend(captured);
         body
     }
 
@@ -430,7 +445,7 @@ impl Builder<'_> {
 }
 
 /// Wraps `choice`, which covers `steps`, as a single branch of an enclosing choice.
-fn branch(weight: u32, mut choice: Vec<Branch>, steps: Range<usize>) -> Branch {
+fn into_branch(weight: u32, mut choice: Vec<Branch>, steps: Range<usize>) -> Branch {
     if choice.len() == 1 {
         return Branch {
             weight,
