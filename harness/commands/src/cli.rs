@@ -19,10 +19,10 @@ pub trait CommandPlugin {
     /// Adds commands, and flags of existing ones.
     fn extend(&self, cli: clap::Command) -> clap::Command;
 
-    /// When its flags have no effect.
+    /// The rules that say when one of the plug-in's flags has no effect, and is therefore refused.
     fn rules(&self) -> &'static [Rule];
 
-    /// Runs the command in `matches`; none leaves it to the harness.
+    /// Runs the command in `matches`. Returns none if the built-in command should run instead.
     ///
     /// # Errors
     /// If `matches` is not of the command line that [`CommandPlugin::extend`] returned.
@@ -108,7 +108,8 @@ pub fn parse(
     words: impl IntoIterator<Item = OsString>,
     plugin: Option<&dyn CommandPlugin>,
 ) -> Result<ArgMatches, clap::Error> {
-    let (mut cli, words) = (definition(plugin), Vec::from_iter(words));
+    let mut cli = definition(plugin);
+    let words = Vec::from_iter(words);
     // `tally --help` prints a short overview, while `tally help` keeps clap's full text.
     if !words.iter().any(|word| word == "help") {
         let overview = crate::overview::overview(&cli);
@@ -184,10 +185,16 @@ fn dispatch(
             args.runs = latest::runs(&global.runs_dir, &args.runs, output);
             check::run(&args, global, output)
         }
-        Command::Doctor(args) => doctor::run(&args, &Vec::new, global, output),
+        Command::Doctor(args) => {
+            let no_extra_checks = Vec::new;
+            doctor::run(&args, &no_extra_checks, global, output)
+        }
         Command::Down { file: Some(file) } => workload::restore(&file, output),
         Command::Down { file: None } => crate::leftovers::down(output),
-        Command::HpaReplay(args) => hpa_replay::run(&args, |_, _, _, _| Ok(None), global, output),
+        Command::HpaReplay(args) => {
+            let no_plugin_replay: hpa_replay::ReplayTrial = |_, _, _, _| Ok(None);
+            hpa_replay::run(&args, no_plugin_replay, global, output)
+        }
         Command::HpaCases(args) => hpa_cases::run(&args, output),
         Command::Schema => schema::run(output),
         Command::Completions(args) => completions::run(&args, definition(plugin), output),

@@ -65,9 +65,9 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         return exit;
     }
 
-    let newest = if args.runs.is_empty() {
+    let default_runs = if args.runs.is_empty() {
         match crate::latest::to_compare(&global.runs_dir) {
-            Ok(newest) => newest,
+            Ok(default_runs) => default_runs,
             Err(problem) => {
                 let help = "`tally run FILE --against ARM` runs two arms side by side; `tally compare old=RUN new=RUN` takes any runs";
                 output.error(&problem, Some(help));
@@ -78,8 +78,12 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         Vec::new()
     };
 
-    let wanted = if newest.is_empty() { &args.runs } else { &newest };
-    let gathered = match gather(&global.runs_dir, wanted) {
+    let run_names = if default_runs.is_empty() {
+        &args.runs
+    } else {
+        &default_runs
+    };
+    let gathered = match gather(&global.runs_dir, run_names) {
         Ok(gathered) => gathered,
         Err(problems) => {
             let help = "runs are named `latest`, `burst/latest`, or by their path, with LABEL= before it if you like; a run without results was not judged";
@@ -95,17 +99,21 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         .iter()
         .flat_map(|arm| &arm.runs)
         .flat_map(|run| &run.report.trials);
-    let groups = trials
+    let loads_and_endpoints = trials
         .flat_map(|trial| &trial.summary.breakdown)
-        .flat_map(|all| all.loads.iter().chain(&all.endpoints));
-    if let Err(exit) = check_gates(&args.fail_if, groups.map(|group| &group.name), output) {
+        .flat_map(|breakdown| breakdown.loads.iter().chain(&breakdown.endpoints));
+    if let Err(exit) = check_gates(
+        &args.fail_if,
+        loads_and_endpoints.map(|group| &group.name),
+        output,
+    ) {
         return exit;
     }
 
     let directory = match &args.into {
-        Some(place) => std::fs::create_dir_all(place)
-            .map(|()| place.clone())
-            .map_err(|error| format!("{}: {error}", place.display())),
+        Some(out_dir) => std::fs::create_dir_all(out_dir)
+            .map(|()| out_dir.clone())
+            .map_err(|error| format!("{}: {error}", out_dir.display())),
         None => {
             let first = gathered.arms.first().and_then(|arm| arm.runs.first());
             let name = first.map_or("", |run| run.report.name.as_str());

@@ -69,6 +69,9 @@ pub struct Finding {
     pub fix: &'static str,
 }
 
+const MIN_FREE_BYTES: u64 = 1 << 30;
+
+// The names of the checks that faults depend on.
 const KUBERNETES: &str = "Kubernetes";
 const FUSE: &str = "FUSE";
 const PROCESS_TABLE: &str = "process table";
@@ -76,7 +79,7 @@ const LOOPBACK: &str = "loopback";
 const DOCKER: &str = "Docker";
 const COMPOSE: &str = "Docker Compose";
 
-/// The check that a target needs for a capability, and that did not succeed.
+/// The first failed check among those that `target` requires for a capability. `works` tells whether a named check passed.
 fn failed_prerequisite(
     target: &TargetKind,
     needs: Capability,
@@ -99,22 +102,22 @@ fn fault_availability(
     format: &Format,
     works: &dyn Fn(&str) -> bool,
 ) -> Vec<(&'static str, Result<String, &'static str>)> {
-    let fault = |kind: KindInfo| {
+    let availability = |kind: KindInfo| {
         let offers = |target: &TargetKind| target.capabilities.contains(&kind.needs);
-        let usable = TargetKind::keys_where(|target| {
+        let usable_targets = TargetKind::keys_where(|target| {
             offers(target) && failed_prerequisite(target, kind.needs, works).is_none()
         });
         // No built-in target offers a plug-in's kind of fault; it has the prerequisites of local programs.
-        let first = TargetKind::ALL
+        let first_offering_target = TargetKind::ALL
             .iter()
             .find(|target| offers(target))
             .unwrap_or(&TargetKind::PROGRAMS);
-        match failed_prerequisite(first, kind.needs, works) {
-            Some(check) if usable.is_empty() => (kind.name, Err(check)),
-            _ => (kind.name, Ok(usable)),
+        match failed_prerequisite(first_offering_target, kind.needs, works) {
+            Some(check) if usable_targets.is_empty() => (kind.name, Err(check)),
+            _ => (kind.name, Ok(usable_targets)),
         }
     };
-    format.fault_kinds().map(fault).collect()
+    format.fault_kinds().map(availability).collect()
 }
 
 fn check_compose() -> Finding {
@@ -133,7 +136,7 @@ fn check_compose() -> Finding {
 }
 
 /// Names the projects that dead runs have left in Docker, if there are any.
-fn left_over_trials() -> Option<Finding> {
+fn check_left_over_trials() -> Option<Finding> {
     let leftovers = tally_container_target::find_leftovers()
         .ok()
         .filter(|found| !found.is_empty())?;
@@ -181,14 +184,14 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
         check_network_namespaces(),
         check_docker(engine.is_some()),
         check_compose(),
-        cluster_tools(engine.is_some()),
+        check_cluster_tools(engine.is_some()),
     ];
     if engine.is_some() {
-        findings.extend(left_over_trials());
+        findings.extend(check_left_over_trials());
     }
     findings.extend(engine.and_then(Engine::limit));
-    findings.extend(credential_plugin());
-    findings.extend(amazon_eks());
+    findings.extend(check_credential_plugin());
+    findings.extend(check_amazon_eks());
     findings.extend(extra());
 
     for finding in &findings {
@@ -211,12 +214,12 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
             .any(|finding| finding.check == check && finding.state == State::Ok)
     };
     for (kind, availability) in fault_availability(&tally_runner::registry().format, &works) {
-        let (mark, needs) = match availability {
+        let (mark, detail) = match availability {
             Ok(targets) if targets.is_empty() => ("ok      ", targets),
             Ok(targets) => ("ok      ", format!("with {targets}")),
             Err(check) => ("limited ", format!("needs {check}, see above")),
         };
-        output.line(format!("{mark}fault {kind:<16}{needs}").trim_end());
+        output.line(format!("{mark}fault {kind:<16}{detail}").trim_end());
     }
     output.document(&findings);
     if findings.iter().any(|finding| finding.state == State::Missing) {
@@ -298,11 +301,11 @@ fn check_listen_backlog() -> Finding {
 }
 
 fn check_process_table() -> Finding {
-    let status = std::fs::read_to_string("/proc/self/status").is_ok();
+    let is_readable = std::fs::read_to_string("/proc/self/status").is_ok();
     Finding {
         check: PROCESS_TABLE,
-        state: if status { State::Ok } else { State::Missing },
-        found: if status {
+        state: if is_readable { State::Ok } else { State::Missing },
+        found: if is_readable {
             "/proc is readable"
         } else {
             "/proc is not readable"
@@ -330,17 +333,17 @@ fn check_free_disk(runs: &Path) -> Finding {
         .ancestors()
         .find(|place| place.exists())
         .unwrap_or(Path::new("."));
-    let free = rustix::fs::statvfs(place).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
+    let free_bytes = rustix::fs::statvfs(place).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
     let is_writable = place.is_dir() && rustix::fs::access(place, rustix::fs::Access::WRITE_OK).is_ok();
     Finding {
         check: "free disk",
-        state: if is_writable && free > 1 << 30 {
+        state: if is_writable && free_bytes > MIN_FREE_BYTES {
             State::Ok
         } else {
             State::Limited
         },
         found: if is_writable {
-            format!("{} MiB", free >> 20)
+            format!("{} MiB", free_bytes >> 20)
         } else {
             format!("cannot write in {}", place.display())
         },
@@ -379,12 +382,12 @@ fn check_fuse() -> Finding {
 }
 
 /// The programs that `--target kind` needs, and whether they are installed. Other targets do not need them.
-fn cluster_tools(docker_works: bool) -> Finding {
+fn check_cluster_tools(docker_works: bool) -> Finding {
     let needs = [
         ("docker", is_on_path("docker")),
         ("a running Docker daemon", docker_works),
         ("kind", is_on_path("kind")),
-        ("kubectl of 1.27 or newer", kubectl_is_new()),
+        ("kubectl of 1.27 or newer", kubectl_is_supported()),
     ];
     let absent = needs.into_iter().filter(|(_, is_there)| !is_there);
     let absent: Vec<&str> = absent.map(|(name, _)| name).collect();
@@ -412,7 +415,7 @@ fn is_on_path(program: &str) -> bool {
 }
 
 /// A field of the current context in the kubeconfig; none if it is empty.
-fn in_kubeconfig(path: &str) -> Option<String> {
+fn kubeconfig_field(path: &str) -> Option<String> {
     let view = [
         "config",
         "view",
@@ -425,8 +428,8 @@ fn in_kubeconfig(path: &str) -> Option<String> {
 }
 
 /// Reports a current context on Amazon EKS. The cluster is not contacted.
-fn amazon_eks() -> Option<Finding> {
-    let server = in_kubeconfig(".clusters[0].cluster.server")?;
+fn check_amazon_eks() -> Option<Finding> {
+    let server = kubeconfig_field(".clusters[0].cluster.server")?;
     let is_eks = [".eks.amazonaws.com", ".api.aws"]
         .iter()
         .any(|domain| server.contains(domain));
@@ -440,8 +443,8 @@ fn amazon_eks() -> Option<Finding> {
 }
 
 /// Reports a current context whose credentials come from a program. The program is not run.
-fn credential_plugin() -> Option<Finding> {
-    let program = in_kubeconfig(".users[0].user.exec.command")?;
+fn check_credential_plugin() -> Option<Finding> {
+    let program = kubeconfig_field(".users[0].user.exec.command")?;
     Some(Finding {
         check: "cluster credentials",
         state: State::Limited,
@@ -451,8 +454,8 @@ fn credential_plugin() -> Option<Finding> {
     })
 }
 
-/// Whether kubectl knows the kustomize that deploy/ is written for.
-fn kubectl_is_new() -> bool {
+/// Whether kubectl is 1.27 or newer. The manifests in deploy/ need the kustomize that is built into those versions.
+fn kubectl_is_supported() -> bool {
     let result = Command::new("kubectl")
         .args(["version", "--client", "--output", "json"])
         .output();

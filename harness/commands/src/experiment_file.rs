@@ -20,7 +20,7 @@ pub(super) fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
     Value::Table(entries.collect())
 }
 
-/// The text of a file with these keys in their order; values come before tables, and empty lists are left out.
+/// Writes `keys` as TOML in the given order, without empty lists. The caller must put plain values before tables.
 pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, ProblemWithHelp> {
     let mut document = String::new();
     for (key, value) in keys {
@@ -45,10 +45,10 @@ pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Resu
 /// the joiner in an emoji, as they are, and Tally's terminal output would escape them in Rust's syntax. So they get TOML
 /// escapes here.
 fn to_printable_toml(mut table: Value) -> Result<String, toml::ser::Error> {
-    let plain = toml::to_string_pretty(&table)?;
+    let unescaped = toml::to_string_pretty(&table)?;
     // Such strings are swapped for a numbered marker that occurs nowhere else, and put back in escaped form at the end.
     let mut marker = "hidden".to_owned();
-    while plain.contains(&marker) {
+    while unescaped.contains(&marker) {
         marker.push('n');
     }
 
@@ -68,14 +68,14 @@ fn to_printable_toml(mut table: Value) -> Result<String, toml::ser::Error> {
         }
     }
 
-    let escaped = |c: char| match c {
+    let escape = |c: char| match c {
         '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().to_string(),
         _ if sanitize(&c.to_string(), false).starts_with('\\') => format!("\\u{:04X}", u32::from(c)),
         _ => c.to_string(),
     };
     let mut document = toml::to_string_pretty(&table)?;
     for (index, text) in replaced_strings.iter().enumerate() {
-        let text: String = text.chars().map(escaped).collect();
+        let text: String = text.chars().map(escape).collect();
         document = document.replacen(&format!("\"{marker}{index}\""), &format!("\"{text}\""), 1);
     }
     Ok(document)
@@ -87,11 +87,11 @@ pub(super) fn connect_to(value: &str) -> Result<String, ProblemWithHelp> {
     let mut is_in_brackets = false;
     let parts: Vec<&str> = value
         .split(|character| {
-            is_in_brackets = if is_in_brackets {
-                character != ']'
-            } else {
-                character == '['
-            };
+            match character {
+                '[' => is_in_brackets = true,
+                ']' => is_in_brackets = false,
+                _ => {}
+            }
             character == ':' && !is_in_brackets
         })
         .collect();
@@ -106,7 +106,7 @@ pub(super) fn connect_to(value: &str) -> Result<String, ProblemWithHelp> {
     }
 }
 
-/// Writes a new file, and says how to run it. One with credentials is private.
+/// Writes a new file, and says how to run it. If it contains credentials, only its owner can read it.
 pub(super) fn save(file: &Path, text: &str, output: &Output) -> Exit {
     if file.exists() {
         output.error(&format!("{} exists", file.display()), Some("name another file"));

@@ -39,7 +39,9 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     let what = what.as_str();
     if ["exit", "exit code", "exit codes", "verdict", "verdicts"].contains(&what) {
         output.line(&tally_output::table());
-        let entries: Vec<_> = Exit::ALL.map(|exit| meaning_to_json(&verdict(exit))).to_vec();
+        let entries: Vec<_> = Exit::ALL
+            .map(|exit| meaning_to_json(&verdict_meaning(exit)))
+            .to_vec();
         output.document(&json!({ "what": what, "help": null, "meanings": entries }));
         return Exit::Pass;
     }
@@ -47,7 +49,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     let path = Path::new(what);
     let mut meanings = tally_config::meanings(what, &tally_runner::registry().format);
     let named_verdicts = Exit::ALL.into_iter().filter(|exit| names_verdict(*exit, what));
-    meanings.extend(named_verdicts.map(verdict));
+    meanings.extend(named_verdicts.map(verdict_meaning));
     if meanings.is_empty() {
         meanings.extend(glossary_entry(what));
     }
@@ -97,7 +99,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 
 /// A word of reports, as the glossary of the manual explains it.
 fn glossary_entry(what: &str) -> Option<Meaning> {
-    /// The glossary with its link targets removed.
+    /// The glossary with its links reduced to their text: `[arm](arms.md)` becomes `arm`.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
         let mut parts = include_str!("../../../docs/reference/glossary.md").split("](");
         let first = parts.next();
@@ -107,6 +109,7 @@ fn glossary_entry(what: &str) -> Option<Meaning> {
     let rows = TEXT
         .lines()
         .filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")?.split_once(" | "));
+    // A row is `| name, synonym | explanation |`. The first row is the table's header.
     let (name, help) = rows
         .skip(1)
         .find(|(names, _)| names.split(", ").any(|name| name.eq_ignore_ascii_case(what)))?;
@@ -124,7 +127,7 @@ fn glossary_entry(what: &str) -> Option<Meaning> {
 const VERDICTS: &str = "Verdicts";
 
 /// A verdict, as `tally_output` defines it.
-fn verdict(exit: Exit) -> Meaning {
+fn verdict_meaning(exit: Exit) -> Meaning {
     Meaning {
         topic: VERDICTS.to_owned(),
         name: exit.name(),
@@ -135,7 +138,7 @@ fn verdict(exit: Exit) -> Meaning {
     }
 }
 
-/// Whether a verdict is meant: by its name, as a summary writes it, or by its exit code.
+/// Whether `what` refers to `exit`: by its name, by the word that summaries print, or by its code (`4`, `exit code 4`).
 fn names_verdict(exit: Exit, what: &str) -> bool {
     let word = what.replace('-', " ");
     let code = what.trim_start_matches("exit ").trim_start_matches("code ");
@@ -174,18 +177,18 @@ fn meaning_to_json(meaning: &Meaning) -> serde_json::Value {
 /// Lists all names by topic, one per line.
 fn list_all_names(output: &Output) -> Exit {
     let mut all = tally_config::vocabulary(&tally_runner::registry().format);
-    all.extend(Exit::ALL.map(verdict));
+    all.extend(Exit::ALL.map(verdict_meaning));
     let mut topic = "";
     for meaning in &all {
         if meaning.topic != topic {
             topic = &meaning.topic;
             output.line(&format!("\n{topic}"));
         }
-        output.line(&list_line((meaning.name, meaning.first_sentence())));
+        output.line(&list_line(meaning.name, meaning.first_sentence()));
     }
     output.line("\nExperiments of the catalog: `tally run NAME`");
     for entry in CATALOG {
-        output.line(&list_line((entry.name, source::title(entry.source))));
+        output.line(&list_line(entry.name, source::title(entry.source)));
     }
     let experiments: Vec<_> = CATALOG.iter().map(|entry| entry.name).collect();
     output.document(&json!({
@@ -195,7 +198,7 @@ fn list_all_names(output: &Output) -> Exit {
     Exit::Pass
 }
 
-fn list_line((name, help): (&str, &str)) -> String {
+fn list_line(name: &str, help: &str) -> String {
     format!("  {name:<NAME_COLUMN$}  {help}")
 }
 

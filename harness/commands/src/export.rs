@@ -59,10 +59,11 @@ fn export(
     let trial = trial.ok_or_else(|| refusal(&format!("has no such trial; it has {}", trials.len())))?;
 
     let histories = tally_checkers::exports(trial, &tally_runner::registry().history).map_err(unreadable)?;
-    let mut chosen = histories
+    let mut matching = histories
         .iter()
         .filter(|exported| args.load.as_ref().is_none_or(|load| *load == exported.load));
-    let (Some(Exported { load, history, doubt }), None) = (chosen.next(), chosen.next()) else {
+    let only_match = matching.next().filter(|_| matching.next().is_none());
+    let Some(Exported { load, history, doubt }) = only_match else {
         let flags: Vec<_> = histories
             .iter()
             .map(|exported| format!("`--load {}`", exported.load))
@@ -90,8 +91,10 @@ fn export(
         ));
     }
 
+    // Jepsen records faults as operations of a process called the nemesis, such as `start-kill` and `stop-kill`.
     let mut nemesis = Vec::new();
-    for fault in trial.faults().map_err(unreadable)?.0 {
+    let faults = trial.faults().map_err(unreadable)?.0;
+    for fault in faults {
         for (verb, effect) in [("start", fault.effective), ("stop", fault.healed)] {
             nemesis.extend(effect.map(|effect| (effect.at as i64, format!("{verb}-{}", fault.kind))));
         }

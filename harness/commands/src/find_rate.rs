@@ -47,21 +47,21 @@ impl<'a> ScalableExperiment<'a> {
                 (None, Pattern::Closed { think, .. }) => *think,
                 _ => Duration::ZERO,
             };
-            let pauses = spec
+            let iteration_pauses = spec
                 .scenario
                 .as_ref()
                 .map_or(think, |scenario| scenario.pauses(think));
             // A closed loop has no rate. The estimate is one iteration per user and think time, and at most one per user
             // and second.
             rates.push(match load.pattern.users() {
-                Some(users) => f64::from(users) / pauses.as_secs_f64().max(1.0),
+                Some(users) => f64::from(users) / iteration_pauses.as_secs_f64().max(1.0),
                 None => load.pattern.peak().micro() as f64 / 1e6,
             });
 
-            table.retain(|key, _| !is_amount(key));
+            table.retain(|key, _| !is_amount_key(key));
             if table.contains_key("steps") {
                 // The service has its full load only once the first iterations reach their last step.
-                warmup = warmup.max(pauses.min(Duration::from_hours(24)));
+                warmup = warmup.max(iteration_pauses.min(Duration::from_hours(24)));
             } else {
                 table.remove("think");
             }
@@ -97,7 +97,8 @@ impl<'a> ScalableExperiment<'a> {
 
     /// The experiment's text at a total of `rate` arrivals per second. With `is_long`, the measured phase is twice as long.
     fn source(&self, rate: u64, is_long: bool, earlier_runs: u32) -> String {
-        let (mut file, phases) = (self.file.clone(), self.original.phases);
+        let mut file = self.file.clone();
+        let phases = self.original.phases;
         // With one seed, every run would repeat the generated values of the first, such as its UUIDs.
         file.insert(
             "seed".to_owned(),
@@ -105,7 +106,7 @@ impl<'a> ScalableExperiment<'a> {
         );
         let times = [
             ("warmup", self.warmup),
-            ("measure", phases.measure * (1 + u32::from(is_long))),
+            ("measure", phases.measure * if is_long { 2 } else { 1 }),
             ("drain", phases.drain),
         ];
         file.insert(
@@ -126,14 +127,14 @@ impl<'a> ScalableExperiment<'a> {
 }
 
 /// Whether a key of a load says how much is sent, as `rate` and `users` do.
-fn is_amount(key: &str) -> bool {
+fn is_amount_key(key: &str) -> bool {
     amount_keys().any(|known| known == key.replace('-', "_"))
 }
 
 /// Whether the search sets the key at `path` itself. A `--set` of such a key only affects where the search starts.
 fn is_set_by_search(path: &str) -> bool {
     match path.split('.').collect::<Vec<_>>()[..] {
-        ["load", _, key, ..] => is_amount(key),
+        ["load", _, key, ..] => is_amount_key(key),
         [top, ..] => matches!(top, "seed" | "phases" | "trials" | "compare"),
         [] => false,
     }
@@ -147,14 +148,14 @@ pub(crate) fn run(
     settings: &Settings,
     output: &Output,
 ) -> Exit {
-    let (phases, output) = (original.phases, &output.with_one_clock());
+    let phases = original.phases;
+    let output = &output.with_one_clock();
 
     let service = original
         .service()
         .filter(|service| service.loads.iter().all(|spec| spec.model.is_none()));
-    let Some((service, file)) =
-        service.and_then(|service| Some((service, ScalableExperiment::new(source, original, service)?)))
-    else {
+    let scalable = service.and_then(|service| ScalableExperiment::new(source, original, service));
+    let (Some(service), Some(scalable)) = (service, scalable) else {
         output.error(
             "--find-rate needs loads of requests or steps on your own service",
             Some("it cannot scale a model or the platform"),
@@ -182,11 +183,12 @@ pub(crate) fn run(
 
     let parse = |source: &str| tally_config::parse_with(source, &overrides, &tally_runner::registry().format);
     let at_rate = |rate, is_long, earlier_runs| {
-        let source = file.source(rate, is_long, earlier_runs);
+        let source = scalable.source(rate, is_long, earlier_runs);
         let mut experiment = parse(&source).map_err(|problems| {
             output.diagnostics(&format!("the experiment at {rate}/s"), &source, &problems);
             Exit::BadInput
         })?;
+        // These fields do not come from the text of the experiment, so parsing it again does not restore them.
         if let Some(scaled_service) = experiment.service_mut() {
             scaled_service.folder.clone_from(&service.folder);
             for (spec, original_spec) in scaled_service.loads.iter_mut().zip(&service.loads) {
@@ -196,23 +198,25 @@ pub(crate) fn run(
         Ok((source, experiment))
     };
 
-    let requests = service.loads.iter().zip(&file.rates).map(|(spec, rate)| {
+    let request_rates = service.loads.iter().zip(&scalable.rates).map(|(spec, rate)| {
         rate * spec
             .scenario
             .as_ref()
             .map_or(1.0, Scenario::requests_per_iteration)
     });
-    let requests_per_arrival = requests.sum::<f64>() / file.total_rate();
-    let longest_run_seconds = (file.warmup + 2 * phases.measure).as_secs_f64();
+    let requests_per_arrival = request_rates.sum::<f64>() / scalable.total_rate();
+    let longest_run_seconds = (scalable.warmup + 2 * phases.measure).as_secs_f64();
+    // Two limits apply: the safety limit on requests per second, and the most arrivals that one run may have.
     let highest_rate = (original.safety.max_rate.micro() as f64 / 1e6 / requests_per_arrival)
         .min(MAX_OPEN_SERVICE as f64 / longest_run_seconds)
         .max(1.0) as u64;
 
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let is_too_low = |rate: &u64| {
-        parse(&file.source(*rate, false, 0))
+        parse(&scalable.source(*rate, false, 0))
             .is_err_and(|problems| problems.iter().any(|problem| problem.code == TOO_FEW_REQUESTS))
     };
+    // This is a binary search, which counts the rates that are too low.
     let lowest_rate = (1..highest_rate).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
 
     let directory = match tally_history::comparison_directory(&settings.runs_dir, &original.name) {
@@ -224,7 +228,7 @@ pub(crate) fn run(
     };
 
     let search = RateSearch {
-        start: (file.total_rate().ceil() as u64).clamp(lowest_rate, highest_rate),
+        start: (scalable.total_rate().ceil() as u64).clamp(lowest_rate, highest_rate),
         rates: lowest_rate..=highest_rate,
         connections: (!service.connection.http2).then_some(service.connection.max_connections),
         requests_per_iteration: service

@@ -7,7 +7,7 @@ use tally_request::{Name, Request, Template, url_decode};
 
 /// The flags of k6, Locust, Artillery, hey and wrk, and what Tally has instead.
 #[rustfmt::skip]
-const FLAGS: &[(&[&str], &str)] = &[
+const FOREIGN_FLAG_TIPS: &[(&[&str], &str)] = &[
     (&["--vus", "-u", "--users", "-c", "--concurrency"], "use `tally load URL --users 10`, or `tally run FILE --set load.0.users=10`"),
     (&["--duration", "-d", "--run-time", "-t", "-z", "--for"], "use `tally load URL --for 30s`, or `tally run FILE --set phases.measure=30s`"),
     (&["--rps", "--qps", "-R", "--rate"], "use `tally load URL --rate 50/s`, or `tally run FILE --set load.0.rate=50/s`"),
@@ -28,7 +28,9 @@ pub(crate) fn with_flag_hint(mut error: clap::Error) -> clap::Error {
     let sends_load = matches!(usage.split_whitespace().nth(2), Some("run" | "load"));
     if error.kind() == ErrorKind::UnknownArgument
         && sends_load
-        && let Some((_, tip)) = FLAGS.iter().find(|(flags, _)| flags.contains(&flag.as_str()))
+        && let Some((_, tip)) = FOREIGN_FLAG_TIPS
+            .iter()
+            .find(|(flags, _)| flags.contains(&flag.as_str()))
     {
         error.remove(ContextKind::SuggestedArg);
         error.insert(
@@ -68,18 +70,20 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
         .chain(assignments.chain(&service.headers).map(|(_, value)| value));
     let templates: Vec<&Template> = templates.collect();
 
-    if templates
+    let uses_whole_row = templates
         .iter()
         .flat_map(|template| template.names())
-        .any(|name| matches!(name, Name::Row(column) if column.is_empty()))
-    {
+        .any(|name| matches!(name, Name::Row(column) if column.is_empty()));
+    if uses_whole_row {
         note_csv_headers(service, output);
     }
 
     // Forms and URLs are percent-encoded by now.
     for text in templates.into_iter().map(Template::text).map(url_decode) {
         if let Some(placeholder) = foreign_placeholder(&text) {
-            let name = match &placeholder[2..placeholder.len() - 1] {
+            let between_braces = &placeholder["${".len()..placeholder.len() - 1];
+            // The names that begin with `__` are k6's built-in variables.
+            let name = match between_braces {
                 "__VU" => "vu".to_owned(),
                 "__ITER" => "vu_iteration".to_owned(),
                 name => name.replace("__ENV.", "env."),
@@ -97,7 +101,7 @@ fn note_csv_headers(service: &Service, output: &Output) {
         let is_json = data
             .file
             .extension()
-            .is_some_and(|end| end.to_string_lossy().to_lowercase().contains("json"));
+            .is_some_and(|extension| extension.to_string_lossy().to_lowercase().contains("json"));
         if data.columns.is_empty() && !is_json {
             output.note_once(&format!(
                 "{} is read with a header; if it has none, name its `columns` in the load",
@@ -111,7 +115,8 @@ fn note_csv_headers(service: &Service, output: &Output) {
 fn foreign_placeholder(text: &str) -> Option<&str> {
     text.match_indices(['$', '#']).find_map(|(start, _)| {
         let rest = text[start + 1..].strip_prefix('{')?;
-        let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"_.()".contains(c))?;
-        (length > 0 && rest[length..].starts_with('}')).then(|| &text[start..start + length + 3])
+        let name_length = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"_.()".contains(c))?;
+        (name_length > 0 && rest[name_length..].starts_with('}'))
+            .then(|| &text[start..start + name_length + "${}".len()])
     })
 }

@@ -31,12 +31,12 @@ pub(crate) fn run(args: &HpaCases, output: &Output) -> Exit {
             }
         };
     match evaluate(&text) {
-        Ok(rows) => print(&rows, output),
-        Err(problems) => refuse(&args.file, &problems, output),
+        Ok(rows) => print_differences(&rows, output),
+        Err(problems) => report_invalid_cases(&args.file, &problems, output),
     }
 }
 
-fn print(rows: &[Evaluated], output: &Output) -> Exit {
+fn print_differences(rows: &[Evaluated], output: &Output) -> Exit {
     for row in rows {
         for name in &row.ignored {
             output.note(&format!(
@@ -73,7 +73,7 @@ fn print(rows: &[Evaluated], output: &Output) -> Exit {
     }
 }
 
-fn refuse(file: &Path, problems: &[CaseError], output: &Output) -> Exit {
+fn report_invalid_cases(file: &Path, problems: &[CaseError], output: &Output) -> Exit {
     for problem in problems {
         output.error(&problem.to_string(), None);
     }

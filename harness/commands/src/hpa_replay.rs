@@ -24,27 +24,27 @@ pub struct HpaReplay {
     #[arg(long, value_name = "FILE")]
     pub(crate) manifest: Vec<PathBuf>,
     /// Also try each autoscaler with this sync period, in seconds. Kubernetes' default is 15.
-    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_sync_period)]
     pub(crate) sync_period: Option<u64>,
     /// Also try these policies, with the recorded bounds and target.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = ["kalman", "keda", "kpa"])]
     pub(crate) policy: Vec<String>,
 }
 
-fn seconds(text: &str) -> Result<u64, &'static str> {
+fn parse_sync_period(text: &str) -> Result<u64, &'static str> {
     let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
     seconds
         .filter(|seconds| (1..=3_600).contains(seconds))
         .ok_or("write 1s to 3600s")
 }
 
-/// Replays the autoscalers that a plug-in recorded in a trial; none if there were none. The flag says that other settings were
-/// asked for.
+/// Replays the autoscalers that a plug-in recorded in a trial; none if there were none. The `bool` is true if the user
+/// asked to try other settings.
 pub type ReplayTrial = fn(&RunReader, &TrialReader, bool, &Output) -> Result<Option<Value>, String>;
 
 /// Prints every reconcile of every live autoscaler. A difference from the model is a finding about the model, not a failure of
 /// the run, so it does not change the exit code.
-pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Output) -> Exit {
+pub fn run(args: &HpaReplay, plugin_replay: ReplayTrial, global: &Global, output: &Output) -> Exit {
     let alternatives = match args
         .manifest
         .iter()
@@ -67,10 +67,10 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
     };
     let mut runs = Vec::new();
     for wanted in &args.runs {
-        let found = RunReader::open(&global.runs_dir, wanted)
+        let replayed = RunReader::open(&global.runs_dir, wanted)
             .map_err(|error| error.to_string())
-            .and_then(|run| replay_run(&run, &alternatives, plugin, output));
-        match found {
+            .and_then(|run| replay_run(&run, &alternatives, plugin_replay, output));
+        match replayed {
             Ok(entries) => runs.push(entries),
             Err(problem) => {
                 let help = "name a run of a workload, or of an arm with a live autoscaler on a recorded metric (hpa-queue), by path or id";
@@ -98,16 +98,23 @@ fn read_manifest(file: &std::path::Path) -> Result<Settings, (String, String)> {
 fn replay_run(
     run: &RunReader,
     alternatives: &Alternatives,
-    plugin: ReplayTrial,
+    plugin_replay: ReplayTrial,
     output: &Output,
 ) -> Result<Value, String> {
     let mut trials = Vec::new();
     for trial in run.trials().map_err(|error| error.to_string())? {
-        let lines = trial.workload().map_err(|error| error.to_string())?.0;
-        let entries = if lines.is_empty() {
-            plugin(run, &trial, *alternatives != Alternatives::default(), output)?
+        let workload_records = trial.workload().map_err(|error| error.to_string())?.0;
+        // A trial without a Kubernetes workload may still have autoscalers that a plug-in recorded.
+        let entries = if workload_records.is_empty() {
+            plugin_replay(run, &trial, *alternatives != Alternatives::default(), output)?
         } else {
-            Some(replay_workload(run, &trial, &lines, alternatives, output)?)
+            Some(replay_workload(
+                run,
+                &trial,
+                &workload_records,
+                alternatives,
+                output,
+            )?)
         };
         trials.extend(entries);
     }
@@ -121,29 +128,30 @@ fn replay_run(
 fn replay_workload(
     run: &RunReader,
     trial: &TrialReader,
-    lines: &[WorkloadLine],
+    workload_records: &[WorkloadLine],
     alternatives: &Alternatives,
     output: &Output,
 ) -> Result<Value, String> {
-    let tried = try_settings(lines, alternatives)
+    let what_if = try_settings(workload_records, alternatives)
         .map_err(|problem| format!("{} trial {}: {problem}", run.id(), trial.number()))?;
     output.line(&format!(
         "{} trial {}: {} on Kubernetes {}: the model matches {} of {} HPA decisions",
         run.id(),
         trial.number(),
-        tried.autoscaler,
-        tried.version,
-        tried.alike,
-        tried.looks
+        what_if.autoscaler,
+        what_if.version,
+        what_if.alike,
+        what_if.looks
     ));
-    for line in grid(&rows(&tried), &[1, 2, 3, 4, 5]) {
+    let numeric_columns = [1, 2, 3, 4, 5];
+    for line in grid(&table_rows(&what_if), &numeric_columns) {
         output.line(&format!("  {line}"));
     }
-    Ok(json!({ "trial": trial.number(), "tried": tried }))
+    Ok(json!({ "trial": trial.number(), "tried": what_if }))
 }
 
-fn rows(tried: &WhatIf) -> Vec<Vec<String>> {
-    let head = [
+fn table_rows(what_if: &WhatIf) -> Vec<Vec<String>> {
+    let header = [
         "",
         "first scale-up",
         "max pods",
@@ -151,8 +159,8 @@ fn rows(tried: &WhatIf) -> Vec<Vec<String>> {
         "above target",
         "direction changes",
     ];
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(tried.rows.iter().map(|row| {
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    rows.extend(what_if.rows.iter().map(|row| {
         vec![
             row.settings.clone(),
             row.grew

@@ -220,8 +220,15 @@ struct Confirmed {
     runs: u32,
 }
 
+impl Confirmed {
+    /// Whether the case failed in fewer than 9 of 10 runs.
+    const fn is_unreliable(&self) -> bool {
+        self.reproduced * 10 < self.runs * 9
+    }
+}
+
 /// Repeats `case`, and counts how often it fails like `first`. `latest` is updated to the newest such finding.
-fn confirm(
+fn measure_reliability(
     case: Case,
     limit: Duration,
     runner: &mut Runner<'_>,
@@ -246,7 +253,7 @@ fn confirm(
     result
 }
 
-/// Shrinks a violation, measures how often it recurs, and prints it.
+/// Shrinks the case `found`, whose run gave the finding `first`. Then measures how often it fails, and prints the result.
 fn shrink_and_print(
     args: &Hunt,
     found: &Case,
@@ -267,7 +274,8 @@ fn shrink_and_print(
             .map_err(|error| error.to_string())
     };
     let _reported_below = save(found, "Not shrunk.");
-    let (started, mut latest) = (Instant::now(), first.clone());
+    let started = Instant::now();
+    let mut latest = first.clone();
     runner.keeps_inconclusive_runs = false;
     runner.status = format!("looking for `{}` again", first.kinds[0]);
     let case = shrink::shrink(found.clone(), &first.suspects, &mut |case| {
@@ -280,11 +288,10 @@ fn shrink_and_print(
     let limit = args.shrink_for.max(CONFIRM_FOR);
     // If the shrunk case fails unreliably, a repetition of its faults or the unshrunk case may do better.
     let fallbacks = [case.repeated(REPETITIONS), found.clone()];
-    let mut best = confirm(case, limit, &mut runner, first, &mut latest);
+    let mut best = measure_reliability(case, limit, &mut runner, first, &mut latest);
     for case in fallbacks {
-        let is_unreliable = best.reproduced * 10 < best.runs * 9;
-        if is_unreliable && started.elapsed() < args.shrink_for && case != best.case {
-            let other = confirm(case, limit, &mut runner, first, &mut latest);
+        if best.is_unreliable() && started.elapsed() < args.shrink_for && case != best.case {
+            let other = measure_reliability(case, limit, &mut runner, first, &mut latest);
             if other.reproduced > best.reproduced {
                 best = other;
             }
@@ -355,10 +362,10 @@ fn report_location(directory: &Path) -> String {
 /// `text` with variables in place of its credentials, and a comment that names them. The file is meant for bug reports.
 fn without_secrets(text: &str) -> String {
     let masked = tally_secrets::mask(text);
-    let typed = tally_secrets::registered()
+    let typed_by_user = tally_secrets::registered()
         .into_iter()
         .filter(|secret| secret.typed);
-    let used = typed.filter(|secret| masked.contains(&format!("env.{} ", secret.variable)));
+    let used = typed_by_user.filter(|secret| masked.contains(&format!("env.{} ", secret.variable)));
     let variables: Vec<String> = used.map(|secret| secret.variable).collect();
     if variables.is_empty() {
         return masked.into_owned();
@@ -369,9 +376,10 @@ fn without_secrets(text: &str) -> String {
     )
 }
 
-/// Creates `NAME-shrunk.toml`, or a numbered one, where the experiment's relative paths hold. It is as private as the experiment.
+/// Creates `NAME-shrunk.toml`, or a numbered one, beside the experiment so that relative paths still work.
 fn create_shrunk_file(experiment: &Path) -> io::Result<PathBuf> {
     let stem = experiment.file_stem().unwrap_or_default().display();
+    // The experiment's read and write permissions are copied, and the owner always has both.
     let mode = experiment.metadata()?.mode() & 0o666 | 0o600;
     let mut number = 1;
     loop {

@@ -120,7 +120,7 @@ fn experiment_from_trace(args: &Import) -> Result<String, Vec<TableError>> {
     let text = trace_experiment::write(args, &recorded, bucket);
     match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(text),
-        Err(found) => {
+        Err(problems) => {
             let to_table_error = |problem: tally_base::Diagnostic| {
                 let message = format!("the experiment would not be valid: {}", problem.message);
                 let help = problem.help.unwrap_or_default();
@@ -129,7 +129,7 @@ fn experiment_from_trace(args: &Import) -> Result<String, Vec<TableError>> {
                     format!("{help}; take fewer --minutes, or another --scale or --bucket"),
                 )
             };
-            Err(found.into_iter().map(to_table_error).collect())
+            Err(problems.into_iter().map(to_table_error).collect())
         }
     }
 }
@@ -161,6 +161,7 @@ fn check_flags(args: &Import) -> Result<Duration, TableError> {
 }
 
 fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
+    // `busy` is the first and the last minute of the whole trace that have invocations.
     let help = match recorded.busy {
         Some(_) if recorded.counts.iter().any(|count| *count > 0) => {
             "a larger --scale leaves some".to_owned()

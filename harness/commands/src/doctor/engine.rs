@@ -18,11 +18,11 @@ pub(super) enum Engine {
 }
 
 impl Engine {
-    /// None if no daemon answers.
+    /// Identifies the engine from `docker info`. Returns none if no daemon answers.
     pub(super) fn detect() -> Option<Self> {
-        // The client waits without a limit for a daemon that hangs.
-        let info = ["20", "docker", "info", "--format", "{{json .}}"];
-        let output = Command::new("timeout").args(info).output().ok()?;
+        // The client waits without a limit for a daemon that hangs, so it runs under `timeout`, with 20 seconds.
+        let arguments = ["20", "docker", "info", "--format", "{{json .}}"];
+        let output = Command::new("timeout").args(arguments).output().ok()?;
         let kernel = rustix::system::uname();
         Self::from_info(
             &serde_json::from_slice(&output.stdout).ok()?,
@@ -56,6 +56,8 @@ impl Engine {
         )
     }
 
+    /// What does not work on this engine; none if everything does.
+    #[deprecated = "limitation"]
     pub(super) fn limit(self) -> Option<Finding> {
         let (found, needed_for, fix) = match self {
             Self::Native => return None,

@@ -15,7 +15,7 @@ use super::strikes;
 const LOAD_BEFORE_FAULT: u64 = 400;
 /// How long a lone victim stays down; its disk does not change meanwhile.
 pub(super) const BRIEF_DOWNTIME: u64 = 20;
-/// How long a fault is in place before the one that it waits for begins.
+/// The time between the starts of two overlapping faults, so that the first is armed when the second begins.
 const HEAD_START: u64 = 50;
 /// How long a repeated run waits between a disk error and the restart. Some stores, such as Redis, retry only once a second.
 const RETRY_WAIT: u64 = 2000;
@@ -37,7 +37,18 @@ pub(super) enum TimeAllowance {
 pub(super) struct Block {
     pub(super) faults: Vec<Occurrence>,
     /// When the program should have recovered from the last of the faults.
+    #[deprecated = "recovered_at"]
     pub(super) recovered: u64,
+}
+
+/// How the next attempt reaches a site.
+struct Route {
+    /// The fault that waits for the disk call.
+    fault: Occurrence,
+    /// How often all faults of the site have been tried.
+    round: usize,
+    /// A second fault that makes the program reach the site, such as a `stop` for a call during shutdown.
+    cause: Option<Occurrence>,
 }
 
 /// The settings and observed timings from which the faults on one program are scheduled.
@@ -46,10 +57,13 @@ pub(super) struct Aim<'a> {
     pub(super) allowed: &'a Allowed,
     pub(super) seed: u64,
     /// How long the program was seen to need for a restart.
+    #[deprecated = "restart_time"]
     pub(super) restart: u64,
     /// Time for a few more writes. Much more would let a compaction repair the damage.
+    #[deprecated = "time_for_writes"]
     pub(super) gap: u64,
     /// How long errors are excused after a fault.
+    #[deprecated = "recovery_deadline"]
     pub(super) deadline: u64,
     /// How long the program may take to become ready. Waiting for a disk call during its first start uses up this time.
     pub(super) ready_timeout: u64,
@@ -60,7 +74,7 @@ impl Aim<'_> {
     /// The file's whole load undisturbed, and then one restart.
     pub(super) fn observation(&self) -> Option<Block> {
         let mut restart = scheduled_at(self.allowed.restart()?, self.original.measure);
-        // Only a trigger puts the victim of a kill on Tally's disk.
+        // Disk calls are recorded on Tally's FUSE disk, and the victim of a kill runs on it only if the kill has a trigger.
         if restart.kind() == KILL {
             restart.keys.insert("on".into(), "write".into());
             restart
@@ -94,10 +108,13 @@ impl Aim<'_> {
     /// The next fault for a site, and then a restart. `after` is when the previous block of the run ends. Returns none if there
     /// is such a block and the site needs a freshly started program.
     pub(super) fn strike(&self, site: &Site, progress: &SiteProgress, after: Option<u64>) -> Option<Block> {
-        let (fault, round, cause) = self.route(site, progress)?;
+        let Route { fault, round, cause } = self.route(site, progress)?;
+        let needs_fresh_start = progress.is_hard_to_hit() || site.during == Moment::Startup;
+        if needs_fresh_start && after.is_some() {
+            return None;
+        }
+
         let (at, wait) = match site.during {
-            _ if after.is_some() && progress.is_hard_to_hit() => return None,
-            Moment::Startup if after.is_some() => return None,
             Moment::Startup => (0, (2 * self.recovery_time()).min(self.ready_timeout / 2)),
             Moment::Load if fault.get("during") == Some("load") => {
                 self.window_under_load(&fault, progress, round, after)?
@@ -125,7 +142,9 @@ impl Aim<'_> {
             fault.length = wait;
         } else {
             fault.keys.insert("within".into(), time(wait).into());
-            latest_end = if fault.is_at_startup() { 0 } else { latest_end } + 2 * fault.length;
+            // A crash at startup fires before the load, whose start is time 0.
+            let latest_crash = if fault.is_at_startup() { 0 } else { at + wait };
+            latest_end = latest_crash + 2 * fault.length;
         }
         if fault.get("during") == Some("load") {
             fault.keys.remove("during");
@@ -143,10 +162,9 @@ impl Aim<'_> {
         Some(self.with_follow_up(faults, recovered))
     }
 
-    /// Returns the next fault for a site, how often all of its faults have been tried, and the *cause*: a second fault that
-    /// makes the program reach the site, such as a `stop` for a call during shutdown.
-    fn route(&self, site: &Site, progress: &SiteProgress) -> Option<(Occurrence, usize, Option<Occurrence>)> {
-        let fault_during = |during| {
+    /// Chooses the next fault for a site, and the way to reach it. Returns none if the file allows no fault there.
+    fn route(&self, site: &Site, progress: &SiteProgress) -> Option<Route> {
+        let route_during = |during| {
             let (fault, round) = progress.next_fault(
                 &Site {
                     during,
@@ -160,23 +178,26 @@ impl Aim<'_> {
             } else {
                 None
             };
-            Some((fault, round, cause))
+            Some(Route { fault, round, cause })
         };
 
         let alternative = match site.during {
-            // The start after a clean shutdown. A trigger stays armed through it.
-            Moment::Recovery if progress.uses_alternative_route => fault_during(Moment::Load)
+            // Reach the recovery by a clean shutdown: a trigger that is set under load stays armed through the restart.
+            Moment::Recovery if progress.uses_alternative_route => route_during(Moment::Load)
                 .zip(self.allowed.fault(STOP, &[]))
-                .filter(|((fault, ..), stop)| self.allowed.may_overlap(fault, stop))
-                .map(|((fault, round, _), stop)| (fault, round, Some(stop))),
+                .filter(|(route, stop)| self.allowed.may_overlap(&route.fault, stop))
+                .map(|(route, stop)| Route {
+                    cause: Some(stop),
+                    ..route
+                }),
             // The site was only seen after a restart, so it may belong to recovery work that goes on once the program is
             // ready.
             Moment::Load if progress.stats.times.is_empty() && !progress.uses_alternative_route => {
-                fault_during(Moment::Recovery)
+                route_during(Moment::Recovery)
             }
             _ => None,
         };
-        alternative.or_else(|| fault_during(site.during))
+        alternative.or_else(|| route_during(site.during))
     }
 
     /// When to begin waiting for a site under load, and for how long.

@@ -12,9 +12,12 @@ use super::case::{Case, Occurrence};
 pub(super) const POWER_LOSS: &str = "power-loss";
 pub(super) const KILL: &str = "kill";
 pub(super) const STOP: &str = "stop";
+#[deprecated = "DISK_FULL"]
 pub(super) const FULL: &str = "disk-full";
+#[deprecated = "DISK_FAIL"]
 pub(super) const FAIL: &str = "disk-fail";
 /// The kinds that test storage. Those that restart a program come first, from the hardest to the gentlest.
+#[deprecated = "STORAGE_KINDS"]
 pub(super) const STORAGE: [&str; 5] = [POWER_LOSS, KILL, STOP, FULL, FAIL];
 
 /// The storage faults of the experiment that can hit one program.
@@ -31,7 +34,7 @@ impl Allowed {
     /// has already chosen when they fire.
     pub(super) fn of(original: &Case, experiment: &Experiment) -> Vec<Self> {
         let programs = experiment.service().map_or(&[][..], |service| &service.programs);
-        let all = programs
+        let per_program = programs
             .chunk_by(|node, next| node.group() == next.group())
             .map(|group| {
                 let nodes: Vec<String> = group.iter().map(|node| node.name.clone()).collect();
@@ -53,7 +56,7 @@ impl Allowed {
                     nodes,
                 }
             });
-        all.filter(|allowed| !allowed.faults.is_empty()).collect()
+        per_program.filter(|allowed| !allowed.faults.is_empty()).collect()
     }
 
     /// Copies the experiment's fault of this `kind` that conflicts least with `keys`, and adds the keys that it leaves
@@ -79,6 +82,7 @@ impl Allowed {
     }
 
     /// The harshest allowed fault that restarts the program, and so makes it read most from its disk.
+    #[deprecated = "restart_fault"]
     pub(super) fn restart(&self) -> Option<Occurrence> {
         [POWER_LOSS, KILL, STOP]
             .into_iter()
@@ -104,6 +108,7 @@ impl Allowed {
     }
 
     /// Chooses the victim now, so that a fault and its follow-up hit the same node.
+    #[deprecated = "pin_victim"]
     pub(super) fn pin(&self, fault: &mut Occurrence, seed: u64) {
         if let Some(selector) = self.selector(fault)
             && selector.among.len() > 1

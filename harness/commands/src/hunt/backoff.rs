@@ -33,7 +33,7 @@ struct Wait {
     /// How long the kubelet will wait before the next restart.
     length: u64,
     /// When the last restart was over.
-    since: u64,
+    restarted_at: u64,
 }
 
 impl Backoff {
@@ -63,19 +63,19 @@ impl Backoff {
         }
     }
 
-    /// Takes in the faults of a run that has ended `now`.
+    /// Updates each node's back-off from the faults of a run that ended at `now`.
     pub(super) fn observe(&mut self, log: &[FaultRecord], now: u64) {
         for fault in log.iter().filter(|fault| fault.effective.is_some()) {
             for victim in &fault.scope.victims {
                 match fault.recorded_kind() {
-                    RecordedKind::Kill | RecordedKind::Stop => _ = self.restart(&victim.node, now),
+                    RecordedKind::Kill | RecordedKind::Stop => _ = self.record_restart(&victim.node, now),
                     RecordedKind::PodRemoval => _ = self.waits.remove(&victim.node),
                     _ => {}
                 }
             }
         }
         self.waits
-            .retain(|_, wait| now - wait.since <= BACKOFF_RESET_AFTER);
+            .retain(|_, wait| now - wait.restarted_at <= BACKOFF_RESET_AFTER);
     }
 
     /// Returns `case` without the episodes that may cost a long back-off. If that leaves none, the first episode stays.
@@ -85,13 +85,13 @@ impl Backoff {
         let mut faults = Vec::new();
 
         for episode in &episodes {
-            let mut next = state.clone();
+            let mut after_episode = state.clone();
             if episode
                 .iter()
-                .all(|fault| next.worst_wait(fault) <= MAX_AFFORDABLE_WAIT)
+                .all(|fault| after_episode.simulate_restarts(fault) <= MAX_AFFORDABLE_WAIT)
             {
                 faults.extend_from_slice(episode);
-                state = next;
+                state = after_episode;
             }
         }
         if faults.is_empty()
@@ -108,31 +108,33 @@ impl Backoff {
     pub(super) fn with_restart_waits(&self, case: &Case) -> Case {
         let mut state = self.clone();
         let mut faults = Vec::new();
-        let mut delay = 0;
+        let mut total_delay = 0;
 
         for episode in case.episodes() {
-            let mut waited = 0;
-            for mut fault in moved(episode, episode[0].at + delay) {
+            let mut episode_delay = 0;
+            for mut fault in moved(episode, episode[0].at + total_delay) {
                 if let Some(within) = fault.successor_within() {
-                    fault.wait_for_successor(within + waited);
+                    fault.wait_for_successor(within + episode_delay);
                 }
-                waited += state.worst_wait(&fault);
+                episode_delay += state.simulate_restarts(&fault);
                 faults.push(fault);
             }
-            delay += waited;
+            total_delay += episode_delay;
         }
 
         let mut case = case.clone();
         case.faults = faults;
-        case.measure += delay;
+        case.measure += total_delay;
         case
     }
 
     /// Records the restarts that `fault` may cause, and returns the longest possible delay. Victims are chosen only when a
     /// fault fires, so every candidate counts as restarted.
-    fn worst_wait(&mut self, fault: &Occurrence) -> u64 {
+    fn simulate_restarts(&mut self, fault: &Occurrence) -> u64 {
         let nodes = self.candidates.get(fault.origin()).cloned().unwrap_or_default();
-        let waits = nodes.iter().map(|node| self.restart(node, 0));
+        // The time of a simulated restart is never read, so 0 will do.
+        let waits = nodes.iter().map(|node| self.record_restart(node, 0));
+        // A rolling fault restarts the nodes one after another, so their waits add up.
         if fault.keys.contains_key("rolling") {
             waits.sum()
         } else {
@@ -141,11 +143,11 @@ impl Backoff {
     }
 
     /// Records a restart of `node`, which doubles its back-off. Returns how long the kubelet delays this restart.
-    fn restart(&mut self, node: &str, now: u64) -> u64 {
+    fn record_restart(&mut self, node: &str, now: u64) -> u64 {
         let wait = self.waits.entry(node.to_owned()).or_default();
         let length = wait.length;
         wait.length = (2 * length).clamp(INITIAL_BACKOFF, MAX_BACKOFF);
-        wait.since = now;
+        wait.restarted_at = now;
         length
     }
 }

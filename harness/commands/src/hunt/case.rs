@@ -39,6 +39,7 @@ pub(super) struct Occurrence {
 }
 
 /// Formats a duration for an experiment file: `2s` or `250ms`.
+#[deprecated = "duration_text"]
 pub(super) fn time(millis: u64) -> String {
     if millis.is_multiple_of(1000) {
         format!("{}s", millis / 1000)
@@ -48,6 +49,7 @@ pub(super) fn time(millis: u64) -> String {
 }
 
 impl Occurrence {
+    #[deprecated = "text_of"]
     pub(super) fn get(&self, key: &str) -> Option<&str> {
         self.keys.get(key)?.as_str()
     }
@@ -94,7 +96,9 @@ impl Occurrence {
     }
 
     /// Renames the occurrence after its origin and `number`, as in `kill-3`.
+    #[deprecated = "set_number"]
     pub(super) fn number(&mut self, number: usize) {
+        // The origin is cut to 32 characters to leave room for the number.
         self.name = format!("{:.32}-{number}", self.origin());
     }
 
@@ -137,6 +141,7 @@ impl Case {
                 at: (spec.start - plan.measure_start()) / 1_000_000,
                 length: fault.length.as_millis() as u64,
             };
+            // The occurrences of a repeating fault would otherwise share one name.
             if experiment.faults.iter().any(|fault| fault.every.is_some()) {
                 occurrence.number(index + 1);
             }
@@ -174,6 +179,7 @@ impl Case {
 
     /// Makes some clients keep sending to a former leader, unless the file sets `follow_deposed` itself. This is needed
     /// only if clients follow the leader at all.
+    #[deprecated = "enable_follow_deposed"]
     pub(super) fn follow_deposed(&mut self) {
         if let Some(Value::Table(target)) = self.file.get_mut("target")
             && target.contains_key("follow")
@@ -238,7 +244,7 @@ impl Case {
     /// may be more than the service has to tolerate.
     pub(super) fn unplanned_overlap<'a>(&self, log: &'a [FaultRecord]) -> Option<[&'a str; 2]> {
         let episodes = self.episodes();
-        let episode = |record: &FaultRecord| {
+        let episode_index = |record: &FaultRecord| {
             episodes
                 .iter()
                 .position(|faults| faults.iter().any(|fault| fault.name == record.name))
@@ -250,7 +256,7 @@ impl Case {
                 let began_before_healing = second.effective.as_ref().is_some_and(|effect| effect.at < healed);
                 let hit_another_node =
                     victims.any(|victim| second.scope.victims.iter().any(|other| other.node != victim.node));
-                began_before_healing && hit_another_node && episode(first) < episode(second)
+                began_before_healing && hit_another_node && episode_index(first) < episode_index(second)
             })?;
             Some([first.name.as_str(), second.name.as_str()])
         })
@@ -268,6 +274,7 @@ impl Case {
 }
 
 /// When the last of `faults` ends.
+#[deprecated = "last_end"]
 pub(super) fn end(faults: &[Occurrence]) -> u64 {
     faults.iter().map(Occurrence::end).max().unwrap_or(0)
 }
@@ -308,19 +315,19 @@ impl fmt::Display for Case {
             write!(f, ", {} of the successor", fault.kind())?;
         }
 
-        let mut strikes = self.faults.iter().filter(|fault| fault.get("file").is_some());
+        let mut site_faults = self.faults.iter().filter(|fault| fault.get("file").is_some());
         if self.is_aimed
-            && let Some(fault) = strikes.next()
+            && let Some(fault) = site_faults.next()
         {
-            let aim: Vec<_> = ["on", "file", "during"]
+            let site_words: Vec<_> = ["on", "file", "during"]
                 .iter()
                 .filter_map(|key| fault.get(key))
                 .collect();
-            match strikes.count() {
+            match site_faults.count() {
                 0 => f.write_str(", ")?,
                 others => write!(f, ", {} sites, first ", others + 1)?,
             }
-            write!(f, "{} at {}", fault.kind(), aim.join(" "))?;
+            write!(f, "{} at {}", fault.kind(), site_words.join(" "))?;
         }
         Ok(())
     }

@@ -16,11 +16,13 @@ type Counts = BTreeMap<String, u64>;
 /// The summary that `tally hunt` prints, and the `coverage` of its JSON document.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Coverage {
+    /// How many cases were drawn, including invalid ones. A later search continues with the next seed.
     #[serde(skip)]
     pub(super) seeds_used: u32,
     pub(super) runs: u64,
     /// The runs that could have shown a violation.
     pub(super) checked: u64,
+    /// The confirmed faults, by kind.
     pub(super) faults: Counts,
     /// Faults whose effect or end was not confirmed.
     unconfirmed: u64,
@@ -31,6 +33,7 @@ pub(super) struct Coverage {
     pub(super) untested: BTreeMap<String, String>,
     /// The disk errors after which the next fault came before the service had recovered, by kind and site.
     recovery_not_seen: Counts,
+    /// How often each target was hit.
     victims: Counts,
     /// The faults that hit a node which had just taken up its role.
     successors: Counts,
@@ -57,12 +60,12 @@ pub(super) fn outlasts_next(fault: &FaultRecord, all: &[FaultRecord]) -> bool {
     let later = all
         .iter()
         .filter(|other| other.planned >= fault.planned + fault.duration);
-    let next = later.filter_map(|other| Some(other.effective.as_ref()?.at)).min();
+    let next_fault_at = later.filter_map(|other| Some(other.effective.as_ref()?.at)).min();
     let recovered = fault
         .recovered
         .as_ref()
         .map_or(u64::MAX, |recovered| recovered.at);
-    next.is_some_and(|next| next < recovered)
+    next_fault_at.is_some_and(|next_fault_at| next_fault_at < recovered)
 }
 
 impl Coverage {
@@ -88,7 +91,12 @@ impl Coverage {
 
         self.runs += 1;
         self.checked += 1;
-        for result in run.trial.correctness.iter().flat_map(|found| &found.checkers) {
+        for result in run
+            .trial
+            .correctness
+            .iter()
+            .flat_map(|correctness| &correctness.checkers)
+        {
             add_count(&mut self.examined, &result.checker, result.examined);
         }
 
@@ -130,12 +138,14 @@ impl Coverage {
                 add_count(&mut self.successors, kind, 1);
             }
 
+            // A target such as `from a` names the other end of a link, and not a victim.
             for victim in record.targets().filter(|part| !part.starts_with("from ")) {
                 add_count(&mut self.victims, victim, 1);
             }
 
             if kind == POWER_LOSS {
                 add_count(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
+                // `names = "kept"` and `during = "load"` are the defaults, so they are not listed.
                 for key in ["names", "on", "during"] {
                     if let Some(value) = fault.get(key).filter(|value| !["kept", "load"].contains(value)) {
                         add_count(&mut self.crash_states, &format!("{key} {value}"), 1);

@@ -3,8 +3,11 @@
 
 use tally_history::FaultRecord;
 
-/// How many crashes and disk errors are explained, and how many damaged files of each.
+/// How many crashes are described.
 const MAX_CRASHES: usize = 2;
+/// How many disk errors are described.
+const MAX_DISK_ERRORS: usize = 2;
+/// How many damaged files are listed for each crash.
 const MAX_FILES: usize = 5;
 
 /// Returns the lines to print. `suspects` names the faults that the violation is blamed on. The crash before the first
@@ -14,8 +17,9 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
         .iter()
         .filter(|fault| !fault.aftermath.traces.is_empty())
         .collect();
-    if let Some(blamed) = crashes.iter().position(|fault| suspects.contains(&fault.name)) {
-        crashes.truncate((blamed + 1).max(MAX_CRASHES));
+    if let Some(first_suspect) = crashes.iter().position(|fault| suspects.contains(&fault.name)) {
+        // Crashes after the suspect are dropped, unless there is room to describe them too.
+        crashes.truncate((first_suspect + 1).max(MAX_CRASHES));
     }
 
     let mut lines = disk_errors(faults, crashes.last().map_or(u64::MAX, |crash| crash.planned));
@@ -51,5 +55,5 @@ fn disk_errors(faults: &[FaultRecord], until: u64) -> Vec<String> {
             lines.push(format!("during `{}`, {}", fault.name, effect.evidence));
         }
     }
-    lines.split_off(lines.len().saturating_sub(MAX_CRASHES))
+    lines.split_off(lines.len().saturating_sub(MAX_DISK_ERRORS))
 }

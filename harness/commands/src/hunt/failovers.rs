@@ -29,7 +29,7 @@ struct Candidate {
     /// The role of the leader, once a run has shown one.
     role: Option<String>,
     /// How long the cluster last took to elect a new leader after this fault.
-    failover: Option<u64>,
+    last_failover_time: Option<u64>,
     /// How often the time allowed for a failover has been doubled, because no new leader was hit in time.
     doublings: u32,
 }
@@ -50,15 +50,15 @@ impl<'a> Failovers<'a> {
                 .iter()
                 .find(|fault| fault.origin() == planned.name)?;
             let selector = &planned.selector;
-            let has_choice =
+            let can_choose_victim =
                 selector.among.len() > 1 && selector.pick != Pick::All && !fault.keys.contains_key("sets");
-            let can_be_aimed = has_choice && !fault.has_trigger() && !planned.kind.is_one_way();
+            let can_be_aimed = can_choose_victim && !fault.has_trigger() && !planned.kind.is_one_way();
 
             (can_be_aimed && (fault.is_stall() || OUTAGES.contains(&fault.kind()))).then(|| Candidate {
                 fault: fault.clone(),
                 among: selector.among.clone(),
                 role: None,
-                failover: None,
+                last_failover_time: None,
                 doublings: 0,
             })
         });
@@ -71,7 +71,7 @@ impl<'a> Failovers<'a> {
         }
     }
 
-    /// Takes in the roles and failovers of any run.
+    /// Learns the leader's role and the duration of failovers from any run, aimed or not.
     pub(super) fn observe(&mut self, case: &Case, cluster: &ClusterSummary, log: &[FaultRecord]) {
         for candidate in &mut self.candidates {
             candidate.observe(case, cluster, log);
@@ -86,11 +86,12 @@ impl<'a> Failovers<'a> {
             .filter(|candidate| candidate.role.is_some())
             .collect();
         let round = self.cases_built.checked_div(causes.len())?;
-        let cause = causes[self.cases_built % causes.len()];
+        let cause_index = self.cases_built % causes.len();
+        let cause = causes[cause_index];
         let strikes: Vec<_> = causes.iter().filter(|other| other.among == cause.among).collect();
         // A round tries every cause once. A cause keeps its strike for two rounds, so that the pair runs both long and
         // short.
-        let strike = strikes[(self.cases_built % causes.len() + round / 2) % strikes.len()];
+        let strike = strikes[(cause_index + round / 2) % strikes.len()];
 
         // Even rounds try long stalls, which test the old leader, and short outages, which test the new leader. Odd rounds
         // try short stalls and long outages.
@@ -104,19 +105,22 @@ impl<'a> Failovers<'a> {
         let original = self.original;
         let failover = cause.time_for_failover();
         let mut first = cause.at_leader(original.faults[0].at.max(MIN_PHASE_LENGTH), 1);
-        let length = match (first.is_stall(), is_long) {
-            (true, true) => first
-                .length
-                .max(2 * failover)
-                .max(LONG_STALL)
-                .max(original.lease().unwrap_or(0) * 3 / 2),
-            (true, false) => failover,
-            (false, true) => first.length,
+        let length = if first.is_stall() {
+            if is_long {
+                let past_lease = original.lease().unwrap_or(0) * 3 / 2;
+                first.length.max(2 * failover).max(LONG_STALL).max(past_lease)
+            } else {
+                failover
+            }
+        } else if is_long {
+            first.length
+        } else {
             // The old leader is back before the election ends, so nothing delays the strike.
-            (false, false) => first.length.min(BRIEF_DOWNTIME),
+            first.length.min(BRIEF_DOWNTIME)
         };
         first.length = length.min(self.max_fault);
 
+        // The strike is armed 1 ms after the cause, and fires once there is a new leader.
         let mut second = strike.at_leader(first.at + 1, 2);
         second.wait_for_successor(first.length + 2 * failover);
 
@@ -155,7 +159,7 @@ impl Candidate {
                 .iter()
                 .find(|failover| failover.fault == fault.name);
             if let Some(nanos) = failover.and_then(|failover| failover.time_to_new_leader) {
-                self.failover = Some(nanos / 1_000_000);
+                self.last_failover_time = Some(nanos / 1_000_000);
             }
         }
 
@@ -167,7 +171,7 @@ impl Candidate {
             let has_struck = log
                 .iter()
                 .any(|record| record.name == second.name && record.effective.is_some());
-            self.doublings = if has_struck && self.failover.is_some() {
+            self.doublings = if has_struck && self.last_failover_time.is_some() {
                 0
             } else {
                 MAX_DOUBLINGS.min(self.doublings + 1)
@@ -176,7 +180,10 @@ impl Candidate {
     }
 
     fn time_for_failover(&self) -> u64 {
-        self.failover.unwrap_or(self.fault.length).max(MIN_PHASE_LENGTH) << self.doublings
+        self.last_failover_time
+            .unwrap_or(self.fault.length)
+            .max(MIN_PHASE_LENGTH)
+            << self.doublings
     }
 
     /// A copy of the fault that hits the leader at the time `at`. `number` makes its name unique in the run.

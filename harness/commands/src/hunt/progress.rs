@@ -89,12 +89,12 @@ impl SiteProgress {
     /// elsewhere, so sites under load are struck twice as often. Misses postpone a site quadratically.
     pub(super) fn rank(&self, site: &Site, allowed: &Allowed) -> Option<Rank> {
         let (fault, _) = self.next_fault(site, allowed)?;
-        let delay = self.consecutive_misses.pow(2)
-            + if self.is_reached_without_damage {
-                0
-            } else {
-                DAMAGE_ONLY_DELAY
-            };
+        let damage_delay = if self.is_reached_without_damage {
+            0
+        } else {
+            DAMAGE_ONLY_DELAY
+        };
+        let delay = self.consecutive_misses.pow(2) + damage_delay;
 
         // At the first start there is no data to destroy. The risk is a half-written file, so writes that can be torn and
         // file creations come first.
@@ -128,6 +128,7 @@ impl SiteProgress {
             DiskCall::Create => 3,
             DiskCall::Sync | DiskCall::Write => 4,
         };
+        // An unpromising fault waits one more turn, except for a crash under load.
         let turn = if is_outside_load {
             2 * self.hits + usize::from(!is_promising)
         } else {

@@ -56,6 +56,7 @@ pub(super) struct Finding {
     /// The report's summary of the failure.
     pub(super) sentence: String,
     /// The last line that a program logged before it stayed down.
+    #[deprecated = "last_log_line"]
     pub(super) last_line: Option<String>,
     /// What its crashes did to the disk, line by line.
     pub(super) explanation: Vec<String>,
@@ -78,6 +79,7 @@ pub(super) struct Runner<'a> {
     /// How many runs failed under more simultaneous faults than the file has.
     pub(super) failures_with_overlap: u32,
     /// The runs that could not be checked, and may hide a violation.
+    #[deprecated = "kept_unchecked_runs"]
     pub(super) kept: Vec<(PathBuf, String)>,
     /// Whether the directories of inconclusive runs are kept. False for a run that will be repeated if it is inconclusive, and
     /// while a violation is being shrunk.
@@ -251,13 +253,16 @@ impl<'a> Runner<'a> {
         latest: &mut Finding,
     ) -> Option<bool> {
         match self.run(case, label).map(|run| run?.finding) {
-            Ok(Some(mut finding)) => {
+            Ok(Some(finding)) => {
                 let is_same = finding.exit == first.exit && finding.kinds.contains(&first.kinds[0]);
-                if is_same {
-                    std::mem::swap(latest, &mut finding);
-                }
-                if finding.directory != first.directory {
-                    self.discard(&finding.directory);
+                // Only the first run and the latest that failed like it are kept.
+                let unneeded = if is_same {
+                    std::mem::replace(latest, finding)
+                } else {
+                    finding
+                };
+                if unneeded.directory != first.directory {
+                    self.discard(&unneeded.directory);
                 }
                 Some(is_same)
             }
@@ -282,6 +287,7 @@ impl<'a> Runner<'a> {
 }
 
 fn read_site_tables(experiment: &Experiment, run: &Path) -> BTreeMap<String, SiteTable> {
+    // A case always has exactly one trial.
     let logs = run.join("trials/0001/logs");
     let nodes = experiment
         .service()
@@ -293,14 +299,14 @@ fn read_site_tables(experiment: &Experiment, run: &Path) -> BTreeMap<String, Sit
 }
 
 fn failure_kinds(trial: &TrialReport) -> Vec<String> {
-    let found = || trial.correctness.iter();
-    let mut kinds: Vec<String> = found()
-        .flat_map(|found| &found.violations)
+    let correctness = || trial.correctness.iter();
+    let mut kinds: Vec<String> = correctness()
+        .flat_map(|correctness| &correctness.violations)
         .map(|violation| violation.kind.clone())
         .collect();
     if kinds.is_empty() {
-        let violated = found()
-            .flat_map(|found| &found.checkers)
+        let violated = correctness()
+            .flat_map(|correctness| &correctness.checkers)
             .filter(|result| result.validity == Validity::Violated);
         kinds.extend(violated.map(|result| result.checker.clone()));
     }
@@ -322,12 +328,17 @@ fn suspected_faults(trial: &TrialReport) -> Vec<String> {
         .faults
         .iter()
         .filter(|fault| fault.effective.is_some() && fault.healed.is_none());
-    let first = trial
+    let first_unrecovered = trial
         .faults
         .iter()
         .find(|fault| fault.healed.is_some() && left_requests_failing(fault));
     blamed
-        .chain(first.into_iter().chain(unhealed).map(|fault| &fault.name))
+        .chain(
+            first_unrecovered
+                .into_iter()
+                .chain(unhealed)
+                .map(|fault| &fault.name),
+        )
         .cloned()
         .collect()
 }
@@ -350,7 +361,11 @@ fn examine(trial: &TrialReport, claims: &[Claim]) -> Outcome {
         let problem = fault.problem.as_deref().unwrap_or_default();
         return Outcome::Untested(format!("no fault took effect: {problem}"));
     }
-    if trial.correctness.as_ref().is_none_or(|found| found.accepted == 0) {
+    if trial
+        .correctness
+        .as_ref()
+        .is_none_or(|correctness| correctness.accepted == 0)
+    {
         return Outcome::Unchecked("no request succeeded".to_owned());
     }
     examine_claims(claims, ends_failing(&trial.faults))
@@ -388,6 +403,7 @@ fn examine_claims(claims: &[Claim], is_failing: bool) -> Outcome {
 /// The last line that a program logged before it stayed down.
 fn last_log_line(trial: &TrialReport) -> Option<String> {
     let mut problems = trial.faults.iter().filter_map(|fault| fault.problem.as_ref());
+    // A problem of several lines ends with an excerpt from the program's log.
     problems.find_map(|problem| Some(problem.trim_end().rsplit_once('\n')?.1.trim().to_owned()))
 }
 

@@ -47,16 +47,17 @@ pub(super) fn search(
     let mut variations = 0;
     let mut is_failover_due = false;
 
+    // The first run, which is the experiment as written, happens whatever the time limit.
     while coverage.seeds_used == 0 || (started.elapsed() < time_limit && consecutive_invalid < MAX_INVALID) {
         let seed = tally_runner::run::seed(original.seed, coverage.seeds_used);
         let is_urgent = sweep.is_urgent();
-        let may_aim = coverage.seeds_used > 0 && (sweep_budget > 0 || is_urgent);
-        let (aimed, attempt) = if may_aim {
+        let is_sweep_due = coverage.seeds_used > 0 && (sweep_budget > 0 || is_urgent);
+        let (sweep_case, sweep_attempt) = if is_sweep_due {
             sweep.next(seed).unzip()
         } else {
             (None, None)
         };
-        let case = aimed.unwrap_or_else(|| {
+        let case = sweep_case.unwrap_or_else(|| {
             // Failovers take turns with the random runs.
             if std::mem::take(&mut is_failover_due)
                 && let Some(case) = failovers.next(seed)
@@ -64,15 +65,17 @@ pub(super) fn search(
                 return case;
             }
             is_failover_due = true;
+            let number = variations;
             variations += 1;
-            match variations - 1 {
-                0 => original.clone(),
-                number => vary(original, tally_runner::run::seed(original.seed, number)),
+            if number == 0 {
+                original.clone()
+            } else {
+                vary(original, tally_runner::run::seed(original.seed, number))
             }
         });
         let case = runner.backoff.without_long_waits(case);
         let run_length = (case.warmup + case.measure) as i64;
-        if attempt.is_none() {
+        if sweep_attempt.is_none() {
             sweep_budget += run_length * sweep_weight;
         } else if !is_urgent {
             sweep_budget -= run_length;
@@ -85,7 +88,7 @@ pub(super) fn search(
             "{} fault(s) tried, {seconds_left} s left",
             coverage.faults.values().sum::<u64>()
         );
-        runner.keeps_inconclusive_runs = !attempt.as_ref().is_some_and(Attempt::is_provisional);
+        runner.keeps_inconclusive_runs = !sweep_attempt.as_ref().is_some_and(Attempt::is_provisional);
         let result = runner.run(&case, &label);
 
         let run = result.as_ref().ok().and_then(Option::as_ref);
@@ -95,12 +98,17 @@ pub(super) fn search(
                 failovers.observe(&case, cluster, &run.trial.faults);
             }
         }
-        if let Some(attempt) = attempt {
-            sweep.conclude(attempt, case.seed, run);
+        if let Some(sweep_attempt) = sweep_attempt {
+            sweep.conclude(sweep_attempt, case.seed, run);
         }
 
         match result {
-            Ok(None) => consecutive_invalid += u32::from(!case.is_aimed),
+            // The case was not a valid experiment. Only random variations count towards the limit.
+            Ok(None) => {
+                if !case.is_aimed {
+                    consecutive_invalid += 1;
+                }
+            }
             Ok(Some(run)) => {
                 consecutive_errors = 0;
                 consecutive_invalid = 0;

@@ -9,6 +9,12 @@ use toml::Value;
 use super::allowed::POWER_LOSS;
 use super::case::{Case, end, moved};
 
+/// The keys of a power loss that tie it to a disk call.
+const TRIGGER_KEYS: &[&str] = &["on", "nth", "file", "during", "within", "tear"];
+/// The keys of a power loss that undo directory operations.
+const LOST_NAME_KEYS: &[&str] = &["names", "lost_names"];
+/// The keys of a power loss that say what becomes of unsynced data.
+const CRASH_STATE_KEYS: &[&str] = &["state", "tear"];
 /// Pauses between faults are not shortened below this many milliseconds.
 const MIN_PAUSE: u64 = 1000;
 /// Faults are not shortened below this many milliseconds.
@@ -38,7 +44,9 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
             .take(MAX_SUSPECTS)
             .map(only)
             .filter(|case| !case.faults.is_empty());
-        cases.map(|case| with_pauses(&case, |_| MIN_PAUSE)).collect()
+        cases
+            .map(|case| with_shorter_pauses(&case, |_| MIN_PAUSE))
+            .collect()
     };
     // The aimed faults of the case one at a time, beginning with the suspects.
     let parts = |case: &Case| {
@@ -74,8 +82,10 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
         {
             tried.push(candidate.clone());
             let first_run_failed = test(&candidate);
-            // A second run is needed if the first failed and both must fail, or if the first passed and one failure is enough.
-            let needs_second_run = first_run_failed == Some(required == RequiredFailures::Both);
+            let needs_second_run = match required {
+                RequiredFailures::Both => first_run_failed == Some(true),
+                RequiredFailures::One => first_run_failed == Some(false),
+            };
             let still_fails = if needs_second_run {
                 test(&candidate)
             } else {
@@ -98,7 +108,8 @@ fn changed(case: &Case, change: impl FnOnce(&mut Case)) -> Case {
 }
 
 /// Shortens the pauses before, between and after the faults. The warm-up becomes a part of the first.
-fn with_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
+/// `limit` maps the length of a pause to the length that is wanted.
+fn with_shorter_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
     let shorten = |pause: u64| pause.min(limit(pause).max(MIN_PAUSE));
     let (mut faults, mut previous_end) = (Vec::new(), 0);
     for episode in case.episodes() {
@@ -113,17 +124,19 @@ fn with_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
     }
     let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous_end));
     changed(case, |case| {
-        (case.warmup, case.measure, case.faults) = (0, measure, faults);
+        case.warmup = 0;
+        case.measure = measure;
+        case.faults = faults;
     })
 }
 
 fn shorter_run(case: &Case) -> Vec<Case> {
     vec![
-        with_pauses(case, |_| MIN_PAUSE),
+        with_shorter_pauses(case, |_| MIN_PAUSE),
         changed(case, |case| {
             case.measure = case.measure.min(end(&case.faults) + MIN_PAUSE);
         }),
-        with_pauses(case, |pause| pause / 2),
+        with_shorter_pauses(case, |pause| pause / 2),
     ]
 }
 
@@ -144,41 +157,37 @@ fn fewer_faults(case: &Case) -> Vec<Case> {
 
 /// Candidates in which one fault is half as long, or a power loss lacks its trigger, its lost names or its crash state.
 fn simpler_faults(case: &Case) -> Vec<Case> {
-    let mut all = Vec::new();
+    let mut candidates = Vec::new();
     for (index, fault) in case.faults.iter().enumerate() {
         if fault.kind() == POWER_LOSS {
-            for keys in [
-                &["on", "nth", "file", "during", "within", "tear"][..],
-                &["names", "lost_names"],
-                &["state", "tear"],
-            ] {
-                all.push(changed(case, |case| {
+            for keys in [TRIGGER_KEYS, LOST_NAME_KEYS, CRASH_STATE_KEYS] {
+                candidates.push(changed(case, |case| {
                     case.faults[index].keys.retain(|key, _| !keys.contains(&key));
                 }));
             }
         }
         if fault.length >= 2 * MIN_LENGTH {
-            all.push(changed(case, |case| {
+            candidates.push(changed(case, |case| {
                 let old_end = end(&case.faults);
                 case.faults[index].length /= 2;
                 case.measure -= old_end - end(&case.faults);
             }));
         }
     }
-    all
+    candidates
 }
 
 /// Candidates in which one fault has a more common crash state, which more file systems can leave behind.
 fn simpler_states(case: &Case) -> Vec<Case> {
-    let mut all = Vec::new();
+    let mut candidates = Vec::new();
     for index in 0..case.faults.len() {
-        for keys in [&["names", "lost_names"][..], &["state", "tear"]] {
-            all.push(changed(case, |case| {
+        for keys in [LOST_NAME_KEYS, CRASH_STATE_KEYS] {
+            candidates.push(changed(case, |case| {
                 case.faults[index].keys.retain(|key, _| !keys.contains(&key));
             }));
         }
     }
-    all
+    candidates
 }
 
 fn fewer_loads(case: &Case) -> Vec<Case> {
@@ -201,6 +210,7 @@ fn halve(load: &mut Value) {
     for (key, value) in load.as_table_mut().into_iter().flatten() {
         match (key.as_str(), value) {
             ("stages", Value::Array(stages)) => stages.iter_mut().for_each(halve),
+            // Rounds up, so that one user remains.
             ("users", Value::Integer(users)) => *users -= *users / 2,
             ("rate" | "from" | "to" | "base" | "peak", Value::String(rate)) => {
                 if let Some((count, unit)) = rate.split_once('/')

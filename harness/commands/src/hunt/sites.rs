@@ -22,6 +22,7 @@ pub(super) struct SiteCoverage {
     /// The combinations of a site with a crash state or an error.
     pub(super) strikes_possible: usize,
     pub(super) strikes_tried: usize,
+    /// Whether the program has more sites than can be recorded.
     #[serde(rename = "truncated")]
     is_truncated: bool,
     /// Whether a file was renamed, removed or truncated under load.
@@ -56,7 +57,7 @@ impl SiteCoverage {
         coverage
     }
 
-    /// The sites that were not recorded may include the sync of any file.
+    /// Notes that some sites were not recorded. Any sync may be among them, so no file is reported as never synced.
     pub(super) fn mark_truncated(&mut self) {
         self.is_truncated = true;
         self.never_synced.clear();

@@ -13,7 +13,7 @@ use toml::Value;
 use super::allowed::{Allowed, FAIL, FULL, KILL, POWER_LOSS, STOP};
 use super::case::Occurrence;
 
-/// Power losses undo the last 1, 2 and so on up to this many directory operations. One more undoes them all.
+/// Power losses undo the last 1, 2 and so on up to this many directory operations. A separate strike undoes them all.
 const MAX_PARTIAL_NAME_LOSSES: u64 = 3;
 /// The most tears that are tried at a site. If there are more, evenly spaced ones are chosen.
 const MAX_TEARS: usize = 8;
@@ -35,6 +35,7 @@ enum Strike {
 }
 
 /// The faults that the file allows at a site, the most promising first.
+#[deprecated = "faults_at"]
 pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occurrence> {
     use Strike::{Crash, DiskFull, IoError, Kill, LoseNames, ShortWrite, Tear};
 
@@ -45,6 +46,7 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
         DiskCall::Remove => vec![Crash("synced"), IoError, Crash("kept")],
         DiskCall::Truncate => vec![Crash("kept"), IoError, Crash("synced")],
     };
+    // If directory operations were unsynced at this call, losing them all is the third thing to try.
     if stats.pending_names > 0 {
         strikes.insert(2, LoseNames(ALL_NAMES));
     }
@@ -64,6 +66,7 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
         (1..stats.pending_names.min(MAX_PARTIAL_NAME_LOSSES + 1)).map(|count| LoseNames(count as i64)),
     );
 
+    // Keys that the file sets take precedence, so different strikes can result in the same fault.
     let mut faults = Vec::new();
     for fault in strikes
         .into_iter()
@@ -111,6 +114,7 @@ fn fault_for(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrenc
     ]);
 
     let fault = allowed.fault(kind, &keys)?;
+    // A crash during recovery brings about its own restart. A disk error needs another fault for that.
     let is_reachable = match site.during {
         Moment::Load => true,
         Moment::Startup => !fault.is_disk_error(),

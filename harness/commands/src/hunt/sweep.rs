@@ -15,7 +15,7 @@ use tally_history::FaultRecord;
 use super::aim::{Aim, Block, TimeAllowance};
 use super::allowed::{Allowed, FAIL, FULL, KILL, STOP};
 use super::case::Case;
-use super::progress::SiteProgress;
+use super::progress::{Rank, SiteProgress};
 use super::runner::Run;
 use super::sites::SiteCoverage;
 use super::strikes;
@@ -68,6 +68,15 @@ impl Attempt {
     pub(super) fn is_provisional(&self) -> bool {
         self.allowance == TimeAllowance::Brief
     }
+}
+
+/// A site that the next run could strike.
+struct DueSite<'a> {
+    rank: Rank,
+    /// An index into the sweep's `programs`.
+    program: usize,
+    site: &'a Site,
+    progress: &'a SiteProgress,
 }
 
 /// What the sweep has learned about one program. The nodes of a cluster count as one program.
@@ -144,23 +153,29 @@ impl<'a> Sweep<'a> {
         let mut due = Vec::new();
         for (index, Program { sites, allowed, .. }) in self.programs.iter().enumerate() {
             for (site, progress) in sites {
-                due.extend(
-                    progress
-                        .rank(site, allowed)
-                        .map(|rank| (rank, index, site, progress)),
-                );
+                due.extend(progress.rank(site, allowed).map(|rank| DueSite {
+                    rank,
+                    program: index,
+                    site,
+                    progress,
+                }));
             }
         }
-        due.sort_by_key(|(rank, ..)| *rank);
-        let &(best_rank, program, ..) = due.first()?;
-        due.retain(|(rank, index, ..)| *index == program && rank.turn <= best_rank.turn + 1);
+        due.sort_by_key(|entry| entry.rank);
+        let &DueSite {
+            rank: best_rank,
+            program,
+            ..
+        } = due.first()?;
+        // A run tests one program, and only sites that are at most one turn behind the best.
+        due.retain(|entry| entry.program == program && entry.rank.turn <= best_rank.turn + 1);
 
         // Some sites can be struck only before any other fault. A run has room for one of these, and begins with it.
         let aim = self.aim(program, TimeAllowance::Brief, 0);
         let needing_fresh_start = due
             .iter()
-            .position(|(_, _, site, progress)| aim.strike(site, progress, Some(0)).is_none());
-        let (_, _, site, progress) = due.remove(needing_fresh_start.unwrap_or(0));
+            .position(|entry| aim.strike(entry.site, entry.progress, Some(0)).is_none());
+        let DueSite { site, progress, .. } = due.remove(needing_fresh_start.unwrap_or(0));
         let mut attempt = Attempt {
             program,
             goals: vec![Goal::Strike(site.clone())],
@@ -174,7 +189,7 @@ impl<'a> Sweep<'a> {
         }
 
         let mut recovered = aim.strike(site, progress, None)?.recovered;
-        for (_, _, site, progress) in due {
+        for DueSite { site, progress, .. } in due {
             if let Some(block) = aim.strike(site, progress, Some(recovered)) {
                 attempt.goals.push(Goal::Strike(site.clone()));
                 recovered = block.recovered;
@@ -253,7 +268,8 @@ impl<'a> Sweep<'a> {
 
     /// Notes how an attempt with this seed went; `run` is none if it had no result.
     pub(super) fn conclude(&mut self, attempt: Attempt, seed: u64, run: Option<&Run>) {
-        if let ([Goal::Observe | Goal::Chain([STOP])], Some(run)) = (&attempt.goals[..], run) {
+        let is_restart_only = matches!(&attempt.goals[..], [Goal::Observe | Goal::Chain([STOP])]);
+        if is_restart_only && let Some(run) = run {
             let sites = &mut self.programs[attempt.program].sites;
             for (site, _) in run.sites.values().flat_map(|table| &table.sites) {
                 if let Some(progress) = sites.get_mut(site) {
@@ -263,8 +279,9 @@ impl<'a> Sweep<'a> {
         }
 
         // The run may have been too short for the service to recover. If so, it is repeated with more time.
-        let retry_allowance = run.and_then(|run| match attempt.allowance {
-            _ if run.trial.faults.iter().all(|fault| fault.effective.is_none()) => None,
+        let run_with_effect =
+            run.filter(|run| run.trial.faults.iter().any(|fault| fault.effective.is_some()));
+        let retry_allowance = run_with_effect.and_then(|run| match attempt.allowance {
             TimeAllowance::Brief if run.doubt.is_some() || run.ends_failing() => Some(TimeAllowance::Ample),
             TimeAllowance::Ample if run.ends_failing() => Some(TimeAllowance::PastDeadline),
             _ => None,
@@ -348,7 +365,8 @@ impl Program {
                     .iter()
                     .any(|node| self.allowed.nodes.contains(node))
             {
-                // Outages that follow closely merge into one, which ends only after the last of them.
+                // Outages that follow closely merge into one, which ends only after the last of them. So the start of
+                // the next fault also counts as the end of this restart.
                 let fault_starts = faults.iter().filter_map(|other| other.requested);
                 let recovered = fault.recovered.as_ref().map_or(0, |recovered| recovered.at);
                 let serving_again_at = fault_starts

@@ -25,16 +25,18 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         .partition(|episode| episode[0].is_at_startup());
     // The file's own mean pause is taken as the time that the service needs to recover.
     let time_under_faults: u64 = episodes.iter().map(|episode| end(episode) - episode[0].at).sum();
-    let pause = original.measure.saturating_sub(time_under_faults) / (episodes.len() as u64 + 1);
+    let mean_pause = original.measure.saturating_sub(time_under_faults) / (episodes.len() as u64 + 1);
     let mut groups = group_by_origin(&episodes);
     // Every other run repeats one group, each in turn, because one fault can mask another (swarm testing).
     if !groups.is_empty() && seed % 2 == 1 {
         groups = vec![groups.swap_remove((seed / 2 % groups.len() as u64) as usize)];
     }
-    let (mut faults, mut undrawn) = (startup.concat(), Vec::new());
+    let mut faults = startup.concat();
+    let mut undrawn = Vec::new();
     let max_draws = if episodes.is_empty() { 0 } else { MAX_EPISODES };
     for _ in 0..max_draws {
-        let at = end(&faults) + pause / 2 + random.below(pause + 1);
+        // Each pause is between 0.5 and 1.5 times the mean.
+        let at = end(&faults) + mean_pause / 2 + random.below(mean_pause + 1);
         // Groups are drawn without replacement, so that each is used before any is repeated.
         if undrawn.is_empty() {
             undrawn.extend(&groups);
@@ -50,7 +52,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         }
         faults.extend(episode);
     }
-    faults.extend(follow_up(original, &faults, pause));
+    faults.extend(follow_up(original, &faults, mean_pause));
 
     for (index, fault) in faults.iter_mut().enumerate() {
         fault.number(index + 1);
@@ -67,22 +69,25 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
     let load_after_faults = original.measure.saturating_sub(end(&original.faults));
     case.measure = case
         .measure
-        .max(end(&faults) + load_after_faults.min(pause * 3 / 2));
-    (case.seed, case.faults) = (seed, faults);
+        .max(end(&faults) + load_after_faults.min(mean_pause * 3 / 2));
+    case.seed = seed;
+    case.faults = faults;
     case
 }
 
 /// The restart that the last disk error still needs, because until then reads may come from memory.
-fn follow_up(original: &Case, faults: &[Occurrence], pause: u64) -> Option<Occurrence> {
-    let error = faults.iter().rposition(Occurrence::is_disk_error)?;
+fn follow_up(original: &Case, faults: &[Occurrence], mean_pause: u64) -> Option<Occurrence> {
+    let last_error_index = faults.iter().rposition(Occurrence::is_disk_error)?;
     let restart = [POWER_LOSS, KILL, STOP].into_iter().find_map(|kind| {
         let mut candidates = original.faults.iter().filter(|fault| fault.kind() == kind);
         candidates.find(|fault| !fault.is_at_startup() && !fault.keys.contains_key("restart"))
     })?;
 
-    let is_missing = faults[error..].iter().all(|fault| fault.kind() != restart.kind());
+    let is_missing = faults[last_error_index..]
+        .iter()
+        .all(|fault| fault.kind() != restart.kind());
     is_missing.then(|| Occurrence {
-        at: end(faults) + pause,
+        at: end(faults) + mean_pause,
         ..restart.clone()
     })
 }

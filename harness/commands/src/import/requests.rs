@@ -63,7 +63,7 @@ pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Opti
         Ok(Some(source)) => convert_source(args, &source),
         Err(problem) => Err(problem),
     };
-    // Before the secrets are written, because their file must be new at the next try too.
+    // Check `--out` before writing the secrets. Their file must not exist yet, so leaving one behind would block a retry.
     if let (Ok(converted), Some(file)) = (&converted, &args.out)
         && let Err(exit) = crate::overwrite::check_experiment(file, &converted.text, output)
     {
@@ -120,10 +120,10 @@ fn is_meant_as_har(file: &Path, start: &str) -> bool {
             .iter()
             .any(|column| start.contains(column))
     };
-    let resembles = name.split('.').skip(1).any(|extension| extension == "har")
+    let resembles_har = name.split('.').skip(1).any(|extension| extension == "har")
         || start.trim_start().starts_with(['{', '['])
         || start.contains("\"startedDateTime\"");
-    is_har(start) || (resembles && !is_curl(start) && !is_trace())
+    is_har(start) || (resembles_har && !is_curl(start) && !is_trace())
 }
 
 /// Whether the command line has a flag that applies only to HAR files and curl commands.
@@ -151,8 +151,11 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
     };
 
     let mut bytes = Vec::new();
-    let start = source.by_ref().take(DETECTION_BYTES).read_to_end(&mut bytes);
-    start.map_err(unreadable)?;
+    source
+        .by_ref()
+        .take(DETECTION_BYTES)
+        .read_to_end(&mut bytes)
+        .map_err(unreadable)?;
     let start = tally_tables::beginning(&bytes);
 
     if let Some((format, help)) = unsupported_format(&start) {
@@ -202,12 +205,12 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
     } else {
         source.replace("\r\n", "\n").into()
     };
-    let read = if *is_har {
+    let parsed = if *is_har {
         har(&source)
     } else {
         curl(&source, &read_body_file)
     };
-    let mut imported = read.map_err(|flaw| {
+    let mut imported = parsed.map_err(|flaw| {
         let line = source[..source.floor_char_boundary(flaw.start)]
             .matches('\n')
             .count() as u64
@@ -248,14 +251,16 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
         .iter()
         .flat_map(|recorded| recorded.request.templates())
         .flat_map(Template::names);
-    let used: BTreeSet<&String> = names
+    let used_variables: BTreeSet<&String> = names
         .filter_map(|name| match name {
             Name::Environment(variable) => Some(variable),
             _ => None,
         })
         .collect();
     // The secrets of other servers are not needed.
-    imported.secrets.retain(|secret| used.contains(&secret.variable));
+    imported
+        .secrets
+        .retain(|secret| used_variables.contains(&secret.variable));
     match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(Converted {
             text,
@@ -284,6 +289,7 @@ fn requests_to_server<'a>(
     let is_to_wanted_server = |recorded: &&Recorded| {
         let host = host(recorded);
         let name = host.rsplit_once(':').map_or(host.as_str(), |(name, _)| name);
+        // `--host` may be written as `https://shop:8443`, `shop:8443` or `shop`.
         let names = [recorded.origin.as_str(), &host, name];
         wanted.is_none_or(|wanted| names.iter().any(|known| known.eq_ignore_ascii_case(wanted)))
     };
