@@ -27,7 +27,7 @@ const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
 /// # Errors
 /// The error that stopped it; the harness gets the same text.
 pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> Result<(), String> {
-    let instructions = listen();
+    let instructions = spawn_instruction_reader();
     // Nothing is written before the first instruction, because the harness attaches to a pod's standard output only later.
     let Ok(first) = instructions.recv() else {
         return Err(DISCONNECTED.into());
@@ -62,7 +62,7 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
 }
 
 /// Reads instructions from standard input into a channel, which closes at end of input.
-fn listen() -> Receiver<Instruction> {
+fn spawn_instruction_reader() -> Receiver<Instruction> {
     let (sender, instructions) = sync_channel(INSTRUCTION_QUEUE_CAPACITY);
     std::thread::spawn(move || {
         for line in BufReader::new(std::io::stdin()).lines() {
@@ -85,6 +85,7 @@ fn listen() -> Receiver<Instruction> {
     instructions
 }
 
+/// See [`Harness::on_update`].
 type OnUpdate = Box<dyn Fn(serde_json::Value) -> Result<Option<Duration>, String> + Send + Sync>;
 
 /// The harness, as an agent sees it.
@@ -104,7 +105,7 @@ impl std::fmt::Debug for Harness {
 }
 
 impl Harness {
-    fn next(&self) -> Option<Instruction> {
+    fn next_instruction(&self) -> Option<Instruction> {
         self.instructions
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -112,10 +113,10 @@ impl Harness {
             .ok()
     }
 
-    /// Like [`next`](Self::next), but returns `None` if the lease runs out while the agent `is_sending`.
+    /// Like [`next_instruction`](Self::next), but returns `None` if the lease runs out while the agent `is_sending`.
     fn next_within_lease(&self, is_sending: impl Fn() -> bool) -> Option<Instruction> {
         let Some(lease) = self.lease.get() else {
-            return self.next();
+            return self.next_instruction();
         };
 
         let instructions = self.instructions.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,13 +141,14 @@ impl Harness {
         self.on_update.get_or_init(|| Box::new(apply));
     }
 
-    fn update(&self, update: serde_json::Value) {
-        match self.on_update.get().map(|apply| apply(update)) {
-            Some(Ok(Some(lease))) => {
+    fn apply_update(&self, update: serde_json::Value) {
+        let Some(apply) = self.on_update.get() else { return };
+        match apply(update) {
+            Ok(Some(lease)) => {
                 self.lease.get_or_init(|| lease);
             }
-            Some(Err(error)) => self.outbox.status(Status::Error(error)),
-            Some(Ok(None)) | None => {}
+            Ok(None) => {}
+            Err(error) => self.outbox.status(Status::Error(error)),
         }
     }
 
@@ -157,9 +159,9 @@ impl Harness {
     pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, String> {
         self.outbox.status(Status::Ready(plan.hash()));
         loop {
-            match self.next().ok_or(DISCONNECTED)? {
+            match self.next_instruction().ok_or(DISCONNECTED)? {
                 Instruction::Clock => self.outbox.status(Status::Clock(wall())),
-                Instruction::Update(update) => self.update(update),
+                Instruction::Update(update) => self.apply_update(update),
                 Instruction::Start(at) => {
                     return Ok(Some(
                         TrialStart::at(at).ok_or("the start time had passed when it arrived")?,
@@ -182,7 +184,9 @@ impl Harness {
         send: impl FnOnce(&dyn Context) -> Result<Vec<LaneReport>, E> + Send,
     ) -> Result<(), String> {
         let stop = AtomicBool::new(false);
-        let cx = Silent(|| start.elapsed(), || stop.load(Ordering::Acquire));
+        let now = || start.elapsed();
+        let is_cancelled = || stop.load(Ordering::Acquire);
+        let cx = Silent(now, is_cancelled);
         std::thread::scope(|scope| {
             let sending = scope.spawn(|| match send(&cx) {
                 Ok(lanes) => {
@@ -196,7 +200,7 @@ impl Harness {
             });
             while let Some(instruction) = self.next_within_lease(|| !sending.is_finished()) {
                 match instruction {
-                    Instruction::Update(update) => self.update(update),
+                    Instruction::Update(update) => self.apply_update(update),
                     Instruction::Stop => stop.store(true, Ordering::Release),
                     Instruction::Finish | Instruction::Dismiss => break,
                     Instruction::Assign(_) | Instruction::Clock | Instruction::Start(_) => {}

@@ -72,7 +72,8 @@ impl AgentGroup {
     /// The first agent that fails, and why.
     pub fn connect(&mut self, mut assignment: Assignment, plan: &Plan) -> Result<(), String> {
         if let Some((address, others)) = self.hosts.addresses.split_first() {
-            (assignment.address, assignment.others) = (*address, others.to_vec());
+            assignment.address = *address;
+            assignment.others = others.to_vec();
         }
         for (index, (name, mut command)) in (0..).zip(std::mem::take(&mut self.hosts.commands)) {
             let agent = AgentProcess::start(format!("agent {index} ({name})"), &mut command)?;
@@ -81,10 +82,10 @@ impl AgentGroup {
             with_agent_name(&agent, agent.send(&assign))?;
             self.add(agent);
         }
-        let hash = plan.hash();
+        let plan_hash = plan.hash();
         for agent in &self.agents {
             match with_agent_name(agent, agent.next())? {
-                Frame::Status(Status::Ready(theirs)) if theirs == hash => {}
+                Frame::Status(Status::Ready(agent_hash)) if agent_hash == plan_hash => {}
                 Frame::Status(Status::Ready(_)) => {
                     return Err(format!(
                         "{} derived a different plan from the same seed, so it runs another build of Tally: deploy this one (`tally up`, deploy/image.sh)",
@@ -140,22 +141,24 @@ impl AgentGroup {
     /// [`AgentGroup::receive`] must run meanwhile. Agents get the value of `update` whenever it changes.
     pub fn wait(&self, cx: &dyn Context, update: &dyn Fn() -> Option<serde_json::Value>) -> Vec<LaneReport> {
         let mut last_sent = vec![None; self.agents.len()];
-        let mut renewed = std::time::Instant::now();
-        let mut is_stopped = false;
+        let mut renewed_at = std::time::Instant::now();
+        let mut has_sent_stop = false;
         loop {
             let is_sending = |states: &mut Vec<State>| !states.iter().all(|state| state.has_stopped_sending);
             let waited = self
                 .changed
                 .wait_timeout_while(self.states(), UPDATE_INTERVAL, is_sending);
             let (mut states, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
-            if !timeout.timed_out() {
+            let have_all_stopped = !timeout.timed_out();
+            if have_all_stopped {
                 let reports = states.iter_mut().map(|state| std::mem::take(&mut state.reports));
                 return reports.flatten().collect();
             }
             drop(states);
 
-            if renewed.elapsed() >= RENEW_INTERVAL {
-                renewed = std::time::Instant::now();
+            if renewed_at.elapsed() >= RENEW_INTERVAL {
+                renewed_at = std::time::Instant::now();
+                // Forgetting what was sent makes the update go out again.
                 last_sent.fill(None);
             }
             if let Some(update) = update() {
@@ -167,14 +170,15 @@ impl AgentGroup {
                     }
                 }
             }
-            if !is_stopped && cx.is_cancelled() {
-                is_stopped = true;
+            if !has_sent_stop && cx.is_cancelled() {
+                has_sent_stop = true;
                 self.broadcast(&Instruction::Stop);
             }
         }
     }
 
     /// The agents whose reports are incomplete, each with the reason.
+    #[deprecated = "describe_lost_agents"]
     pub fn lost(&self) -> Vec<String> {
         let states = self.states();
         let all = self.agents.iter().zip(states.iter());
@@ -201,6 +205,7 @@ impl AgentGroup {
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    #[deprecated = "change_state"]
     fn update(&self, index: usize, change: impl FnOnce(&mut State)) {
         change(&mut self.states()[index]);
         self.changed.notify_all();
@@ -218,10 +223,8 @@ impl AgentGroup {
     fn receive_from(&self, index: usize, agent: &AgentProcess, on_data: &OnData<'_>, now: &dyn Fn() -> u64) {
         let mut last_data_ns = 0;
         let mark_interrupted = |last_data_ns: u64, reason: String| {
-            let (count, seconds) = (
-                self.agents.len(),
-                Duration::from_nanos(last_data_ns).as_secs_f64(),
-            );
+            let count = self.agents.len();
+            let seconds = Duration::from_nanos(last_data_ns).as_secs_f64();
             let share = if count == 1 {
                 "the load".to_owned()
             } else {
@@ -242,12 +245,15 @@ impl AgentGroup {
                 }
                 Ok(Frame::Status(status)) => match status {
                     Status::Lane { open, report } => self.update(index, |state| {
-                        let (agent, report) = (Some(index as u32), *report);
-                        state.reports.push(LaneReport { agent, open, report });
+                        state.reports.push(LaneReport {
+                            agent: Some(index as u32),
+                            open,
+                            report: *report,
+                        });
                     }),
                     Status::Sent => self.update(index, |state| state.has_stopped_sending = true),
                     Status::Error(error) => mark_interrupted(last_data_ns, error),
-                    Status::Done { held, .. } => return self.dismiss(index, agent, held),
+                    Status::Done { held: blocked_ns, .. } => return self.dismiss(index, agent, blocked_ns),
                     Status::Ready(_) | Status::Clock(_) | Status::Alive => {}
                 },
                 Err(reason) => return mark_interrupted(last_data_ns, reason),
@@ -255,16 +261,19 @@ impl AgentGroup {
         }
     }
 
+    /// Lets an agent exit after its last frame. `blocked_ns` is its longest wait for space in its outbox.
     fn dismiss(&self, index: usize, agent: &AgentProcess, blocked_ns: u64) {
         if u128::from(blocked_ns) > LAG_FLOOR.as_nanos() {
-            let blocked = blocked_ns as f64 / 1e6;
-            let reason = format!("its output was blocked for {blocked:.1} ms, so its timestamps may be late");
+            let blocked_ms = blocked_ns as f64 / 1e6;
+            let reason =
+                format!("its output was blocked for {blocked_ms:.1} ms, so its timestamps may be late");
             self.mark_lost(index, reason);
         }
         // An agent that has already exited need not be dismissed.
         let _ = agent.send(&Instruction::Dismiss);
         self.update(index, |state| {
-            if !std::mem::replace(&mut state.has_stopped_sending, true) {
+            if !state.has_stopped_sending {
+                state.has_stopped_sending = true;
                 state.lost_reason = Some("it exited before it had sent all requests".into());
             }
         });
@@ -295,14 +304,16 @@ fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
     // The shortest round trip so far, and the clock offset that it measured.
     let mut best = (u64::MAX, 0);
     for _ in 0..CLOCK_SAMPLES {
-        let sent = wall();
+        let sent_at = wall();
         with_agent_name(agent, agent.send(&Instruction::Clock))?;
-        let theirs = match with_agent_name(agent, agent.next())? {
-            Frame::Status(Status::Clock(theirs)) => theirs,
+        let agent_time = match with_agent_name(agent, agent.next())? {
+            Frame::Status(Status::Clock(agent_time)) => agent_time,
             other => return Err(unexpected(agent, &other)),
         };
-        let round_trip = wall().saturating_sub(sent);
-        best = best.min((round_trip, theirs.abs_diff(sent + round_trip / 2)));
+        let round_trip = wall().saturating_sub(sent_at);
+        // Assumes that the agent read its clock halfway through the round trip.
+        let offset = agent_time.abs_diff(sent_at + round_trip / 2);
+        best = best.min((round_trip, offset));
     }
     // The error is at most half of the round trip.
     let (round_trip, offset) = best;

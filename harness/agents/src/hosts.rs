@@ -7,7 +7,7 @@ use std::process::Command;
 pub struct AgentHosts {
     /// For each agent, a name to show and the command whose standard streams are those of the agent.
     pub commands: Vec<(String, Command)>,
-    /// Where agents reach the system under test; empty if that is where the harness does.
+    /// Where agents reach the system under test; empty if they use the same addresses as the harness.
     pub addresses: Vec<SocketAddr>,
     /// Removes the resources that were created for the agents; the error names what is left.
     pub remove: Box<dyn FnOnce() -> Result<(), String> + Send + Sync>,

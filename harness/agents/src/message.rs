@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 use tally_config::{Experiment, Share};
 
-/// The largest body of a frame: an answer with thousands of certificates.
+/// The size limit of a body, in bytes. It has room for a response with thousands of certificates.
 const BODY_MAX: usize = 64 << 20;
 /// The kind and the length of the body.
 const HEADER_BYTES: usize = 5;
@@ -26,7 +26,7 @@ pub struct Assignment {
     pub of: u32,
     /// The address at which the agent reaches the system under test.
     pub address: std::net::SocketAddr,
-    /// Its further endpoints.
+    /// The other addresses of that system, if it has several.
     #[serde(default)]
     pub others: Vec<std::net::SocketAddr>,
     /// Names the run in the ids of requests.
@@ -123,6 +123,7 @@ pub(crate) enum Status {
 
 impl Frame {
     /// The bytes of the frame.
+    #[deprecated = "encode"]
     pub(crate) fn bytes(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
         let (kind, body) = match self {
@@ -140,6 +141,7 @@ impl Frame {
     ///
     /// # Errors
     /// If the stream breaks, ends within a frame, or holds something else than frames.
+    #[deprecated = "read_from"]
     pub(crate) fn next(from: &mut impl Read) -> io::Result<Option<(Self, Vec<u8>)>> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         from.by_ref().take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
@@ -158,6 +160,7 @@ impl Frame {
         Ok(Some((frame, bytes)))
     }
 
+    #[deprecated = "decode_body"]
     fn read(kind: u8, body: &[u8]) -> Option<Self> {
         match kind {
             STATUS_KIND => serde_json::from_slice(body).ok().map(Self::Status),

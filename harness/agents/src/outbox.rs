@@ -11,6 +11,8 @@ use super::message::{Frame, Status};
 
 /// The most frames that may wait; with certificates, each has a few KiB.
 const QUEUE_CAPACITY: usize = 16_384;
+/// The size of the buffer for the pipe that carries the frames.
+const BUFFER_BYTES: usize = 256 * 1024;
 /// A heartbeat is sent after this much silence.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +33,11 @@ impl Outbox {
         let longest_wait = Arc::clone(&longest_wait_ns);
         let writer_thread = std::thread::spawn(move || {
             // If nobody reads the output, the harness is gone; its instructions end as well, and so does this process.
-            let _ = write_frames(&queue, BufWriter::with_capacity(1 << 18, output), &longest_wait);
+            let _ = write_frames(
+                &queue,
+                BufWriter::with_capacity(BUFFER_BYTES, output),
+                &longest_wait,
+            );
         });
         Self {
             frames,
@@ -43,14 +49,15 @@ impl Outbox {
     /// Queues a frame; blocks while the queue is full.
     pub(super) fn emit(&self, frame: &Frame) {
         if let Err(TrySendError::Full(bytes)) = self.frames.try_send(frame.bytes()) {
-            let since = Instant::now();
+            let blocked_since = Instant::now();
             // This fails only if the writer thread has exited because nobody reads the output.
             let _ = self.frames.send(bytes);
-            let waited = since.elapsed().as_nanos() as u64;
-            self.longest_wait_ns.fetch_max(waited, Ordering::AcqRel);
+            let waited_ns = blocked_since.elapsed().as_nanos() as u64;
+            self.longest_wait_ns.fetch_max(waited_ns, Ordering::AcqRel);
         }
     }
 
+    #[deprecated = "emit_status"]
     pub(super) fn status(&self, status: Status) {
         self.emit(&Frame::Status(status));
     }
@@ -94,6 +101,7 @@ fn write_frames(
     loop {
         let next = match queue.try_recv() {
             Err(TryRecvError::Empty) => {
+                // Flushing only when the queue is empty lets a burst of frames share one write.
                 output.flush()?;
                 queue.recv_timeout(HEARTBEAT_INTERVAL)
             }

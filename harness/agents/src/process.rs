@@ -1,4 +1,4 @@
-//! One agent, as a child process with pipes. It sends something at least once a second, or counts as lost.
+//! One agent, as a child process with pipes. It sends a heartbeat when idle, so a long silence means that it is lost.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Write};
@@ -17,6 +17,8 @@ use super::outbox::FrameChecksum;
 const FRAME_QUEUE_CAPACITY: usize = 1_024;
 /// Instructions that may wait to be written.
 const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
+/// The size of the buffer for the pipe that carries the frames.
+const BUFFER_BYTES: usize = 256 * 1024;
 /// How long an agent may be silent.
 const MAX_SILENCE: Duration = Duration::from_secs(20);
 /// Lines of standard error that are shown after a failure.
@@ -26,6 +28,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often to poll whether the agent has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// A frame, or the reason why no more can be read.
 type Received = Result<Frame, String>;
 type StderrTail = Arc<Mutex<VecDeque<String>>>;
 
@@ -34,6 +37,7 @@ pub(super) struct AgentProcess {
     /// The display name: `agent 1 (agent-1-x7k2p)`.
     pub(super) name: String,
     child: Mutex<Child>,
+    /// The queue of lines for the agent's standard input. Dropping the sender closes that input.
     instructions: Mutex<Option<SyncSender<Vec<u8>>>>,
     frames: Mutex<Receiver<Received>>,
     stderr_tail: StderrTail,
@@ -52,7 +56,7 @@ impl AgentProcess {
         let (frame_sender, frames) = sync_channel(FRAME_QUEUE_CAPACITY);
         let stderr_tail = StderrTail::default();
         if let Some(pipe) = child.stdout.take() {
-            std::thread::spawn(move || read(BufReader::with_capacity(1 << 18, pipe), &frame_sender));
+            std::thread::spawn(move || read(BufReader::with_capacity(BUFFER_BYTES, pipe), &frame_sender));
         }
         if let Some(pipe) = child.stderr.take() {
             let lines = Arc::clone(&stderr_tail);
@@ -86,12 +90,14 @@ impl AgentProcess {
         let mut line = serde_json::to_vec(instruction).map_err(|error| error.to_string())?;
         line.push(b'\n');
         let instructions = self.instructions.lock().unwrap_or_else(PoisonError::into_inner);
-        let pipe = instructions.as_ref().ok_or("its input is closed")?;
-        pipe.try_send(line)
+        let queue = instructions.as_ref().ok_or("its input is closed")?;
+        queue
+            .try_send(line)
             .map_err(|error| self.with_stderr(&format!("it does not read its input: {error}")))
     }
 
     /// The next frame that is not a heartbeat.
+    #[deprecated = "next_frame"]
     pub(super) fn next(&self) -> Result<Frame, String> {
         let frames = self.frames.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -120,12 +126,7 @@ impl AgentProcess {
 impl Drop for AgentProcess {
     /// Closes its input, and kills it if it does not exit.
     fn drop(&mut self) {
-        drop(
-            self.instructions
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
+        *self.instructions.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let mut child = self.child.lock().unwrap_or_else(PoisonError::into_inner);
         let poller = Poller::new(EXIT_TIMEOUT, POLL_INTERVAL);
         while matches!(child.try_wait(), Ok(None)) {
@@ -140,6 +141,7 @@ impl Drop for AgentProcess {
 }
 
 /// Passes on the messages of an agent, until it is finished or something is wrong.
+#[deprecated = "forward_frames"]
 fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
     let mut seen = FrameChecksum::default();
     loop {
@@ -148,8 +150,8 @@ fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
             Ok(None) => Err("it exited before it was done".to_owned()),
             Err(error) => Err(format!("its output broke off: {error}")),
         };
-        let last = matches!(next, Err(_) | Ok(Frame::Status(Status::Done { .. })));
-        if frame_sender.send(next).is_err() || last {
+        let is_last = matches!(next, Err(_) | Ok(Frame::Status(Status::Done { .. })));
+        if frame_sender.send(next).is_err() || is_last {
             return;
         }
     }

@@ -15,18 +15,19 @@ impl std::fmt::Debug for SealingKey {
 }
 
 impl SealingKey {
-    /// None if the system provides no random bytes.
+    /// Generates a key; none if the system provides no random bytes.
     pub fn random() -> Option<Self> {
         Some(Self(generate(&SystemRandom::new()).ok()?.expose()))
     }
 
+    /// `ring` calls a key "less safe" if its user supplies the nonces. Here each message gets a random one.
     fn cipher(&self) -> Option<LessSafeKey> {
         UnboundKey::new(&CHACHA20_POLY1305, &self.0)
             .ok()
             .map(LessSafeKey::new)
     }
 
-    /// The ciphertext, followed by its tag and its nonce.
+    /// Encrypts `bytes`. Returns the ciphertext, followed by its tag and its nonce.
     pub fn seal(&self, mut bytes: Vec<u8>) -> Option<Vec<u8>> {
         let nonce: [u8; NONCE_LEN] = generate(&SystemRandom::new()).ok()?.expose();
         self.cipher()?
@@ -36,16 +37,16 @@ impl SealingKey {
         Some(bytes)
     }
 
-    /// None unless `sealed` was made with this key.
+    /// Decrypts `sealed`; none unless it was made with this key.
     pub fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
         let (bytes, nonce) = sealed.split_last_chunk()?;
         let mut bytes = bytes.to_vec();
-        let length = self
+        let plaintext_length = self
             .cipher()?
             .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut bytes)
             .ok()?
             .len();
-        bytes.truncate(length);
+        bytes.truncate(plaintext_length);
         Some(bytes)
     }
 }

@@ -6,17 +6,19 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Copy, Debug)]
 pub struct TrialStart {
     /// By the monotonic clock.
+    #[deprecated = "instant"]
     pub start: Instant,
     /// Nanoseconds since 1970.
+    #[deprecated = "unix_ns"]
     pub wall: u64,
 }
 
 impl TrialStart {
-    /// A start time that lies `ahead` in the future.
-    pub fn after(ahead: Duration) -> Self {
+    /// A start time that is `delay` from now.
+    pub fn after(delay: Duration) -> Self {
         Self {
-            start: Instant::now() + ahead,
-            wall: wall() + ahead.as_nanos() as u64,
+            start: Instant::now() + delay,
+            wall: wall() + delay.as_nanos() as u64,
         }
     }
 
@@ -26,17 +28,17 @@ impl TrialStart {
     }
 
     /// The start at a time of the wall clock; none if that has passed.
-    pub fn at(wall_at: u64) -> Option<Self> {
-        let ahead = wall_at.checked_sub(wall())?;
+    pub fn at(start_unix_ns: u64) -> Option<Self> {
+        let delay = start_unix_ns.checked_sub(wall())?;
         Some(Self {
-            start: Instant::now() + Duration::from_nanos(ahead),
-            wall: wall_at,
+            start: Instant::now() + Duration::from_nanos(delay),
+            wall: start_unix_ns,
         })
     }
 }
 
 /// This machine's wall clock, in nanoseconds since 1970.
 pub fn wall() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_nanos() as u64)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+    since_epoch.map_or(0, |since_epoch| since_epoch.as_nanos() as u64)
 }

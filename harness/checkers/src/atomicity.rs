@@ -37,8 +37,9 @@ impl Checker for Atomicity {
                 self.writes.entry(read.found).or_default().insert(read.n);
             }
             Line::Request(record) if record.done.cause == Some(Cause::Reset) => {
-                self.resets
-                    .extend(record.done.timing.sent.map(|sent| (record.op.id, sent)));
+                if let Some(sent) = record.done.timing.sent {
+                    self.resets.push((record.op.id, sent));
+                }
             }
             _ => {}
         }
@@ -62,19 +63,17 @@ impl Checker for Atomicity {
         report.wrong.absorb(partial);
         report.duplicated.absorb(doubled);
 
-        let doubt = self
-            .finding(Found::Unknown, trial)?
-            .examples
-            .first()
-            .map(|first| {
-                Doubt::new(
-                    format!("request {} could not be read back: {}", first.n, first.detail),
-                    "read back so that a missing item always gets the same reply",
-                )
-            });
+        let unread = self.finding(Found::Unknown, trial)?;
+        let doubt = unread.examples.first().map(|first| {
+            Doubt::new(
+                format!("request {} could not be read back: {}", first.n, first.detail),
+                "read back so that a missing item always gets the same reply",
+            )
+        });
         let conclusively_read: BTreeSet<_> = self
             .writes
-            .range(..Found::Unknown)
+            .iter()
+            .filter(|(found, _)| **found != Found::Unknown)
             .flat_map(|(_, ids)| ids)
             .collect();
         let examined = conclusively_read.len() as u64;

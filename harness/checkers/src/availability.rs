@@ -21,7 +21,7 @@ use crate::report::{Anomaly, CheckReport, Safety};
 pub const AVAILABILITY: &str = "availability";
 // The remedies that this checker suggests when it cannot tell.
 const LENGTHEN_MEASURE_PHASE: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
-const ALLOW_TRIES: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";
+const ALLOW_REQUESTS_AFTER_LOAD: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";
 const STATE_DEADLINE: &str =
     "a one-way change has no deadline: expect a `time_to_recover` to require a recovery";
 const DELAY_RESTART: &str =
@@ -42,27 +42,28 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         .any(|load| load.model.is_some() || !load.read_backs.is_empty());
     // A plug-in's trial has no contract, and so was opened without its faults.
     let faults = if promises.is_some() {
-        trial.reader.faults()?.0
+        let (faults, _) = trial.reader.faults()?;
+        faults
     } else {
         trial.faults.clone()
     };
 
     // Overload may be the point of a plain load test, so only its expectations judge it.
-    let is_required = checks_data || !faults.is_empty();
-    let is_recorded =
+    let needs_recovery = checks_data || !faults.is_empty();
+    let is_record_complete =
         (contract.has_coverage || promises.is_some()) && faults.len() >= contract.planned_faults;
     let has_promises = promises.is_some();
     let promises = promises.unwrap_or(Promises::UNSTATED);
     let stated_budgets = promises.loads.iter().filter_map(|load| load.error_budget);
     let error_budget = stated_budgets.fold(0.0, f64::max);
     Ok(Box::new(Availability {
-        applies: is_required && is_recorded,
+        applies: needs_recovery && is_record_complete,
         has_promises,
         deadline: promises.recovery.or(contract.outage_limit),
         timeline: Timeline::new(contract.clone(), promises),
         faults,
         last: LatestEvents::default(),
-        has_late_error: false,
+        has_unexcused_error: false,
         unreadable: None,
         intermittent_reads: IntermittentReads::default(),
         error_budget,
@@ -81,7 +82,7 @@ struct Availability {
     faults: Vec<tally_history::FaultRecord>,
     last: LatestEvents,
     /// Whether a request failed otherwise than by a timeout, at a time that no fault excuses.
-    has_late_error: bool,
+    has_unexcused_error: bool,
     /// The first read-back that was given up for server errors, beyond the deadline.
     unreadable: Option<ReadBack>,
     intermittent_reads: IntermittentReads,
@@ -93,33 +94,34 @@ struct Availability {
 #[derive(Debug, Default)]
 struct LatestEvents {
     /// The arrival of a response from a working service.
-    served: Option<u64>,
+    served_at: Option<u64>,
     /// The sending of a request that was not served. A timeout says nothing about any later time.
-    tried: u64,
-    /// Like `tried`, but without the requests whose connection was refused.
-    reached: u64,
+    unserved_sent_at: u64,
+    /// Like `unserved_sent_at`, but without the requests whose connection was refused.
+    unrefused_sent_at: u64,
     /// By load: the due time and the id of the last request that was not served.
-    failure: BTreeMap<u16, (u64, u64)>,
-    /// By load: when a request was sent that got a 401 or 403.
-    denial: BTreeMap<u16, u64>,
+    failure_by_load: BTreeMap<u16, (u64, u64)>,
+    /// By load: the due time of the last request that got a 401 or 403.
+    denial_by_load: BTreeMap<u16, u64>,
 }
 
 impl LatestEvents {
     /// `outage` is why the request was not served, or none if it was.
     fn record_attempt(&mut self, outage: Option<Cause>, sent: u64, end: u64) {
         match outage {
-            None => self.served = self.served.max(Some(end)),
-            Some(Cause::Refused) => self.tried = self.tried.max(sent),
+            None => self.served_at = self.served_at.max(Some(end)),
+            Some(Cause::Refused) => self.unserved_sent_at = self.unserved_sent_at.max(sent),
             Some(_) => {
-                self.tried = self.tried.max(sent);
-                self.reached = self.reached.max(sent);
+                self.unserved_sent_at = self.unserved_sent_at.max(sent);
+                self.unrefused_sent_at = self.unrefused_sent_at.max(sent);
             }
         }
     }
 
     fn record_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
         let outage = done.outage();
-        let end = done.timing.done.or(outage.and(done.timing.gave_up));
+        let gave_up_in_outage = done.timing.gave_up.filter(|_| outage.is_some());
+        let end = done.timing.done.or(gave_up_in_outage);
         if let Some((sent, end)) = done.timing.sent.zip(end)
             && !done.elsewhere
         {
@@ -151,8 +153,11 @@ impl Availability {
     fn is_excused(&self, at: u64) -> bool {
         let mut effective = self.faults.iter().filter(|fault| fault.effective.is_some());
         effective.any(|fault| {
-            let until = fault.end().zip(self.deadline);
-            fault.planned <= at && until.is_none_or(|(end, deadline)| at <= end.saturating_add(deadline))
+            let is_within_deadline = match (fault.end(), self.deadline) {
+                (Some(end), Some(deadline)) => at <= end.saturating_add(deadline),
+                _ => true,
+            };
+            fault.planned <= at && is_within_deadline
         })
     }
 
@@ -174,32 +179,36 @@ impl Availability {
 
     /// The outage if nothing at all was served any more, not even a read after the load.
     fn total_outage(&self) -> Option<Outage> {
+        // A fault that never ended excuses the silence, so there is then no outage.
         let last_fault_end = self
             .faults
             .iter()
             .try_fold(0, |end, fault| Some(fault.end()?.max(end)))?;
-        let served = self.last.served?;
-        let silent_since = self.timeline.first_failure_after(served)?.max(last_fault_end);
-        let tried = self
+        let last_served_at = self.last.served_at?;
+        let silent_since = self
+            .timeline
+            .first_failure_after(last_served_at)?
+            .max(last_fault_end);
+        let tried_for_ns = self
             .last
-            .tried
+            .unserved_sent_at
             .checked_sub(silent_since)
-            .filter(|tried| *tried >= SETTLING)?;
+            .filter(|tried_for_ns| *tried_for_ns >= SETTLING)?;
 
-        let is_late = self
-            .deadline
-            .is_some_and(|deadline| self.last.reached >= served.max(last_fault_end).saturating_add(deadline));
+        let is_late = self.deadline.is_some_and(|deadline| {
+            self.last.unrefused_sent_at >= last_served_at.max(last_fault_end).saturating_add(deadline)
+        });
         Some(Outage {
             lapse: if is_late { Lapse::Proven } else { Lapse::Unobserved },
             remedy: CHECK_PATH,
             text: format!(
                 "nothing was served from {} into the trial on, though Tally tried for {} without a fault",
-                format_seconds(served),
-                format_seconds(tried)
+                format_seconds(last_served_at),
+                format_seconds(tried_for_ns)
             ),
             has_ended: false,
-            lasted: tried,
-            request: self.last.failure.values().max().map(|(_, id)| *id),
+            lasted: tried_for_ns,
+            request: self.last.failure_by_load.values().max().map(|(_, id)| *id),
         })
     }
 
@@ -238,7 +247,7 @@ impl Availability {
             ),
             remedy: ADD_READS,
             has_ended: false,
-            lasted: self.last.served?.saturating_sub(fault.end()?),
+            lasted: self.last.served_at?.saturating_sub(fault.end()?),
             request: None,
         })
     }
@@ -262,8 +271,11 @@ impl Availability {
             return None;
         }
 
-        let failure = self.last.failure.get(&load);
-        let is_denied = self.last.denial.get(&load).copied() > failure.map(|(sent, _)| *sent);
+        let failure = self.last.failure_by_load.get(&load);
+        let last_denial_due = self.last.denial_by_load.get(&load).copied();
+        let last_failure_due = failure.map(|(due, _)| *due);
+        // `None` is less than any time, so a denial without any failure counts too.
+        let is_denied = last_denial_due > last_failure_due;
         let symptom = if is_declining {
             "acknowledged no write".to_owned()
         } else if served == 0 {
@@ -280,7 +292,7 @@ impl Availability {
             Lapse::Unobserved => {
                 let remedy = match self.deadline {
                     None => STATE_DEADLINE,
-                    Some(_) if has_overtime => ALLOW_TRIES,
+                    Some(_) if has_overtime => ALLOW_REQUESTS_AFTER_LOAD,
                     Some(_) => LENGTHEN_MEASURE_PHASE,
                 };
                 let text = format!("no request shows that {lane} recovered from `{fault}` in time");
@@ -291,11 +303,14 @@ impl Availability {
                 DELAY_RESTART,
             ),
             Lapse::Suspected | Lapse::Proven => {
-                let remedy = match lapse {
-                    _ if is_denied => LOG_IN,
-                    _ if is_declining => CHECK_REFUSALS,
-                    Lapse::Proven => CHECK_PATH,
-                    _ => STATE_BUDGET,
+                let remedy = if is_denied {
+                    LOG_IN
+                } else if is_declining {
+                    CHECK_REFUSALS
+                } else if lapse == Lapse::Proven {
+                    CHECK_PATH
+                } else {
+                    STATE_BUDGET
                 };
                 let deadline = format_seconds(self.deadline?);
                 (format!("{outage}, beyond the deadline of {deadline}"), remedy)
@@ -324,14 +339,14 @@ impl Checker for Availability {
                 self.last.record_request(record);
                 if let Some(cause) = done.outage() {
                     let ended = done.timing.done.or(done.timing.gave_up).unwrap_or(op.intended);
-                    if cause != Cause::Timeout && !self.has_late_error {
-                        self.has_late_error = !self.is_excused(ended);
+                    if cause != Cause::Timeout && !self.has_unexcused_error {
+                        self.has_unexcused_error = !self.is_excused(ended);
                     }
 
-                    let last = self.last.failure.entry(op.load).or_default();
+                    let last = self.last.failure_by_load.entry(op.load).or_default();
                     *last = (op.intended, op.id).max(*last);
                 } else if done.is_denial() {
-                    let last = self.last.denial.entry(op.load).or_default();
+                    let last = self.last.denial_by_load.entry(op.load).or_default();
                     *last = op.intended.max(*last);
                 }
             }
@@ -340,7 +355,7 @@ impl Checker for Availability {
                 self.last.record_attempt(read.outage, sent, read.at);
                 self.intermittent_reads.add(read);
                 if read.unreadable && !self.is_excused(sent) {
-                    self.has_late_error = true;
+                    self.has_unexcused_error = true;
                     if self.unreadable.as_ref().is_none_or(|first| read.at < first.at) {
                         self.unreadable = Some(read.clone());
                     }
@@ -358,25 +373,23 @@ impl Checker for Availability {
         if !self.applies {
             return Ok(None);
         }
-        for record in trial
-            .reader
-            .document::<Vec<RequestRecord>>(FINAL_READS)?
-            .iter()
-            .flatten()
-        {
+        let final_reads = trial.reader.document::<Vec<RequestRecord>>(FINAL_READS)?;
+        for record in final_reads.iter().flatten() {
             self.last.record_request(record);
         }
         for (load, budget) in self.timeline.measured_budgets(&self.faults) {
-            report.error_budgets.insert(load, (budget * 1e6) as u32);
+            let millionths = (budget * 1e6) as u32;
+            report.error_budgets.insert(load, millionths);
             self.error_budget = self.error_budget.max(budget);
         }
 
+        let has_overtime = !trial.contract.loads.is_empty();
         // The most certain outage is reported. In a tie, the later entry wins.
         let outages = [
             self.partly_failing_reads(),
             self.failing_reads(),
             self.total_outage(),
-            self.outage_under_load(!trial.contract.loads.is_empty()),
+            self.outage_under_load(has_overtime),
         ];
         let Some(outage) = outages.into_iter().flatten().max_by_key(|outage| outage.lapse) else {
             report.has_recovered =
@@ -387,7 +400,7 @@ impl Checker for Availability {
         // has no contract, and reaches its system directly.
         let is_direct = trial.contract.outage_limit.is_some() || !trial.contract.has_coverage;
         if outage.lapse == Lapse::Proven && is_direct {
-            if !self.has_late_error {
+            if !self.has_unexcused_error {
                 report.stall_overrun = Some(self.stall_overrun(&outage));
             }
             report.anomalies.push(outage_anomaly(outage, trial)?);

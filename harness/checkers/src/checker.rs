@@ -105,7 +105,7 @@ impl<'a> Trial<'a> {
     ) -> Result<Self> {
         let (contract, faults) = match reader.contract()? {
             Some(contract) => (contract, reader.faults()?.0),
-            None => Default::default(),
+            None => (Contract::default(), Vec::new()),
         };
         Ok(Self {
             reader,
@@ -161,34 +161,33 @@ impl<'a> Trial<'a> {
         witnessed_writes: impl Iterator<Item = (u64, u64)>,
         remedy: &str,
     ) -> Option<Coverage> {
-        self.faults.first()?;
+        if self.faults.is_empty() {
+            return None;
+        }
         let spans = self.faults_under_load().filter_map(|fault| {
             let begin = fault.effective.as_ref()?.at;
-            Some((
-                begin,
-                begin.max(fault.planned.saturating_add(fault.duration)),
-                &fault.name,
-            ))
+            let planned_end = fault.planned.saturating_add(fault.duration);
+            Some((begin, begin.max(planned_end), &fault.name))
         });
         let spans: Vec<_> = spans.collect();
 
-        // Times are counted between the moments at which faults begin or end.
+        // The starts and ends of the faults divide the trial into intervals. Counting by interval avoids storing each write.
         let mut boundaries: Vec<u64> = spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
         boundaries.sort_unstable();
-        let interval = |at: u64| boundaries.partition_point(|moment| *moment <= at);
-        let mut acknowledged = vec![0_u64; boundaries.len() + 1];
-        let mut read = acknowledged.clone();
+        let interval_of = |at: u64| boundaries.partition_point(|moment| *moment <= at);
+        let mut acknowledgements = vec![0_u64; boundaries.len() + 1];
+        let mut last_reads = acknowledgements.clone();
         for (at, last_read) in witnessed_writes {
-            acknowledged[interval(at)] += 1;
-            read[interval(last_read.max(at))] += 1;
+            acknowledgements[interval_of(at)] += 1;
+            last_reads[interval_of(last_read.max(at))] += 1;
         }
 
         // A write tests a fault if it was acknowledged before the fault ended and read after the fault began. Every
         // write that was last read before the fault is also among the acknowledged ones, so subtracting is enough.
-        let count_before = |counts: &[u64], moment| counts[..interval(moment)].iter().sum::<u64>();
+        let count_before = |counts: &[u64], moment| counts[..interval_of(moment)].iter().sum::<u64>();
         let counts = spans.iter().map(|(begin, end, name)| {
             (
-                count_before(&acknowledged, *end) - count_before(&read, *begin),
+                count_before(&acknowledgements, *end) - count_before(&last_reads, *begin),
                 name,
             )
         });
@@ -201,6 +200,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The doubt that a fault tested nothing, if it was due to end before the first write was acknowledged.
+    #[deprecated = "untested_fault_doubt"]
     pub fn untested_fault(&self, first_acknowledged: u64) -> Option<Doubt> {
         let fault = self.faults_under_load().find(|fault| {
             let end = fault.planned.saturating_add(fault.duration);
@@ -232,9 +232,9 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
 
     let mut transcript = done.transcript.clone().unwrap_or_else(|| Transcript {
         request: op.function.clone(),
-        response: match (done.status, &done.reason) {
-            (None, reason) => reason.clone().unwrap_or_default(),
-            (Some(status), _) => status.to_string(),
+        response: match done.status {
+            Some(status) => status.to_string(),
+            None => done.reason.clone().unwrap_or_default(),
         },
     });
     if done.attempts > 1 {

@@ -36,7 +36,7 @@ struct Durability {
     uncovered: Uncovered,
     writes: u64,
     /// By load: when its first write was acknowledged.
-    first_writes: BTreeMap<usize, u64>,
+    first_acknowledged_by_load: BTreeMap<usize, u64>,
     reads: u64,
     misses: u64,
     /// The sets of faults that reads are attributed to, each with its index.
@@ -71,7 +71,7 @@ struct Verdict {
     read: Option<Read>,
     acknowledged: u64,
     /// When it was last found before anything overwrote it.
-    witnessed: Option<u64>,
+    last_found_at: Option<u64>,
 }
 
 impl Verdict {
@@ -80,25 +80,28 @@ impl Verdict {
     fn judge(write: Write, reads: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
         let load = trial.contract.loads.get(usize::from(write.load));
         let checks = load.map_or(&[][..], |load| &load.read_backs);
-        let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
+        let node_count = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
+        // A write whose load lists no checks is judged by the reads of check 0.
         let checks_and_nodes =
-            (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
+            (0..checks.len().max(1)).flat_map(|check| (0..node_count(check)).map(move |node| (check, node)));
+        // A check that reads from every node skips the nodes that a fault removed for good.
         let is_retired = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
         let checks_and_nodes =
-            checks_and_nodes.filter(|(check, node)| nodes(*check) == 1 || !is_retired(*node));
+            checks_and_nodes.filter(|(check, node)| node_count(*check) == 1 || !is_retired(*node));
 
         let states = checks_and_nodes.map(|(check, node)| {
+            // `reads` is sorted by check and node.
             let from = reads.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
             let to = reads.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
-            let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
-            let judged = judge_reads(&reads[from..to], is_strict);
+            let needs_read_your_writes = checks.get(check).is_some_and(|check| check.read_your_writes);
+            let (state, deciding_read) = judge_reads(&reads[from..to], needs_read_your_writes);
             if let Some(check) = checks.get(check) {
-                on_check(&check.name, judged.0);
+                on_check(&check.name, state);
             }
-            judged
+            (state, deciding_read)
         });
 
-        // Among equals the first check counts: later ones are not tried after it has failed.
+        // In a tie the first check counts, as later ones are not tried after it fails. `max_by_key` picks the last, hence `rev`.
         let worst = states.rev().max_by_key(|(state, _)| *state);
         let (state, read) = worst.unwrap_or((State::Unread, None));
         Self {
@@ -107,7 +110,7 @@ impl Verdict {
             state,
             read,
             acknowledged: write.acknowledged,
-            witnessed: reads
+            last_found_at: reads
                 .iter()
                 .filter(|read| read.found == Found::Kept && !read.overwritten)
                 .map(|read| read.at)
@@ -127,12 +130,16 @@ fn judge_reads(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) 
         return (State::Missed(proof.found), Some(*proof));
     }
     let first_miss = reads.iter().find(|read| read.found.is_miss()).copied();
-    let is_final = later_reads.is_empty() && last_found.is_some_and(|last_found| !reads[last_found].early);
-    match first_miss {
-        Some(_) if read_your_writes && last_found.is_some() => (State::Stale, first_miss),
-        _ if !is_final => (State::Unread, later_reads.last().copied()),
-        Some(_) => (State::Late, first_miss),
-        None => (State::Kept, None),
+    let is_found_by_final_read =
+        later_reads.is_empty() && last_found.is_some_and(|last_found| !reads[last_found].early);
+    if read_your_writes && first_miss.is_some() && last_found.is_some() {
+        (State::Stale, first_miss)
+    } else if !is_found_by_final_read {
+        (State::Unread, later_reads.last().copied())
+    } else if first_miss.is_some() {
+        (State::Late, first_miss)
+    } else {
+        (State::Kept, None)
     }
 }
 
@@ -158,7 +165,10 @@ impl Checker for Durability {
         }
         if done.needs_read_back {
             let acknowledged = done.timing.done.unwrap_or(op.intended);
-            let first = self.first_writes.entry(load).or_insert(acknowledged);
+            let first = self
+                .first_acknowledged_by_load
+                .entry(load)
+                .or_insert(acknowledged);
             *first = acknowledged.min(*first);
             self.writes += 1;
             self.ledger.add_write(Write {
@@ -229,36 +239,36 @@ fn report_groups(
             count: group.count,
             examples: group.examples.iter().filter_map(explain).collect(),
         };
-        match state {
+        let total = match state {
             State::Kept | State::Late => &mut report.late,
             State::Stale => &mut report.non_monotonic,
             State::Unread => &mut unread,
             State::Missed(Found::Changed) => &mut report.wrong,
             State::Missed(Found::Doubled) => &mut report.duplicated,
             State::Missed(_) => &mut report.lost,
-        }
-        .absorb(finding);
+        };
+        total.absorb(finding);
     }
     Ok(unread)
 }
 
 /// Counts what the check `name` found of one write on one node.
-fn count_check(all: &mut Vec<CheckCounts>, name: &str, state: State) {
-    let index = all
+fn count_check(checks: &mut Vec<CheckCounts>, name: &str, state: State) {
+    let index = checks
         .iter()
         .position(|counts| counts.name == name)
-        .unwrap_or(all.len());
-    if index == all.len() {
-        all.push(CheckCounts {
+        .unwrap_or(checks.len());
+    if index == checks.len() {
+        checks.push(CheckCounts {
             name: name.to_owned(),
             ..CheckCounts::default()
         });
     }
 
     match state {
-        State::Kept | State::Late => all[index].passed += 1,
-        State::Stale | State::Missed(_) => all[index].failed += 1,
-        State::Unread => all[index].not_evaluated += 1,
+        State::Kept | State::Late => checks[index].passed += 1,
+        State::Stale | State::Missed(_) => checks[index].failed += 1,
+        State::Unread => checks[index].not_evaluated += 1,
     }
 }
 
@@ -289,6 +299,7 @@ impl Durability {
         let mut groups = BTreeMap::<State, Group>::new();
         let mut losses = BTreeMap::new();
         for (write, mut reads) in ledger.joined() {
+            // Repeated reads of a write by the same check count as one.
             report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
             // No check can see the effect of such a write, so it counts as unread.
             if self.uncovered.contains(write) {
@@ -341,8 +352,12 @@ impl Durability {
             return self.controls.push(read.clone());
         }
         let names: Vec<String> = read.fault.iter().chain(&read.suspects).cloned().collect();
-        let next = self.suspects.len() as u32;
-        let suspects = (!names.is_empty()).then(|| *self.suspects.entry(names).or_insert(next));
+        let next_index = self.suspects.len() as u32;
+        let suspects = if names.is_empty() {
+            None
+        } else {
+            Some(*self.suspects.entry(names).or_insert(next_index))
+        };
 
         self.reads += 1;
         self.misses += u64::from(read.found.is_miss());
@@ -362,33 +377,36 @@ impl Durability {
     }
 
     fn coverage(&self, ledger: &mut Ledger, trial: &Trial<'_>) -> Vec<Coverage> {
-        let controls = self
+        let working_controls = self
             .controls
             .iter()
             .filter(|control| control.found != Found::Kept);
         let mut coverage = vec![Coverage::required(
             "reads of an item that was never written",
-            controls.count() as u64,
+            working_controls.count() as u64,
             "let the run finish",
         )];
 
         let verdicts = ledger
             .joined()
             .map(|(write, reads)| Verdict::judge(write, &reads, trial, |_, _| {}));
-        let witnessed = verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?)));
+        let witnessed_writes =
+            verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.last_found_at?)));
         coverage.extend(trial.fault_coverage(
-            witnessed,
+            witnessed_writes,
             "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
         ));
         coverage.extend(crate::restarts::coverage(&trial.faults));
-        let loads = trial.contract.loads.iter().enumerate().filter(|(_, load)| {
+        let non_atomic_loads = trial.contract.loads.iter().enumerate().filter(|(_, load)| {
             !load.read_backs.is_empty() && load.read_backs.iter().all(|check| !check.atomic)
         });
-        let unknown: u64 = loads.filter_map(|(index, _)| self.unknown.get(&index)).sum();
-        if unknown > 0 {
+        let unchecked_writes: u64 = non_atomic_loads
+            .filter_map(|(index, _)| self.unknown.get(&index))
+            .sum();
+        if unchecked_writes > 0 {
             coverage.push(Coverage::optional(
                 "unacknowledged writes, not checked without `atomic`",
-                unknown,
+                unchecked_writes,
             ));
         }
         coverage
@@ -397,14 +415,15 @@ impl Durability {
     /// Why the writes that were found do not show that the service keeps what it acknowledges.
     fn doubt(&self, trial: &Trial<'_>, unread: &Finding) -> Option<Doubt> {
         // A rehearsal may have ended the trial before its first write.
-        let uncovered = self.uncovered.doubt(&trial.contract);
-        if self.writes == 0 && uncovered.is_some() {
-            return uncovered;
+        let uncovered_doubt = self.uncovered.doubt(&trial.contract);
+        if self.writes == 0 && uncovered_doubt.is_some() {
+            return uncovered_doubt;
         }
 
         let loads = trial.contract.loads.iter().enumerate();
-        let mut untested = loads
-            .filter(|(index, load)| !load.read_backs.is_empty() && !self.first_writes.contains_key(index));
+        let mut untested = loads.filter(|(index, load)| {
+            !load.read_backs.is_empty() && !self.first_acknowledged_by_load.contains_key(index)
+        });
         if let Some((index, load)) = untested.next() {
             let remedy = match self.unconfirmed.get(index) {
                 Some(1..) => {
@@ -421,19 +440,19 @@ impl Durability {
             ));
         }
 
-        let passed_controls = self
+        let wrongly_found_controls = self
             .controls
             .iter()
             .filter(|control| control.found == Found::Kept);
-        if let Some(control) = passed_controls.min_by_key(|control| (control.n, control.check)) {
+        if let Some(control) = wrongly_found_controls.min_by_key(|control| (control.n, control.check)) {
             return Some(Doubt::new(
                 control.detail.clone(),
                 "compare the response with what was written, as in `json('$.amount') == n`, or add `count`",
             ));
         }
 
-        if uncovered.is_some() {
-            return uncovered;
+        if uncovered_doubt.is_some() {
+            return uncovered_doubt;
         }
 
         if unread.count > 0 {
@@ -456,7 +475,7 @@ impl Durability {
                 "the check itself may be wrong: compare it with the responses in the evidence",
             ));
         }
-        trial.untested_fault(*self.first_writes.values().min()?)
+        trial.untested_fault(*self.first_acknowledged_by_load.values().min()?)
     }
 }
 
@@ -471,7 +490,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         State::Late | State::Stale => deciding_read,
         _ => None,
     };
-    let found = miss.and_then(|miss| {
+    let successful_read = miss.and_then(|miss| {
         let is_later =
             |line: &&ReadBack| (line.check, line.node) == (miss.check, miss.node) && line.at >= miss.at;
         let mut later = lines.read_backs.iter().filter(is_later);
@@ -485,14 +504,14 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         }
         Some(read) => read.detail.clone(),
     };
-    if let Some(found) = found {
-        detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
+    if let Some(successful_read) = successful_read {
+        detail += &format!("; found after {:.3} s", successful_read.at as f64 / 1e9);
     }
     if let (Some(miss), State::Missed(_)) = (deciding_read, verdict.state) {
         detail += &describe_nodes(miss, lines, trial).unwrap_or_default();
     }
 
-    let reads: Vec<_> = deciding_read.into_iter().chain(found).collect();
+    let reads: Vec<_> = deciding_read.into_iter().chain(successful_read).collect();
     Example::new(u64::from(verdict.id), detail, steps(lines, &reads, trial))
 }
 

@@ -38,17 +38,18 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
         ..Options::default()
     };
     let results = registry.check(reader, &options)?.checkers;
-    let result = |name: &str| results.iter().find(|result| result.checker == name);
+    let result_of = |name: &str| results.iter().find(|result| result.checker == name);
 
     let mut exports = Vec::new();
     for (load, history, is_misread) in models {
         let history_doubt = model_result(&load, &check_history(&history, &options, &|| {}), None).doubt;
+        // The doubt about a history whose responses Tally may have misread is always exported.
         let history_doubt = if is_misread {
             None
         } else {
             history_doubt.map(|history_doubt| history_doubt.cause)
         };
-        let doubt = result(&format!("{load}: {}", history.model()))
+        let doubt = result_of(&format!("{load}: {}", history.model()))
             .and_then(|result| reservation(result, history_doubt.as_deref(), is_misread));
         exports.push(Exported { load, history, doubt });
     }
@@ -67,7 +68,7 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
         exports.push(Exported {
             load: load.name.clone(),
             history: declared,
-            doubt: result("register").and_then(|result| reservation(result, None, is_misread(result))),
+            doubt: result_of("register").and_then(|result| reservation(result, None, is_misread(result))),
         });
     }
     Ok(exports)
@@ -77,11 +78,10 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
 /// comes from checking the operations alone, and may not arise again with more time or another promise.
 fn reservation(result: &CheckResult, history_doubt: Option<&str>, is_misread: bool) -> Option<Reservation> {
     let mut result = result.clone();
-    if result
-        .doubt
-        .take_if(|doubt| Some(doubt.cause.as_str()) == history_doubt)
-        .is_some()
-    {
+    let doubt_cause = result.doubt.as_ref().map(|doubt| doubt.cause.as_str());
+    if doubt_cause.is_some() && doubt_cause == history_doubt {
+        // Without that doubt, missing coverage may raise another.
+        result.doubt = None;
         result.validity = Validity::Valid;
         result.require_coverage();
     }

@@ -24,10 +24,9 @@ pub struct Example {
 impl Example {
     /// An example of a request to which the service gave no id.
     pub const fn new(n: u64, detail: String, evidence: Vec<Step>) -> Self {
-        let id = None;
         Self {
             n,
-            id,
+            id: None,
             detail,
             evidence,
         }
@@ -52,7 +51,8 @@ impl Finding {
     /// Like [`Finding::note`], with a whole example. The result does not depend on the order of the calls.
     pub fn note_example(&mut self, n: u64, example: impl FnOnce() -> Example) {
         self.count += 1;
-        if self.examples.get(EXAMPLES - 1).is_none_or(|last| n <= last.n) {
+        let is_among_first = self.examples.get(EXAMPLES - 1).is_none_or(|last| n <= last.n);
+        if is_among_first {
             self.absorb(Self {
                 count: 0,
                 examples: vec![example()],

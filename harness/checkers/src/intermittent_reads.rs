@@ -5,7 +5,7 @@
 
 use tally_history::{Found, ReadBack};
 
-/// Fewer runs of errors may be one outage, which the last reads saw end.
+/// How often errors must return after a conclusive read. Fewer relapses may be a single outage that has ended.
 const MIN_RELAPSES: u64 = 3;
 /// This many conclusive reads in a row show that the errors have ended.
 const RECOVERED_READS: usize = 20;
@@ -53,15 +53,16 @@ impl IntermittentReads {
         }
     }
 
-    /// How many of how many reads got a server error, if that went on to the end, at a share beyond `error_budget`.
+    /// Returns the number of server errors and the number of all reads, if the errors kept returning until the end and
+    /// their share exceeds `error_budget`.
     pub(crate) fn unrecovered(&self, error_budget: f64) -> Option<(u64, u64)> {
         let reads = self.errors + self.conclusive;
         let is_frequent = self.errors as f64 > reads as f64 * MIN_ERROR_SHARE.max(error_budget);
         // A relapse is a run of errors between two conclusive reads.
         let relapses = self.error_runs - u64::from(self.earliest?.follows_errors);
         // Errors before the oldest of the latest reads do not interrupt them.
-        let is_interrupted = self.latest.iter().skip(1).any(|read| read.follows_errors);
-        if is_frequent && relapses >= MIN_RELAPSES && is_interrupted {
+        let has_recent_errors = self.latest.iter().skip(1).any(|read| read.follows_errors);
+        if is_frequent && relapses >= MIN_RELAPSES && has_recent_errors {
             Some((self.errors, reads))
         } else {
             None

@@ -11,9 +11,10 @@ use crate::report::CheckReport;
 #[derive(Debug, Default)]
 pub(crate) struct Iterations {
     /// By load: how many iterations reached their end.
-    ended: Vec<u64>,
+    finished_by_load: Vec<u64>,
     /// By load: when the last request of any iteration was due.
     last_due: BTreeMap<usize, u64>,
+    /// The iterations that could not be finished, with the reasons.
     stuck: Finding,
     /// When the last request of any iteration ended, in nanoseconds since the start of the trial.
     last_request_end: u64,
@@ -35,10 +36,10 @@ impl Iterations {
 
         let loads = &trial.contract.loads;
         for (index, load) in loads.iter().enumerate() {
-            let ended = self.ended.get(index).copied().unwrap_or(0);
-            if let Some(planned) = load.iterations.filter(|planned| ended < *planned) {
+            let finished = self.finished_by_load.get(index).copied().unwrap_or(0);
+            if let Some(planned) = load.iterations.filter(|planned| finished < *planned) {
                 let cause = format!(
-                    "the load `{}` finished only {ended} of its {planned} iterations",
+                    "the load `{}` finished only {finished} of its {planned} iterations",
                     load.name
                 );
                 return doubt(cause, "lengthen `phases.measure`, which is their time limit");
@@ -47,7 +48,7 @@ impl Iterations {
             let Some(&last_due) = self.last_due.get(&index) else {
                 continue;
             };
-            if ended == 0 {
+            if finished == 0 {
                 let cause = format!("no iteration of the load `{}` reached its end", load.name);
                 return doubt(
                     cause,
@@ -69,13 +70,13 @@ impl Iterations {
         if !has_fixed_iterations || has_read_backs {
             return None;
         }
-        let missed = trial
+        let fault_after_load = trial
             .faults
             .iter()
             .find(|fault| fault.planned > self.last_request_end)?;
         let cause = format!(
             "all iterations were done before the fault `{}` began",
-            missed.name
+            fault_after_load.name
         );
         doubt(cause, "raise `iterations`, or start the fault earlier")
     }
@@ -88,14 +89,15 @@ impl Checker for Iterations {
         };
         let Some(iteration) = done.iteration else { return };
         let load = usize::from(op.load);
-        self.ended.resize(self.ended.len().max(load + 1), 0);
+        self.finished_by_load
+            .resize(self.finished_by_load.len().max(load + 1), 0);
         self.last_request_end = self
             .last_request_end
             .max(done.timing.done.or(done.timing.gave_up).unwrap_or(0));
         let last_due = self.last_due.entry(load).or_default();
         *last_due = op.intended.max(*last_due);
         match iteration.ending {
-            Ending::Completed | Ending::Failed => self.ended[load] += 1,
+            Ending::Completed | Ending::Failed => self.finished_by_load[load] += 1,
             Ending::Stuck => self.stuck.note(op.id, || done.reason.clone().unwrap_or_default()),
             Ending::Interrupted => {}
         }
@@ -117,7 +119,13 @@ impl Checker for Iterations {
         if planned > 0 {
             coverage.push(Coverage::optional("planned iterations", planned));
         }
-        let result = CheckResult::new("iterations", &[], self.ended.iter().sum(), false, doubt);
+        let result = CheckResult::new(
+            "iterations",
+            &[],
+            self.finished_by_load.iter().sum(),
+            false,
+            doubt,
+        );
         Ok(Some(result.covering(coverage)))
     }
 }

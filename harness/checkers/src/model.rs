@@ -79,16 +79,17 @@ pub fn model_example(history: &History, violation: &Violation) -> Example {
         .iter()
         .map(|index| &ops[*index])
         .enumerate()
-        .map(|(at, op)| Step {
+        .map(|(position, op)| Step {
             action: op.verb().to_owned(),
             op: op.id,
             sent: Some(op.start as u64),
+            // `i64::MAX` stands for an operation that was not seen to end.
             done: (op.end < i64::MAX).then_some(op.end as u64),
             model: Some(ModelStep {
                 summary: history.describe(op),
                 client: op.client,
                 node: None,
-                dependency: violation.cycle.get(at).cloned(),
+                dependency: violation.cycle.get(position).cloned(),
             }),
             ..Step::default()
         });
@@ -114,6 +115,7 @@ impl Checker for Recordings {
             }
             check(&recorded, trial, report)?;
         }
+        // Each load has its own result, which `check` has added to the report.
         Ok(None)
     }
 }
@@ -208,62 +210,63 @@ fn add_findings(model_report: &Report, mut examples: Vec<(Anomaly, Example)>, re
 }
 
 /// The violations that are explained, and the ids of their operations.
-fn examples(history: &History, found: &Report) -> (Vec<(Anomaly, Example)>, BTreeSet<u64>) {
-    let all: Vec<_> = found
+fn examples(history: &History, model_report: &Report) -> (Vec<(Anomaly, Example)>, BTreeSet<u64>) {
+    let examples: Vec<_> = model_report
         .violations
         .iter()
         .map(|violation| (violation.anomaly, model_example(history, violation)))
         .collect();
-    let cited = all
+    let cited = examples
         .iter()
         .flat_map(|(_, example)| &example.evidence)
         .map(|step| step.op)
         .collect();
-    (all, cited)
+    (examples, cited)
 }
 
 /// The doubt if there was nothing to lose before a fault, or nothing to show a loss after it.
 fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let ops = recorded.history.operations();
     let load = &recorded.load;
-    let written = || ops.iter().filter(|op| op.is_acknowledged_write());
-    let first_write = written().map(|op| op.end as u64).min()?;
+    let acknowledged_writes = || ops.iter().filter(|op| op.is_acknowledged_write());
+    let first_write = acknowledged_writes().map(|op| op.end as u64).min()?;
     if let Some(doubt) = trial.untested_fault(first_write) {
         return Some(doubt);
     }
 
-    let cause = match recorded.history.model().kind() {
-        kind if kind.has_holders => {
-            let last_acquire = written()
-                .filter(|op| op.function() == "acquire")
-                .map(|op| op.end as u64)
-                .max()?;
-            let fault = trial.faults.iter().find(|fault| {
-                fault
-                    .effective
-                    .as_ref()
-                    .is_some_and(|effect| last_acquire < effect.at)
-            })?;
-            format!(
-                "the load `{load}` acquired no lock after the fault `{}`",
-                fault.name
-            )
-        }
-        kind if kind.needs_final_reads
-            && ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
-        {
-            let failed = recorded
-                .final_reads
-                .iter()
-                .rfind(|read| read.done.cause.is_some());
-            let reply =
-                failed.map(|read| format!(": {}", step("", &read.op, &read.done).transcript.response));
-            format!(
-                "some keys of the load `{load}` could not be read at the end{}",
-                reply.unwrap_or_default()
-            )
-        }
-        _ => return None,
+    let kind = recorded.history.model().kind();
+    let is_lock = kind.has_holders;
+    let lacks_final_reads = || {
+        let expected = recorded.final_reads.len().max(1);
+        ops.iter().filter(|op| op.is_final).count() < expected
+    };
+    let cause = if is_lock {
+        let last_acquire = acknowledged_writes()
+            .filter(|op| op.function() == "acquire")
+            .map(|op| op.end as u64)
+            .max()?;
+        let fault = trial.faults.iter().find(|fault| {
+            fault
+                .effective
+                .as_ref()
+                .is_some_and(|effect| last_acquire < effect.at)
+        })?;
+        format!(
+            "the load `{load}` acquired no lock after the fault `{}`",
+            fault.name
+        )
+    } else if kind.needs_final_reads && lacks_final_reads() {
+        let failed = recorded
+            .final_reads
+            .iter()
+            .rfind(|read| read.done.cause.is_some());
+        let reply = failed.map(|read| format!(": {}", step("", &read.op, &read.done).transcript.response));
+        format!(
+            "some keys of the load `{load}` could not be read at the end{}",
+            reply.unwrap_or_default()
+        )
+    } else {
+        return None;
     };
     Some(Doubt::new(
         cause,

@@ -55,6 +55,7 @@ impl Registry {
     /// Adds a plug-in, and makes its metrics known to readers of stored files.
     pub fn add_plugin(&mut self, plugin: &'static dyn Plugin) {
         self.plugins.push(plugin);
+        // Called for its side effect: `Metric::all` registers the metrics that it is given.
         self.metrics();
     }
 
@@ -65,8 +66,8 @@ impl Registry {
 
     /// All metrics, in the order of the manual.
     pub fn metrics(&self) -> Vec<Metric> {
-        let of_plugins = self.plugins.iter().flat_map(|plugin| plugin.metrics());
-        Metric::all(&of_plugins.copied().collect::<Vec<_>>())
+        let plugin_metrics = self.plugins.iter().flat_map(|plugin| plugin.metrics());
+        Metric::all(&plugin_metrics.copied().collect::<Vec<_>>())
     }
 
     /// Checks a trial.
@@ -74,8 +75,8 @@ impl Registry {
     /// # Errors
     /// If a file is missing or damaged. A torn tail is no error; the report says so.
     pub fn check(&self, trial: &TrialReader, options: &Options) -> Result<CheckReport> {
-        let checked = self.run(trial, options, |each| {
-            let tail = read_history(&trial.history_path(), &self.plugins, each)?;
+        let checked = self.run(trial, options, |on_line| {
+            let tail = read_history(&trial.history_path(), &self.plugins, on_line)?;
             Ok(((), tail != Tail::Clean))
         });
         checked.map(|((), report)| report)
@@ -91,8 +92,8 @@ impl Registry {
         faults: Vec<FaultRecord>,
         options: &Options,
     ) -> Result<(Analysis, CheckReport)> {
-        self.run(trial, options, |each| {
-            let analysis = Analysis::observe(trial, &self.plugins, options.threads, faults, each)?;
+        self.run(trial, options, |on_line| {
+            let analysis = Analysis::observe(trial, &self.plugins, options.threads, faults, on_line)?;
             let is_torn = analysis.is_torn();
             Ok((analysis, is_torn))
         })
@@ -133,10 +134,8 @@ impl Registry {
             }
         }
 
-        report
-            .gaps
-            .others
-            .extend(reader.document::<Vec<String>>(LOST_AGENTS)?.unwrap_or_default());
+        let lost_agents = reader.document::<Vec<String>>(LOST_AGENTS)?;
+        report.gaps.others.extend(lost_agents.unwrap_or_default());
         report.gaps.unrecorded = options.planned.unwrap_or(0).saturating_sub(report.requests);
         report.safety = report.judge();
         Ok((result, report))

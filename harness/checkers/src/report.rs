@@ -124,7 +124,7 @@ pub struct CheckReport {
     /// Acknowledged elements of queues that were never delivered, but that dequeues with an unknown outcome may have taken.
     #[serde(default, skip_serializing_if = "is_default")]
     pub undelivered: u64,
-    /// Why these leave the number of lost elements open, even if their checker's result is valid.
+    /// Why the `undelivered` elements leave the number of lost elements open, even if their checker's result is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss_doubt: Option<Doubt>,
     /// Accepted, and still in progress when Tally stopped waiting.
@@ -139,7 +139,7 @@ pub struct CheckReport {
     /// A response that failed a check. A rejection or an error counts only outside the faults.
     #[serde(default)]
     pub unmet: Finding,
-    /// How many of these failed only because of their duration.
+    /// How many of the `unmet` responses failed only because of their duration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub too_slow: u64,
     /// For an outage of nothing but timeouts: how many nanoseconds without CPU would explain that it missed its deadline.
@@ -202,26 +202,27 @@ impl CheckReport {
 
     /// The overall result that follows from the findings.
     pub fn judge(&self) -> Safety {
-        let any = |findings: &[&Finding]| findings.iter().any(|finding| finding.count > 0);
-        let has = |validity| self.checkers.iter().any(|result| result.validity == validity);
+        let any_occurred = |findings: &[&Finding]| findings.iter().any(|finding| finding.count > 0);
+        let has_result = |validity| self.checkers.iter().any(|result| result.validity == validity);
         let has_gaps = self.gaps.unread > 0 || !self.gaps.describe().is_empty();
-        let common = if any(&[&self.lost, &self.wrong, &self.duplicated, &self.conflicting]) {
+        let common_severity = if any_occurred(&[&self.lost, &self.wrong, &self.duplicated, &self.conflicting])
+        {
             Safety::Unsafe
-        } else if any(&[&self.overdue, &self.unexpected, &self.non_monotonic, &self.unmet])
-            || has(Validity::Violated)
+        } else if any_occurred(&[&self.overdue, &self.unexpected, &self.non_monotonic, &self.unmet])
+            || has_result(Validity::Violated)
         {
             Safety::Broken
-        } else if has_gaps || has(Validity::CannotTell) || self.doubts().next().is_some() {
+        } else if has_gaps || has_result(Validity::CannotTell) || self.doubts().next().is_some() {
             Safety::Incomplete
         } else {
             Safety::Clean
         };
-        self.occurred()
+        self.occurred_anomalies()
             .map(|anomaly| anomaly.severity)
-            .fold(common, Safety::max)
+            .fold(common_severity, Safety::max)
     }
 
-    fn occurred(&self) -> impl Iterator<Item = &Anomaly> {
+    fn occurred_anomalies(&self) -> impl Iterator<Item = &Anomaly> {
         self.anomalies.iter().filter(|anomaly| anomaly.count() > 0)
     }
 
@@ -232,16 +233,18 @@ impl CheckReport {
 
     /// Why a count of 0 for `metric` would prove nothing; none if it would.
     pub fn doubt_about(&self, metric: Metric) -> Option<&Doubt> {
-        let mut counting = self
+        let mut results_with_metric = self
             .checkers
             .iter()
             .filter(|result| result.metrics.contains(&metric));
-        let of_loss = if metric == Metric::Lost {
+        let loss_doubt = if metric == Metric::Lost {
             self.loss_doubt.as_ref()
         } else {
             None
         };
-        counting.find_map(|result| result.doubt.as_ref()).or(of_loss)
+        results_with_metric
+            .find_map(|result| result.doubt.as_ref())
+            .or(loss_doubt)
     }
 
     /// Whether a checker's result is "violated" for a reason other than slow responses. Such a result rests only on lines that are
@@ -252,7 +255,9 @@ impl CheckReport {
             .iter()
             .filter(|result| result.validity == Validity::Violated);
         let only_slow = self.unmet.count > 0 && self.unmet.count == self.too_slow;
-        violated.count() > usize::from(only_slow)
+        // Slow responses account for one violated result, that of the `responses` checker.
+        let violated_by_slowness = usize::from(only_slow);
+        violated.count() > violated_by_slowness
     }
 
     /// For a trial that was stopped early: replaces the requests without a result by a doubt. Tally did not wait for them,
@@ -280,10 +285,11 @@ impl CheckReport {
     }
 
     /// Whether there is a violation that missing lines cannot explain, in a record whose writer was killed.
+    #[deprecated = "has_violation_despite_gaps"]
     pub fn is_unsafe_in_part(&self) -> bool {
         self.has_proven_violation()
             || self.wrong.count + self.duplicated.count + self.conflicting.count > 0
-            || self.occurred().any(|anomaly| anomaly.is_proven)
+            || self.occurred_anomalies().any(|anomaly| anomaly.is_proven)
     }
 
     /// The common violations with their names, in the order in which they are shown.
@@ -303,11 +309,11 @@ impl CheckReport {
     /// The count of every kind of violation, by name.
     pub fn counts(&self) -> impl Iterator<Item = (&str, u64)> {
         let common = self.violations().map(|(name, finding)| (name, finding.count));
-        let own = self
+        let anomalies = self
             .anomalies
             .iter()
             .map(|anomaly| (anomaly.name.as_str(), anomaly.count()));
-        common.into_iter().chain(own)
+        common.into_iter().chain(anomalies)
     }
 
     /// The count of a correctness metric; none for any other metric.

@@ -14,12 +14,15 @@ use crate::checker::{Checker, Trial, step};
 use crate::finding::{Example, Finding};
 use crate::report::CheckReport;
 
+/// A page of the bitmap of ids has 8 words of 64 bits.
+const IDS_PER_PAGE: u64 = 8 * 64;
+
 #[expect(clippy::unnecessary_wraps, reason = "it is a `NewChecker`")]
 pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
-    let is_logged = trial.faults.len() >= trial.contract.planned_faults;
+    let are_all_faults_logged = trial.faults.len() >= trial.contract.planned_faults;
     Ok(Box::new(Responses {
         // With an incomplete fault log, any error may be due to a fault that is missing from it.
-        faults: if is_logged {
+        excused_windows: if are_all_faults_logged {
             trial.faults.iter().filter_map(FaultRecord::excused).collect()
         } else {
             vec![Window::ALWAYS]
@@ -34,7 +37,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
 #[derive(Clone, Copy, Debug, Default)]
 struct StepCounts {
     sent: u64,
-    sent_before_drain: u64,
+    sent_before_measure_end: u64,
     succeeded: u64,
     sent_outside_faults: u64,
     succeeded_outside_faults: u64,
@@ -43,16 +46,16 @@ struct StepCounts {
 #[derive(Debug, Default)]
 struct Responses {
     /// The times in which a fault excuses error responses.
-    faults: Vec<Window>,
+    excused_windows: Vec<Window>,
     measure_end: Option<u64>,
     /// By load and step.
     steps: BTreeMap<(usize, usize), StepCounts>,
     /// Error responses that failed a check during a fault.
     excused: u64,
     /// By load: error responses that failed no check, because none is about the status.
-    unchecked: BTreeMap<usize, u64>,
+    unchecked_errors: BTreeMap<usize, u64>,
     /// The ids of all operations, as a bitmap in pages of 512.
-    ids: BTreeMap<u64, [u64; 8]>,
+    seen_ids: BTreeMap<u64, [u64; 8]>,
     malformed: Finding,
     succeeded: u64,
     refused: u64,
@@ -73,16 +76,16 @@ fn is_scenario(load: &LoadContract) -> bool {
 /// Describes a request and why it failed.
 fn request_example(op: &Op, done: &Completion) -> Example {
     let step = step("request", op, done);
-    let mut line: Vec<&str> = step.transcript.request.split(' ').collect();
-    // Method and path identify an HTTP request; a command needs its arguments.
-    if line.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
-        line.truncate(2);
+    let mut words: Vec<&str> = step.transcript.request.split(' ').collect();
+    // Method and path identify an HTTP request; a command needs its arguments. A path may begin with a `{{ template }}`.
+    if words.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
+        words.truncate(2);
     }
     let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
     let reason = done.reason.as_deref().unwrap_or_default();
     Example::new(
         op.id,
-        format!("{}: {}{reason}", line.join(" "), check.unwrap_or_default()),
+        format!("{}: {}{reason}", words.join(" "), check.unwrap_or_default()),
         vec![step],
     )
 }
@@ -90,9 +93,9 @@ fn request_example(op: &Op, done: &Completion) -> Example {
 impl Responses {
     fn is_outside_faults(&self, op: &Op, done: &Completion) -> bool {
         let end = done.timing.done.or(done.timing.gave_up).unwrap_or(op.intended);
-        self.faults
+        self.excused_windows
             .iter()
-            .all(|fault| end < fault.from || fault.to <= op.intended)
+            .all(|window| end < window.from || window.to <= op.intended)
     }
 
     fn count_step(&mut self, op: &Op, done: &Completion) {
@@ -107,7 +110,7 @@ impl Responses {
         let is_outside = self.is_outside_faults(op, done);
         let counts = self.steps.entry((op.load.into(), step.into())).or_default();
         counts.sent += 1;
-        counts.sent_before_drain += u64::from(self.measure_end.is_none_or(|end| op.intended < end));
+        counts.sent_before_measure_end += u64::from(self.measure_end.is_none_or(|end| op.intended < end));
         counts.succeeded += u64::from(is_ok);
         counts.sent_outside_faults += u64::from(is_outside);
         counts.succeeded_outside_faults += u64::from(is_ok && is_outside);
@@ -115,7 +118,8 @@ impl Responses {
 
     /// Marks a request as seen. An id that appears twice is a defect of the history.
     fn record_id(&mut self, id: u64) {
-        let word = &mut self.ids.entry(id / 512).or_default()[(id / 64 % 8) as usize];
+        let page = self.seen_ids.entry(id / IDS_PER_PAGE).or_default();
+        let word = &mut page[(id % IDS_PER_PAGE / 64) as usize];
         let bit = 1 << (id % 64);
         if *word & bit != 0 {
             self.malformed.note(id, || "recorded twice".into());
@@ -128,21 +132,21 @@ impl Responses {
         let load = usize::from(op.load);
         self.examined.resize(self.examined.len().max(load + 1), 0);
 
-        let is_error = done.cause == Some(Cause::Status);
+        let has_error_status = done.cause == Some(Cause::Status);
         let failed_check = done.failed_check.is_some();
         // Whether the failed check counts against the service. An error status does so only outside the faults.
         let is_unmet = failed_check
             && match done.outcome {
                 Outcome::Ok => false,
-                _ if is_error => self.is_outside_faults(op, done),
+                _ if has_error_status => self.is_outside_faults(op, done),
                 Outcome::Fail => done.too_slow,
                 Outcome::Unknown => true,
             };
         self.examined[load] += u64::from(done.outcome == Outcome::Ok || is_unmet);
-        if is_error && failed_check {
+        if has_error_status && failed_check {
             self.excused += u64::from(!is_unmet);
-        } else if is_error && done.observed.is_none() && !done.session_expired {
-            *self.unchecked.entry(load).or_default() += 1;
+        } else if has_error_status && done.observed.is_none() && !done.session_expired {
+            *self.unchecked_errors.entry(load).or_default() += 1;
         }
 
         let checked = self.tolerances.counts_for(op);
@@ -199,7 +203,7 @@ impl Responses {
             self.examined.len()
         });
         loads
-            .filter(|(load, _)| load.has_checks || contract.has_coverage && is_scenario(load))
+            .filter(|(load, _)| load.has_checks || (contract.has_coverage && is_scenario(load)))
             .collect()
     }
 
@@ -211,54 +215,51 @@ impl Responses {
         let mut measured = 0;
         let mut skipped = 0;
         let mut missing = Vec::new();
-        for (index, load) in contract
-            .loads
-            .iter()
-            .enumerate()
-            .filter(|(_, load)| is_scenario(load))
-        {
+        let loads = contract.loads.iter().enumerate();
+        for (index, load) in loads.filter(|(_, load)| is_scenario(load)) {
             for (step, name) in load.steps.iter().enumerate() {
                 let counts = self.steps.get(&(index, step)).copied().unwrap_or_default();
-                let (place, remedy) = match counts {
-                    StepCounts { sent: 0, .. } if load.optional_steps.contains(&(step as u16)) => {
-                        skipped += 1;
-                        continue;
-                    }
-                    StepCounts { sent: 0, .. } => ("", UNREACHED),
-                    StepCounts { succeeded: 0, .. } => ("", FAILING),
-                    StepCounts {
-                        sent_outside_faults: 1..,
-                        succeeded_outside_faults: 0,
-                        ..
-                    } => (" outside the faults", FAILING),
-                    StepCounts {
-                        sent_before_drain: 0, ..
-                    } if !load.optional_steps.contains(&(step as u16)) => (
+                let is_optional = load.optional_steps.contains(&(step as u16));
+                if counts.sent == 0 && is_optional {
+                    skipped += 1;
+                    continue;
+                }
+                let (period, remedy) = if counts.sent == 0 {
+                    ("", UNREACHED)
+                } else if counts.succeeded == 0 {
+                    ("", FAILING)
+                } else if counts.sent_outside_faults > 0 && counts.succeeded_outside_faults == 0 {
+                    (" outside the faults", FAILING)
+                } else if counts.sent_before_measure_end == 0 && !is_optional {
+                    (
                         " in the measure phase",
                         "it was reached only later: lengthen `phases.measure`",
-                    ),
-                    _ => {
-                        measured += 1;
-                        continue;
-                    }
+                    )
+                } else {
+                    measured += 1;
+                    continue;
                 };
-                let is_shared = load.steps.iter().filter(|other| *other == name).count() > 1;
-                let which = if is_shared { "one of the steps" } else { "the step" };
-                let situation = format!("successes of {which} `{}.{name}`{place}", load.name);
+                let is_name_shared = load.steps.iter().filter(|other| *other == name).count() > 1;
+                let which = if is_name_shared {
+                    "one of the steps"
+                } else {
+                    "the step"
+                };
+                let situation = format!("successes of {which} `{}.{name}`{period}", load.name);
                 missing.push(Coverage::required(situation, 0, remedy));
             }
         }
 
-        let unchecked = self.unchecked.iter();
-        let unchecked =
-            unchecked.filter(|(load, _)| contract.loads.get(**load).is_some_and(|load| load.has_checks));
+        let unchecked_errors = self.unchecked_errors.iter();
+        let unchecked_errors = unchecked_errors
+            .filter(|(load, _)| contract.loads.get(**load).is_some_and(|load| load.has_checks));
         let counts = [
             ("steps that succeeded", measured),
             ("optional steps that were never reached", skipped),
             ("error responses excused by a fault", self.excused),
             (
                 "error responses that no check covers",
-                unchecked.map(|(_, count)| count).sum(),
+                unchecked_errors.map(|(_, count)| count).sum(),
             ),
         ];
         let occurred = counts.into_iter().filter(|(_, count)| *count > 0);
@@ -289,7 +290,7 @@ impl Checker for Responses {
         let checked = self.checked_loads(contract);
         let violations = self.tolerances.judge(&mut coverage);
         report.requests += self
-            .ids
+            .seen_ids
             .values()
             .flatten()
             .map(|word| u64::from(word.count_ones()))

@@ -43,7 +43,8 @@ fn tests_disk(later: &FaultRecord, disk_fault: &FaultRecord, node: &String) -> b
     let drops_memory = aftermath.restarted.contains(node)
         && (later.recorded_kind() == RecordedKind::PowerLoss || !needs_power_loss(disk_fault));
 
-    aftermath.retired.contains(node) || drops_memory && later.end() > disk_fault.end()
+    let is_gone_for_good = aftermath.retired.contains(node);
+    is_gone_for_good || (drops_memory && later.end() > disk_fault.end())
 }
 
 #[cfg(test)]

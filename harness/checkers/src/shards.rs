@@ -29,12 +29,9 @@ impl Shards {
                 .get(&(load, node))
                 .is_some_and(|first_success| *first_success < end)
         };
-        !hit_shards.is_empty()
-            && !contract
-                .shards
-                .iter()
-                .enumerate()
-                .any(|(node, shard)| hit_shards.contains(&shard) && was_used(node))
+        let mut shard_by_node = contract.shards.iter().enumerate();
+        let hit_used_shard = shard_by_node.any(|(node, shard)| hit_shards.contains(&shard) && was_used(node));
+        !hit_shards.is_empty() && !hit_used_shard
     }
 }
 
@@ -53,10 +50,10 @@ impl Checker for Shards {
 
     fn finish(self: Box<Self>, trial: &Trial<'_>, _: &mut CheckReport) -> Result<Option<CheckResult>> {
         let loads = trial.contract.loads.iter().enumerate();
-        let mut checked =
+        let mut loads_with_data_checks =
             loads.filter(|(_, load)| load.model.is_some() || load.reads_keys || !load.read_backs.is_empty());
-        let doubt = checked.find_map(|(index, load)| {
-            // A step may run on one node and change others.
+        let doubt = loads_with_data_checks.find_map(|(index, load)| {
+            // A fault that is a step is skipped: it may run on one node and change others.
             let fault = trial
                 .faults
                 .iter()

@@ -25,7 +25,7 @@ const COMMANDS: Option<&dyn CommandPlugin> = Some(&platform::COMMANDS);
 #[cfg(not(feature = "platform"))]
 const COMMANDS: Option<&dyn CommandPlugin> = None;
 
-/// What this build is made of.
+/// The URL schemes, fault kinds and plug-ins of this build.
 pub fn registry() -> Registry {
     let mut registry = Registry::default();
     registry.format = registry
@@ -47,6 +47,7 @@ pub fn build() -> Build {
     }
 }
 
+/// Makes the build information and the registry available to the whole process.
 fn install() {
     build().register();
     registry().install();

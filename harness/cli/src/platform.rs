@@ -49,11 +49,11 @@ pub fn run_experiment(source: &str, runs_dir: &Path) -> Result<Finished, Vec<Dia
         color: Color::Never,
         progress: ProgressForm::None,
     };
-    static PROCESS: OnceLock<(Output, Interrupt)> = OnceLock::new();
+    static OUTPUT_AND_INTERRUPT: OnceLock<(Output, Interrupt)> = OnceLock::new();
 
     crate::install();
     let experiment = tally_config::parse_with(source, &[], &tally_runner::registry().format)?;
-    let (output, interrupt) = PROCESS.get_or_init(|| (Output::new(SILENT), Interrupt::listen()));
+    let (output, interrupt) = OUTPUT_AND_INTERRUPT.get_or_init(|| (Output::new(SILENT), Interrupt::listen()));
     Ok(execute(
         source,
         &experiment,

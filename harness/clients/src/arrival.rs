@@ -84,6 +84,7 @@ pub(crate) struct Arrivals {
 impl Arrivals {
     /// When the bytes with this kernel `timestamp`, read at `now`, became readable. `run_delay` returns how long the
     /// thread has waited for a CPU in total; it costs a system call, so it is called only if needed.
+    #[deprecated = "readable_at"]
     pub(crate) fn time(&self, timestamp: i64, now: Moment, run_delay: impl FnOnce() -> u64) -> u64 {
         let Polls {
             previous,
@@ -94,10 +95,13 @@ impl Arrivals {
         let stamped = (timestamp - previous.wall_origin.min(now.wall_origin)).max(0) as u64;
 
         let mut earliest = previous.at;
-        if blocked_ns > WAKE_UP_NS && stamped + WAKE_UP_NS < latest.at {
+        let has_slept = blocked_ns > WAKE_UP_NS;
+        let is_stamped_before_wake_up = stamped + WAKE_UP_NS < latest.at;
+        if has_slept && is_stamped_before_wake_up {
             // Readable bytes wake the poll at once, so they cannot have been readable while it slept. The sleep is the time
             // that the poll blocked, minus the time that the thread waited for a CPU.
-            earliest += blocked_ns.saturating_sub(run_delay().saturating_sub(self.run_delay));
+            let cpu_wait_ns = run_delay().saturating_sub(self.run_delay);
+            earliest += blocked_ns.saturating_sub(cpu_wait_ns);
         }
         stamped.max(earliest).min(now.at)
     }

@@ -4,7 +4,7 @@
 //! such as PgBouncer forwards a cancellation only while the client that it belongs to is connected.
 
 use std::collections::VecDeque;
-use std::io::{self};
+use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::{self, ScopedJoinHandle};
@@ -39,6 +39,7 @@ impl Cancellations {
         if !endpoint.codec.cancels {
             return Ok(None);
         }
+        // A queued or running cancellation needs up to two sockets: the abandoned one and its own.
         reserve_files(2 * (connections + MAX_PARALLEL));
         let (queue, queued) = sync_channel(connections);
         thread::Builder::new()
@@ -63,15 +64,20 @@ fn send_queued(endpoint: &Endpoint, queued: &Receiver<Cancellation>) {
         let mut running: VecDeque<ScopedJoinHandle<'_, ()>> = VecDeque::new();
         for cancellation in queued {
             running.retain(|thread| !thread.is_finished());
-            if running.len() == MAX_PARALLEL {
-                let _ = running.pop_front().map(ScopedJoinHandle::join);
+            if running.len() == MAX_PARALLEL
+                && let Some(oldest) = running.pop_front()
+            {
+                let _ = oldest.join();
             }
             let cancel = move || {
                 let time_left = cancellation.deadline.saturating_duration_since(Instant::now());
                 send_cancellation(endpoint, cancellation.server, &cancellation.request, time_left);
                 drop(cancellation.abandoned);
             };
-            running.extend(thread::Builder::new().spawn_scoped(scope, cancel));
+            // If no thread can be started, the abandoned socket is merely closed.
+            if let Ok(thread) = thread::Builder::new().spawn_scoped(scope, cancel) {
+                running.push_back(thread);
+            }
         }
     });
 }

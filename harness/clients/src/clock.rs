@@ -9,6 +9,7 @@ use crate::arrival::Moment;
 /// The monotonic clock with the start of the run as its zero. Times before the start read as zero.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
+    /// The start of the run, in nanoseconds of the monotonic clock.
     origin: u64,
 }
 
@@ -18,10 +19,10 @@ impl Clock {
         // `Instant` is this same clock but does not say its value, so the distance to it is measured: about 50 ns of error.
         let now = monotonic();
         let instant_now = Instant::now();
-        let ahead = start.saturating_duration_since(instant_now).as_nanos() as u64;
-        let passed = instant_now.saturating_duration_since(start).as_nanos() as u64;
+        let until_start = start.saturating_duration_since(instant_now).as_nanos() as u64;
+        let since_start = instant_now.saturating_duration_since(start).as_nanos() as u64;
         Self {
-            origin: (now + ahead).saturating_sub(passed),
+            origin: (now + until_start).saturating_sub(since_start),
         }
     }
 
@@ -30,7 +31,7 @@ impl Clock {
         monotonic().saturating_sub(self.origin)
     }
 
-    /// Reads this clock and the wall clock. In this order, an interruption in between can only make timestamps seem later.
+    /// Reads the wall clock and then this clock. In this order, an interruption in between can only make timestamps seem later.
     pub(crate) fn moment(self) -> Moment {
         let wall = nanoseconds(clock_gettime(ClockId::Realtime)) as i64;
         let at = self.now();
@@ -40,7 +41,7 @@ impl Clock {
         }
     }
 
-    /// The monotonic time of a time of this clock.
+    /// Converts nanoseconds since the start to a reading of the monotonic clock.
     pub(crate) const fn absolute(self, time: u64) -> u64 {
         self.origin + time
     }

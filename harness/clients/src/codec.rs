@@ -118,6 +118,7 @@ pub struct CodecFactory {
     /// The current addresses of servers that have moved. All clones of the factory share them.
     pub moves: Arc<crate::moves::Moves>,
     /// Whether its codecs may have a [`Codec::cancellation`].
+    #[deprecated = "sends_cancellations"]
     pub(crate) cancels: bool,
     /// The `Host` header of each node, if the nodes have names of their own.
     pub(crate) hosts: Option<Arc<crate::named::Hosts>>,
@@ -168,7 +169,9 @@ impl CodecFactory {
 
     /// PostgreSQL. Each command of a request is a statement followed by its parameters.
     pub fn postgres(login: Login) -> Self {
-        let (account, server) = (Arc::new(postgres::Account::new(login)), Arc::default());
+        // All connections share these two.
+        let account = Arc::new(postgres::Account::new(login));
+        let server = Arc::default();
         Self {
             start_tls: Some(postgres::START_TLS),
             cancels: true,
@@ -228,7 +231,7 @@ impl Debug for CodecFactory {
 /// What happened to a request in flight. Every event but `Partial` ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A part of its response has arrived. It is reported for the first, and for each of a stream.
+    /// A part of its response has arrived. It is reported for the first part, and for every part of a stream.
     Partial,
     /// Its response is complete; see [`Decoded::response`].
     Response(Message),
@@ -251,11 +254,13 @@ pub struct Decoded {
 
 impl Decoded {
     /// Reports an event of request `id`.
+    #[deprecated = "push_event"]
     pub fn event(&mut self, id: u32, event: Event) {
         self.events.push((id, event));
     }
 
     /// Reports the result of commands that succeeded.
+    #[deprecated = "push_response"]
     pub fn response(&mut self, id: u32, body: &[u8]) {
         let message = Message {
             end: body.len(),
@@ -266,12 +271,13 @@ impl Decoded {
     }
 
     /// Reports a complete response that is located in `bytes`.
+    #[deprecated = "push_message"]
     fn message(&mut self, id: u32, bytes: &[u8], message: Message) {
         let message = message.copy(bytes, &mut self.bytes);
         self.event(id, Event::Response(message));
     }
 
-    /// Like `message`, but takes the buffer instead of copying from it if that is possible. Leaves `bytes` empty.
+    /// Like `push_message`, but takes the buffer instead of copying from it if that is possible. Leaves `bytes` empty.
     fn take_message(&mut self, id: u32, bytes: &mut Vec<u8>, message: Message) {
         if self.bytes.is_empty() {
             std::mem::swap(&mut self.bytes, bytes);
@@ -297,10 +303,12 @@ pub struct Message {
     /// Where its head begins, after any informational (1xx) responses.
     pub(crate) start: usize,
     /// Where its body begins.
+    #[deprecated = "body_start"]
     pub(crate) body: usize,
     /// Where the message ends.
     pub(crate) end: usize,
     /// The length of the trailers at the end of the message.
+    #[deprecated = "trailers_length"]
     pub(crate) trailers: usize,
     /// Whether the body is in chunks.
     pub(crate) chunked: bool,
@@ -311,10 +319,12 @@ pub struct Message {
     /// `Retry-After` in seconds; its date form reads as none.
     pub(crate) retry_after: Option<u32>,
     /// The size of a body that was too large to keep; otherwise 0.
+    #[deprecated = "discarded_bytes"]
     pub(crate) discarded: usize,
     /// The kind of stream that its media type announces.
     pub(crate) syntax: Option<StreamSyntax>,
     pub(crate) coding: Coding,
+    /// The counts and times of its events, if the body was read as a stream.
     pub(crate) events: Option<Events>,
 }
 
@@ -322,11 +332,14 @@ impl Message {
     /// The syntax in which to count the body's events; none if the body is not read as a stream. That is the case if it
     /// cannot be decompressed on arrival, and for JSON Lines unless the request sets an `end` for the stream.
     fn scanned_syntax(&self, end: &StreamEnd) -> Option<StreamSyntax> {
-        match self.syntax? {
-            _ if self.coding == Coding::Other => None,
-            StreamSyntax::JsonLines if *end == StreamEnd::default() => None,
-            syntax => Some(syntax),
+        let syntax = self.syntax?;
+        if self.coding == Coding::Other {
+            return None;
         }
+        if matches!(syntax, StreamSyntax::JsonLines) && *end == StreamEnd::default() {
+            return None;
+        }
+        Some(syntax)
     }
 
     /// Appends the message, which is located in `from`, to `to`; returns its offsets there.

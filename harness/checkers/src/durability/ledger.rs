@@ -9,9 +9,10 @@ use tally_history::{Found, Result, Spill};
 pub(super) struct Write {
     pub(super) id: u32,
     pub(super) load: u16,
-    /// `u16::MAX` without a cluster.
+    /// The index of the node that it was sent to; `u16::MAX` without a cluster.
     pub(super) node: u16,
     /// The number of its request, if that may be [`Uncovered`](super::Uncovered).
+    #[deprecated = "request_number"]
     pub(super) request: Option<u32>,
     /// When the write was acknowledged, in nanoseconds since the start of the trial.
     pub(super) acknowledged: u64,
@@ -21,7 +22,7 @@ pub(super) struct Write {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Read {
     pub(super) check: u16,
-    /// 0 unless the check reads from every node.
+    /// The index of the node that was read; 0 unless the check reads from every node.
     pub(super) node: u16,
     pub(super) at: u64,
     pub(super) found: Found,
@@ -29,6 +30,7 @@ pub(super) struct Read {
     pub(super) early: bool,
     pub(super) overwritten: bool,
     /// The index of the set of faults that the read is attributed to.
+    #[deprecated = "fault_set_index"]
     pub(super) suspects: Option<u32>,
 }
 
@@ -39,10 +41,10 @@ impl Read {
         let flags =
             u64::from(self.provisional) | u64::from(self.early) << 1 | u64::from(self.overwritten) << 2;
         let suspects = self.suspects.map_or(0, |index| u64::from(index) + 1);
-        let place = u64::from(self.check) | u64::from(self.node) << 16;
+        let check_and_node = u64::from(self.check) | u64::from(self.node) << 16;
         [
             self.at,
-            place | (self.found as u64) << 32 | flags << 35 | suspects << 38,
+            check_and_node | (self.found as u64) << 32 | flags << 35 | suspects << 38,
             previous,
         ]
     }
@@ -53,6 +55,7 @@ impl Read {
             at,
             check: bits as u16,
             node: (bits >> 16) as u16,
+            // The variants are in the order of their declaration, which `encode` relies on.
             found: [Kept, Gone, Changed, Doubled, Unknown][(bits >> 32 & 7) as usize],
             provisional: bits >> 35 & 1 == 1,
             early: bits >> 36 & 1 == 1,
@@ -83,25 +86,28 @@ impl Ledger {
     }
 
     pub(super) fn add_write(&mut self, write: Write) {
-        let [.., latest] = self.requests.get(write.id.into());
+        let [.., latest_read_link] = self.requests.get(write.id.into());
         let request = write.request.map_or(0, |number| u64::from(number) + 1);
-        let place = IS_WRITE | u64::from(write.load) | u64::from(write.node) << 16 | request << 33;
-        self.requests
-            .set(write.id.into(), [write.acknowledged, place, latest]);
+        let write_bits = IS_WRITE | u64::from(write.load) | u64::from(write.node) << 16 | request << 33;
+        self.requests.set(
+            write.id.into(),
+            [write.acknowledged, write_bits, latest_read_link],
+        );
     }
 
     pub(super) fn add_read(&mut self, id: u32, read: Read) {
-        let [acknowledged, place, latest] = self.requests.get(id.into());
-        self.reads.push(read.encode(latest));
+        let [acknowledged, write_bits, latest_read_link] = self.requests.get(id.into());
+        self.reads.push(read.encode(latest_read_link));
         self.requests
-            .set(id.into(), [acknowledged, place, self.reads.end()]);
+            .set(id.into(), [acknowledged, write_bits, self.reads.end()]);
     }
 
     /// The writes by id, each with its reads by check, node and time.
+    #[deprecated = "writes_with_reads"]
     pub(super) fn joined(&mut self) -> impl Iterator<Item = (Write, Vec<Read>)> {
         self.requests.indices().filter_map(|id| {
-            let [acknowledged, place, mut link] = self.requests.get(id);
-            if place & IS_WRITE == 0 {
+            let [acknowledged, write_bits, mut link] = self.requests.get(id);
+            if write_bits & IS_WRITE == 0 {
                 return None;
             }
 
@@ -115,9 +121,9 @@ impl Ledger {
 
             let write = Write {
                 id: id as u32,
-                load: place as u16,
-                node: (place >> 16) as u16,
-                request: ((place >> 33) as u32).checked_sub(1),
+                load: write_bits as u16,
+                node: (write_bits >> 16) as u16,
+                request: ((write_bits >> 33) as u32).checked_sub(1),
                 acknowledged,
             };
             Some((write, reads))

@@ -31,8 +31,9 @@ impl Uncovered {
     }
 
     /// The number of the request that `op` is an instance of, if that may be uncovered.
+    #[deprecated = "assign_number"]
     pub(super) fn number(&mut self, op: &Op) -> Option<u32> {
-        let is_in_question = match &self.rehearsal {
+        let may_be_uncovered = match &self.rehearsal {
             Some(rehearsal) => rehearsal.unseen_steps.contains(&(op.load, op.step?)),
             None => {
                 let verb = op.function.split_whitespace().next()?;
@@ -41,11 +42,16 @@ impl Uncovered {
                     .any(|known| known.eq_ignore_ascii_case(verb))
             }
         };
-        let next = self.numbers.len() as u32;
-        is_in_question.then(|| *self.numbers.entry((op.load, op.function.clone())).or_insert(next))
+        if !may_be_uncovered {
+            return None;
+        }
+        let next_number = self.numbers.len() as u32;
+        let request = (op.load, op.function.clone());
+        Some(*self.numbers.entry(request).or_insert(next_number))
     }
 
     /// Without a rehearsal, learns from the read-backs which requests wrote.
+    #[deprecated = "learn_covered_requests"]
     pub(super) fn find_effects(&mut self, ledger: &mut Ledger, contract: &Contract) {
         if self.rehearsal.is_some() || self.numbers.is_empty() {
             return;
@@ -54,12 +60,15 @@ impl Uncovered {
             // A scenario of several steps declares its writes.
             let load = contract.loads.get(usize::from(write.load));
             let is_declared = load.is_some_and(|load| load.steps.len() > 1);
-            if is_declared
-                || reads
+            let was_found = || {
+                reads
                     .iter()
                     .any(|read| matches!(read.found, Found::Kept | Found::Doubled))
+            };
+            if let Some(number) = write.request
+                && (is_declared || was_found())
             {
-                self.covered.extend(write.request);
+                self.covered.insert(number);
             }
         }
     }

@@ -57,9 +57,10 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         .filter(|op| op.is_acknowledged_write());
     let first_acknowledged = written.map(|op| op.end).min()?;
 
-    let (mut starts, mut ends): (Vec<_>, Vec<_>) = exposure.retained.iter().copied().unzip();
-    starts.sort_unstable();
-    ends.sort_unstable();
+    let (mut acknowledged_times, mut last_seen_times): (Vec<_>, Vec<_>) =
+        exposure.retained.iter().copied().unzip();
+    acknowledged_times.sort_unstable();
+    last_seen_times.sort_unstable();
     let counts = trial.faults_under_load().filter_map(|fault| {
         let begin = fault.effective.as_ref()?.at as i64;
         let healed = fault.healed.as_ref().map_or(i64::MAX, |healed| healed.at as i64);
@@ -72,12 +73,13 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
             begin
         };
         // Counts what was acknowledged in time, less what was last seen before the fault began.
-        let count = starts.partition_point(|start| *start < acknowledged_before);
-        let count = count.saturating_sub(ends.partition_point(|end| *end <= begin));
+        let count = acknowledged_times.partition_point(|acknowledged| *acknowledged < acknowledged_before);
+        let count = count.saturating_sub(last_seen_times.partition_point(|last_seen| *last_seen <= begin));
         let is_optional = !model.must_retain(healed - begin);
         Some((is_optional, count as u64, &fault.name))
     });
 
+    // `false` sorts first, so a fault with required coverage is chosen before any with optional coverage.
     let (is_optional, count, name) = counts.min()?;
     let situation = exposure.across.replace("FAULT", &format!("the fault `{name}`"));
     Some(if is_optional {
@@ -95,7 +97,8 @@ pub(super) fn doubt_if_stalled(recorded: &Recorded, trial: &Trial<'_>) -> Option
     }
     let history = &recorded.history;
     let ops = recorded.history.operations();
-    if history.model().kind().has_holders {
+    let is_lock = history.model().kind().has_holders;
+    if is_lock {
         let mut locks = history.by_key().into_iter();
         return locks.find_map(|indices_of_lock| {
             find_stall(
@@ -120,6 +123,7 @@ fn find_stall(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Opt
     let mut releases = ops
         .iter()
         .filter(|op| is_release(op) && op.client == last_success.client);
+    // A lock cannot be acquired again until its holder releases it.
     let writable_from = if is_lock {
         releases.find(|op| op.start >= last_success.end)?.start
     } else {
@@ -134,21 +138,22 @@ fn find_stall(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Opt
         .map(|op| op.start)
         .filter(|start| *start > success_expected_from)
         .collect();
-    let end = *failed_starts.last()?;
-    // A service may need a moment to recover after a fault has ended.
-    let tolerated_stall = ((end - ops[0].start) / 4).clamp(SECOND, 5 * SECOND);
+    let last_attempt = *failed_starts.last()?;
+    // A service may need a moment to recover after a fault: a quarter of the load's duration, from 1 to 5 seconds.
+    let tolerated_stall = ((last_attempt - ops[0].start) / 4).clamp(SECOND, 5 * SECOND);
     // Each fault may renew the lease of a lock.
-    let stalled = Window {
-        from: if is_lock {
-            success_expected_from
-        } else {
-            writable_from
-        } as u64,
-        to: end as u64,
+    let stalled_from = if is_lock {
+        success_expected_from
+    } else {
+        writable_from
     };
-    let ended = trial.faults.iter().filter(|fault| fault.healed.is_some());
+    let stalled = Window {
+        from: stalled_from as u64,
+        to: last_attempt as u64,
+    };
+    let healed_faults = trial.faults.iter().filter(|fault| fault.healed.is_some());
     let time_without_faults: u64 = stalled
-        .without(ended.filter_map(FaultRecord::active))
+        .without(healed_faults.filter_map(FaultRecord::active))
         .iter()
         .map(|span| span.length())
         .sum();

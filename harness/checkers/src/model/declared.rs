@@ -29,30 +29,30 @@ pub(super) fn empty() -> History {
     History::new(AnyModel::Register(Register {}))
 }
 
-/// Adds a request, with its key and value as `text` gives them.
-pub(super) fn add(history: &mut History, record: &RequestRecord, text: fn(&str) -> String) {
-    let (f, key, value, output) = match &record.op.register {
+/// Adds a request, if it is a read or a write. `stored_form` may shorten its key and value.
+pub(super) fn add(history: &mut History, record: &RequestRecord, stored_form: fn(&str) -> String) {
+    let (function, key, value, output) = match &record.op.register {
         None => return,
         Some(RegisterOp::Write { key, value }) => (
             "write",
             key,
-            text(value).into(),
+            stored_form(value).into(),
             record.done.is_acknowledged().then_some(ModelOutput::Applied),
         ),
         Some(RegisterOp::Read { key }) => {
             let value = record.done.observed.as_ref().map(|observed| match observed {
                 Observed::Absent => Value::Null,
-                Observed::Value(value) => text(value).into(),
+                Observed::Value(value) => stored_form(value).into(),
             });
             ("read", key, Value::Null, value.map(ModelOutput::Value))
         }
     };
     let input = ModelInput {
-        f: f.to_owned(),
+        f: function.to_owned(),
         value,
         ..ModelInput::default()
     };
-    let pushed = push(history, record, text(key).into(), input, output);
+    let pushed = push(history, record, stored_form(key).into(), input, output);
     debug_assert!(pushed.is_ok(), "a register takes any value");
 }
 
@@ -75,9 +75,9 @@ pub(crate) struct Declared {
     reads: u64,
     writes: u64,
     /// Whether any read returned a value.
-    has_value: bool,
+    has_read_value: bool,
     /// Whether a read found no value in a successful response that looks like a JSON object.
-    lacks_field: bool,
+    has_object_without_value: bool,
 }
 
 impl Default for Declared {
@@ -86,8 +86,8 @@ impl Default for Declared {
             history: empty(),
             reads: 0,
             writes: 0,
-            has_value: false,
-            lacks_field: false,
+            has_read_value: false,
+            has_object_without_value: false,
         }
     }
 }
@@ -102,12 +102,12 @@ impl Checker for Declared {
         }
         let done = &record.done;
         match done.observed {
-            Some(Observed::Value(_)) => self.has_value = true,
+            Some(Observed::Value(_)) => self.has_read_value = true,
             Some(Observed::Absent) if done.status.is_some_and(tally_history::Status::is_success) => {
-                self.lacks_field |= done
+                self.has_object_without_value |= done
                     .transcript
                     .as_ref()
-                    .is_some_and(|seen| seen.response.contains('{'));
+                    .is_some_and(|transcript| transcript.response.contains('{'));
             }
             _ => {}
         }
@@ -119,8 +119,8 @@ impl Checker for Declared {
             mut history,
             reads,
             writes,
-            has_value,
-            lacks_field,
+            has_read_value,
+            has_object_without_value,
         } = *self;
         if reads == 0 && trial.contract.loads.iter().all(|load| !load.reads_keys) {
             return Ok(None);
@@ -137,7 +137,7 @@ impl Checker for Declared {
                 "run it again",
             ));
         }
-        if lacks_field && !has_value && trial.contract.has_coverage {
+        if has_object_without_value && !has_read_value && trial.contract.has_coverage {
             return Ok(cannot_tell(
                 "no read returned a value, although responses had content",
                 "compare `value` of `reads` with the responses: `--once` prints one",
@@ -157,8 +157,8 @@ impl Checker for Declared {
         if let Some(uncertainty) = trial.contract.clock_uncertainty {
             history.widen(|time| margin(uncertainty, time));
         }
-        let found = check_history(&history, trial.options, &|| {});
-        let (mut examples, cited) = examples(&history, &found);
+        let model_report = check_history(&history, trial.options, &|| {});
+        let (mut examples, cited) = examples(&history, &model_report);
         let lines = trial.fetch(&cited)?;
         for cited in examples.iter_mut().flat_map(|(_, example)| &mut example.evidence) {
             if let Some(RequestRecord { op, done }) =
@@ -168,25 +168,28 @@ impl Checker for Declared {
             }
         }
 
-        add_findings(&found, examples, report);
-        let doubt = model_result("register", &found, None)
+        add_findings(&model_report, examples, report);
+        let doubt = model_result("register", &model_report, None)
             .doubt
             .or_else(|| trial.untested_fault(first_acknowledged?));
         let result = CheckResult::new(
             "register",
             &metrics,
             reads + writes,
-            !found.counts.is_empty(),
+            !model_report.counts.is_empty(),
             doubt,
         );
         Ok(Some(result.covering(coverage)))
     }
 }
 
-/// A write proves something only if a read returned it after it was acknowledged; about a fault, only if that read came later.
+/// A write counts only if a read returned it after it was acknowledged. It tests a fault only if that read came
+/// after the fault began.
 fn coverage(history: &History, trial: &Trial<'_>) -> Vec<Coverage> {
     let retained = exposure(history).retained;
-    let found = retained.iter().map(|(end, read)| (*end as u64, *read as u64));
+    let witnessed_writes = retained
+        .iter()
+        .map(|(acknowledged, last_read)| (*acknowledged as u64, *last_read as u64));
     let mut coverage = vec![Coverage::required(
         "writes that a later read returned",
         retained.len() as u64,
@@ -194,7 +197,7 @@ fn coverage(history: &History, trial: &Trial<'_>) -> Vec<Coverage> {
     )];
     coverage.extend(crate::restarts::coverage(&trial.faults));
     coverage.extend(trial.fault_coverage(
-            found,
+            witnessed_writes,
             "use more keys, or read more often than you write, so that a key is read after the fault before it is overwritten",
         ));
     coverage

@@ -21,7 +21,7 @@ pub(super) struct Recorded {
     /// The longest that an operation can take, in nanoseconds.
     deadline: u64,
     /// For each function with a response, whether it ever took effect.
-    applied: BTreeMap<String, bool>,
+    was_ever_applied: BTreeMap<String, bool>,
 }
 
 impl Recorded {
@@ -35,7 +35,8 @@ impl Recorded {
             .transpose();
         let output = output.map_err(|error| error.to_string())?;
         if let Some(output) = &output {
-            *self.applied.entry(input.f.clone()).or_default() |= *output != ModelOutput::NotApplied;
+            let is_applied = *output != ModelOutput::NotApplied;
+            *self.was_ever_applied.entry(input.f.clone()).or_default() |= is_applied;
         }
         if input.is_open {
             self.history.allow_held_elements();
@@ -43,32 +44,34 @@ impl Recorded {
         push(&mut self.history, record, input.key.into(), input, output)
     }
 
-    /// A mistake in `applied` or `value` would make a correct service look as if it lost or invented every write.
+    /// A mistake in the experiment's `applied` or `value` would make a correct service look as if it lost or invented every write.
     fn misreading_doubt(&self) -> Option<Doubt> {
         let load = &self.load;
         let history = &self.history;
-        let has_read = history.model().has_plausible_reads(history);
-        let (cause, key) = match self.applied.iter().find(|(_, is_applied)| !**is_applied) {
-            Some((function, _)) => (
-                format!("no `{function}` of the load `{load}` was applied"),
-                "applied",
-            ),
-            None if !has_read => (
-                format!("no read of the load `{load}` returned a value that reflects its writes"),
-                "value",
-            ),
-            None => return None,
-        };
+        let has_plausible_reads = history.model().has_plausible_reads(history);
+        let (cause, suspect_setting) =
+            match self.was_ever_applied.iter().find(|(_, is_applied)| !**is_applied) {
+                Some((function, _)) => (
+                    format!("no `{function}` of the load `{load}` was applied"),
+                    "applied",
+                ),
+                None if !has_plausible_reads => (
+                    format!("no read of the load `{load}` returned a value that reflects its writes"),
+                    "value",
+                ),
+                None => return None,
+            };
         Some(Doubt::new(
             cause,
-            format!("check the requests, the causes of their failures, and `{key}`"),
+            format!("check the requests, the causes of their failures, and `{suspect_setting}`"),
         ))
     }
 }
 
+/// The histories of all loads that have a model.
 pub(super) struct Recordings {
     by_load: BTreeMap<u16, Recorded>,
-    /// None if the trial has not finished.
+    /// The reads after the load; none if the trial has not finished.
     final_reads: Option<Vec<RequestRecord>>,
 }
 
@@ -85,7 +88,7 @@ impl Recordings {
                     final_reads: Vec::new(),
                     doubt: None,
                     is_misread: false,
-                    applied: BTreeMap::new(),
+                    was_ever_applied: BTreeMap::new(),
                     deadline,
                 },
             ))
@@ -119,9 +122,9 @@ impl Recordings {
         let is_finished = final_reads.is_some();
         for record in final_reads.into_iter().flatten() {
             self.add(&record);
-            self.by_load
-                .entry(record.op.load)
-                .and_modify(|recorded| recorded.final_reads.push(record));
+            if let Some(recorded) = self.by_load.get_mut(&record.op.load) {
+                recorded.final_reads.push(record);
+            }
         }
 
         for recorded in self.by_load.values_mut() {
@@ -130,10 +133,10 @@ impl Recordings {
                 recorded.is_misread = true;
             } else if !is_finished {
                 // An operation is recorded when it ends, so only those that began a deadline earlier are certain to be there.
-                let latest = recorded.history.operations().iter().map(|op| op.start).max();
+                let latest_start = recorded.history.operations().iter().map(|op| op.start).max();
                 recorded
                     .history
-                    .truncate(latest.unwrap_or(0) - recorded.deadline as i64);
+                    .truncate(latest_start.unwrap_or(0) - recorded.deadline as i64);
                 recorded.doubt = Some(Doubt::new(
                     format!(
                         "the history of the load `{}` is unfinished, so its end was not checked",
@@ -177,7 +180,9 @@ pub(super) fn push(
 
     if done.may_repeat {
         // A redirect can repeat a declared write within one attempt.
-        let attempts = done.attempts.max(if op.register.is_some() { 2 } else { 1 });
+        let is_declared = op.register.is_some();
+        let min_attempts = if is_declared { 2 } else { 1 };
+        let attempts = done.attempts.max(min_attempts);
         for _ in 1..attempts {
             history.push(&entry)?;
         }

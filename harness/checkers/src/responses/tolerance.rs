@@ -9,7 +9,7 @@ use tally_history::{Coverage, LoadContract, Op};
 
 use crate::finding::Finding;
 
-/// Some responses that were held against their checks.
+/// The results of the checks for a group of responses.
 #[derive(Debug, Default)]
 pub(super) struct Checked {
     pub(super) examined: u64,
@@ -22,7 +22,7 @@ pub(super) struct Checked {
 pub(super) struct Tolerances {
     loads: Vec<LoadContract>,
     /// By load and tolerance.
-    tolerant: BTreeMap<(usize, usize), Checked>,
+    by_tolerance: BTreeMap<(usize, usize), Checked>,
     /// The responses that no tolerance covers, among which every failed check is a violation.
     strict: Checked,
 }
@@ -39,32 +39,37 @@ impl Tolerances {
     pub(super) fn counts_for(&mut self, op: &Op) -> &mut Checked {
         let load = usize::from(op.load);
         match self.loads.get(load).and_then(|load| load.tolerance_of(op.step)) {
-            Some(tolerance) => self.tolerant.entry((load, tolerance)).or_default(),
+            Some(tolerance) => self.by_tolerance.entry((load, tolerance)).or_default(),
             None => &mut self.strict,
         }
     }
 
     /// Returns the violations, and adds each share to `coverage`.
     pub(super) fn judge(mut self, coverage: &mut Vec<Coverage>) -> Checked {
-        for ((load, index), checked) in self.tolerant {
+        for ((load, index), checked) in self.by_tolerance {
             let Checked {
                 examined,
                 unmet,
                 too_slow,
             } = checked;
             let tolerance = &self.loads[load].tolerances[index];
-            let exceeds = |count: u64| count * 1_000_000 > examined * u64::from(tolerance.millionths);
+            let exceeds_tolerance =
+                |count: u64| count * 1_000_000 > examined * u64::from(tolerance.millionths);
             let situation = format!(
                 "failed checks in {examined} responses of `{}`, {} the tolerated {} %",
                 tolerance.name,
-                if exceeds(unmet.count) { "beyond" } else { "within" },
+                if exceeds_tolerance(unmet.count) {
+                    "beyond"
+                } else {
+                    "within"
+                },
                 f64::from(tolerance.millionths) / 1e4
             );
             coverage.push(Coverage::optional(situation, unmet.count));
 
-            if exceeds(unmet.count) {
+            if exceeds_tolerance(unmet.count) {
                 // If only the slow responses make it too many, the whole violation rests on timing.
-                self.strict.too_slow += if exceeds(unmet.count - too_slow) {
+                self.strict.too_slow += if exceeds_tolerance(unmet.count - too_slow) {
                     too_slow
                 } else {
                     unmet.count

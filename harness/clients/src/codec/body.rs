@@ -7,7 +7,7 @@ use super::{DecodeError, Message};
 /// A response that is still arriving.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
-    /// The head, and the body without its chunks.
+    /// The head, and the body without the chunk framing.
     pub(super) bytes: Vec<u8>,
     pub(super) message: Message,
     /// The most bytes of the response to keep.
@@ -55,7 +55,9 @@ impl Incoming {
 
     fn collect(&mut self, mut data: &[u8], now: u64) -> Result<(), DecodeError> {
         if let Some(scanner) = &mut self.scanner {
-            data = &data[..scanner.scan(data, now)];
+            // Bytes after the last event that the client wants are left out.
+            let wanted_length = scanner.scan(data, now);
+            data = &data[..wanted_length];
             if scanner.pending.len() > self.limit {
                 return Err(DecodeError::TooLarge);
             }
@@ -64,7 +66,9 @@ impl Incoming {
         if self.message.discarded == 0 && self.bytes.len() + data.len() <= self.limit {
             self.bytes.extend_from_slice(data);
         } else {
-            self.message.discarded += self.bytes.len() - self.message.body + data.len();
+            // The body is too large, so only the head is kept.
+            let kept_body_length = self.bytes.len() - self.message.body;
+            self.message.discarded += kept_body_length + data.len();
             self.bytes.truncate(self.message.body);
         }
         Ok(())

@@ -15,11 +15,8 @@ pub(crate) const ERROR_CODE_HEADER: &str = "code";
 
 /// Appends an argument of a command; none is SQL's NULL.
 pub fn push_argument(argument: Option<&str>, out: &mut Vec<u8>) {
-    out.extend_from_slice(
-        &argument
-            .map_or(NULL_ARGUMENT, |text| text.len() as u32)
-            .to_le_bytes(),
-    );
+    let length = argument.map_or(NULL_ARGUMENT, |text| text.len() as u32);
+    out.extend_from_slice(&length.to_le_bytes());
     out.extend_from_slice(argument.unwrap_or_default().as_bytes());
 }
 
@@ -40,9 +37,10 @@ impl<'a> Iterator for Arguments<'a> {
         let (argument, rest) = match u32::from_le_bytes(*length) {
             END_OF_COMMAND => return None,
             NULL_ARGUMENT => (None, rest),
-            length => rest
-                .split_at_checked(length as usize)
-                .map(|(argument, rest)| (Some(argument), rest))?,
+            length => {
+                let (argument, rest) = rest.split_at_checked(length as usize)?;
+                (Some(argument), rest)
+            }
         };
         self.0 = rest;
         Some(argument)
@@ -57,9 +55,11 @@ impl<'a> Iterator for Commands<'a> {
     type Item = Arguments<'a>;
 
     fn next(&mut self) -> Option<Arguments<'a>> {
-        let (command, mut end) = (Arguments(self.0), Arguments(self.0));
-        while end.next().is_some() {}
-        self.0 = end.0.strip_prefix(&END_OF_COMMAND.to_le_bytes())?;
+        let command = Arguments(self.0);
+        // Skips the arguments to find where the next command begins.
+        let mut rest = command.clone();
+        while rest.next().is_some() {}
+        self.0 = rest.0.strip_prefix(&END_OF_COMMAND.to_le_bytes())?;
         Some(command)
     }
 }

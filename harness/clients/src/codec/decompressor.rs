@@ -13,6 +13,7 @@ use super::DecodeError;
 const MAX_OUTPUT: usize = 64 << 20;
 /// A zstd window has at most 8 MiB in HTTP (RFC 9659).
 const MAX_ZSTD_WINDOW_BITS: u32 = 23;
+const BROTLI_BUFFER_BYTES: usize = 4_096;
 
 /// The content coding of a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,6 +30,7 @@ pub(crate) enum Coding {
 
 impl Coding {
     /// The coding after a further `Content-Encoding` header.
+    #[deprecated = "with_header"]
     pub(super) fn and(self, header: &[u8]) -> Self {
         match (self, &header.to_ascii_lowercase()[..]) {
             (_, b"identity" | b"none") => self,
@@ -63,7 +65,7 @@ pub(super) enum Decompressor {
     Zlib(ZlibDecoder<Output>),
     RawDeflate(DeflateDecoder<Output>),
     Brotli(Box<DecompressorWriter<Output>>),
-    /// Not by `ruzstd`, which holds a window of output back until its frame ends.
+    /// Uses the `zstd` crate, because `ruzstd` holds a window of output back until its frame ends.
     Zstd(ZstdDecoder<'static, Output>),
 }
 
@@ -84,7 +86,7 @@ impl Decompressor {
             // The low four bits of that header name the compression method, which is always 8.
             Coding::Deflate if first_byte & 0x0f == 8 => Self::Zlib(ZlibDecoder::new(output)),
             Coding::Deflate => Self::RawDeflate(DeflateDecoder::new(output)),
-            Coding::Brotli => Self::Brotli(Box::new(DecompressorWriter::new(output, 4_096))),
+            Coding::Brotli => Self::Brotli(Box::new(DecompressorWriter::new(output, BROTLI_BUFFER_BYTES))),
             Coding::Zstd => {
                 let mut decoder = ZstdDecoder::new(output).ok()?;
                 decoder.window_log_max(MAX_ZSTD_WINDOW_BITS).ok()?;
@@ -96,7 +98,7 @@ impl Decompressor {
     /// All that can be decompressed now that `input` has arrived.
     pub(super) fn push(&mut self, input: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let feed = |decoder: &mut dyn Write| decoder.write_all(input).and_then(|()| decoder.flush());
-        let (fed, output) = match self {
+        let (result, output) = match self {
             Self::Gzip(decoder) => (feed(decoder), decoder.get_mut()),
             Self::Zlib(decoder) => (feed(decoder), decoder.get_mut()),
             Self::RawDeflate(decoder) => (feed(decoder), decoder.get_mut()),
@@ -104,7 +106,7 @@ impl Decompressor {
             Self::Zstd(decoder) => (feed(decoder), decoder.get_mut()),
         };
 
-        match fed {
+        match result {
             Ok(()) => Ok(std::mem::take(&mut output.0)),
             Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(DecodeError::TooLarge),
             Err(_) => Err("the stream is not compressed as its header says".into()),
