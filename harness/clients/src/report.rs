@@ -20,8 +20,8 @@ const LATE_AFTER_NS: u64 = 5_000_000;
 pub struct Report {
     /// Every request, by `n`; empty unless [`crate::Options::keep`] is set.
     pub requests: Vec<Sent>,
-    /// Intended time to the first system call made for a request, first attempts only, and waits of retries and redirects for the
-    /// rate limit; three significant digits.
+    /// The lag of each first attempt, measured at its first system call. It also holds the time that retries and
+    /// redirects waited for the rate limit.
     #[serde(with = "histogram_v2")]
     pub lag: Histogram<u64>,
     /// Requests attempted at least once.
@@ -146,7 +146,10 @@ impl Report {
             all.achieved.cover(counters.achieved);
         }
         total.requests.sort_by_key(|request| request.n);
-        if let (intended @ 1.., achieved @ 1..) = (all.intended.len(), all.achieved.len()) {
+        let intended = all.intended.len();
+        let achieved = all.achieved.len();
+        if intended > 0 && achieved > 0 {
+            // Both spans hold the same requests, so the ratio of the rates is the inverse of theirs.
             total.rate_error = intended as f64 / achieved as f64 - 1.0;
         }
         all.report
@@ -173,7 +176,7 @@ impl Report {
     }
 
     /// Whether the schedule was kept well enough for latencies with this p99 to count: see [`is_valid`].
-    /// A run that dropped a request on its own account did not keep it.
+    /// A run in which the generator dropped a request is never valid.
     pub fn is_valid(&self, latency_p99: Duration) -> bool {
         self.dropped == 0 && is_valid(&self.lag, latency_p99)
     }
@@ -209,14 +212,17 @@ mod histogram_v2 {
 struct Span(Option<(u64, u64)>);
 
 impl Span {
+    const fn at(time: u64) -> Self {
+        Self(Some((time, time)))
+    }
+
+    /// Widens this span to include `other`.
     fn cover(&mut self, other: Self) {
-        self.0 = self
-            .0
-            .into_iter()
-            .chain(other.0)
-            .reduce(|(first, last), (other_first, other_last)| {
-                (first.min(other_first), last.max(other_last))
-            });
+        let Some((other_first, other_last)) = other.0 else {
+            return;
+        };
+        let (first, last) = self.0.unwrap_or((other_first, other_last));
+        self.0 = Some((first.min(other_first), last.max(other_last)));
     }
 
     fn len(self) -> u64 {
@@ -228,8 +234,9 @@ impl Span {
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) report: Report,
-    /// When the requests that were sent were due, and when they were sent.
+    /// The due times of the requests that were sent.
     intended: Span,
+    /// The times at which they were actually sent.
     achieved: Span,
     /// The requests that were last counted as starved and as throttled, so that one wait is not counted repeatedly.
     last_starved: Option<u32>,
@@ -243,19 +250,20 @@ impl Counters {
     }
 
     /// Counts a malformed response or a failed TLS handshake; the first reason is kept.
+    #[deprecated = "count_malformed"]
     pub(crate) fn malformed(&mut self, reason: impl Into<Cow<'static, str>>) {
         self.report.malformed += 1;
         self.report.malformed_reason.get_or_insert(reason.into());
     }
 
     /// Counts a finished request; `is_queued` says that requests are waiting under a connection limit that the user chose.
+    #[deprecated = "count_resolved"]
     pub(crate) fn resolved(&mut self, request: &Sent, is_queued: bool) {
         let report = &mut self.report;
         if let Some(sent) = request.sent_ns {
             report.sent += 1;
-            self.intended
-                .cover(Span(Some((request.intended_ns, request.intended_ns))));
-            self.achieved.cover(Span(Some((sent, sent))));
+            self.intended.cover(Span::at(request.intended_ns));
+            self.achieved.cover(Span::at(sent));
         }
         // A request that got no connection counts against the generator, as dropped, unless the user's limit held it
         // back.

@@ -26,8 +26,9 @@ pub struct Response {
     /// Head and body as received; the head is UTF-8.
     bytes: Vec<u8>,
     /// The offset of the body in `bytes`.
-    body: usize,
+    body_start: usize,
     chunked: bool,
+    /// Whether the headers name a coding, such as gzip, that must be undone.
     encoded: bool,
     is_json_lines: bool,
     /// The size of a body that was too large to keep; otherwise 0.
@@ -36,6 +37,7 @@ pub struct Response {
     trailers: String,
     /// The combined values of the headers that have several lines, by lower-case name; built when one of them is asked for.
     combined: OnceLock<BTreeMap<String, String>>,
+    /// The destinations of the redirects that led to this response.
     trail: Box<[String]>,
 }
 
@@ -82,22 +84,16 @@ impl Response {
                     .into_bytes(),
             );
         }
-        // Looks for a folded header: a line that begins with a space or a tab. The search has no branches, so that the
-        // compiler vectorises it.
-        let pairs = head.iter().zip(head.get(1..).unwrap_or_default());
-        let folds = pairs.map(|(first, second)| {
-            u8::from(*first == b'\n') & (u8::from(*second == b' ') | u8::from(*second == b'\t'))
-        });
-        if folds.fold(0, |any, fold| any | fold) != 0 {
+        if has_folded_header(head) {
             copy = unfold(&copy);
         }
-        let start = copy.len();
+        let body_start = copy.len();
         copy.extend_from_slice(body);
         Self {
             status: message.status,
             error: message.error,
             bytes: copy,
-            body: start,
+            body_start,
             chunked: message.chunked,
             encoded: message.encoded,
             is_json_lines: message.syntax == Some(StreamSyntax::JsonLines),
@@ -116,8 +112,8 @@ impl Response {
         self
     }
 
-    /// The destinations of the redirects that were followed, in order. Each is a whole URL, or only path and query if both it and
-    /// the first request are the target's.
+    /// The destinations of the redirects that were followed, in order. Each is a whole URL, but is shortened to
+    /// its path and query if both it and the first request went to the target.
     pub fn trail(&self) -> &[String] {
         &self.trail
     }
@@ -183,16 +179,18 @@ impl Response {
 
     /// All headers in the order in which they came.
     pub fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let head = std::str::from_utf8(&self.bytes[..self.body]).unwrap_or_default();
-        header_fields(head.split_once('\n').map_or("", |(_, rest)| rest))
+        let head = std::str::from_utf8(&self.bytes[..self.body_start]).unwrap_or_default();
+        header_fields(head.split_once('\n').map_or("", |(_status_line, fields)| fields))
     }
 
     /// The values of its `Set-Cookie` headers. Faster than [`Response::headers`], since scenarios ask every response.
     pub fn set_cookies(&self) -> impl Iterator<Item = &str> {
-        let head = &self.bytes[..self.body];
+        let head = &self.bytes[..self.body_start];
         memchr::memchr_iter(b'\n', head).filter_map(move |at| {
             let (name, rest) = head[at + 1..].split_at_checked("set-cookie:".len())?;
-            let rest = name.eq_ignore_ascii_case(b"set-cookie:").then_some(rest)?;
+            if !name.eq_ignore_ascii_case(b"set-cookie:") {
+                return None;
+            }
             Some(std::str::from_utf8(rest).ok()?.lines().next()?.trim())
         })
     }
@@ -240,10 +238,10 @@ impl Response {
     /// The body without chunks.
     fn dechunked(&self) -> Result<Cow<'_, [u8]>, BodyError> {
         if !self.chunked {
-            return Ok(Cow::Borrowed(&self.bytes[self.body..]));
+            return Ok(Cow::Borrowed(&self.bytes[self.body_start..]));
         }
         let mut dechunked = Cow::Borrowed(&[][..]);
-        let mut at = self.body;
+        let mut at = self.body_start;
         loop {
             match chunk(&self.bytes, at) {
                 Ok(Some((data, _))) if data.is_empty() => return Ok(dechunked),
@@ -271,6 +269,16 @@ pub fn error_code(response: &Response) -> Option<&str> {
 fn header_fields(lines: &str) -> impl Iterator<Item = (&str, &str)> {
     let fields = lines.lines().filter_map(|line| line.split_once(':'));
     fields.map(|(name, value)| (name.trim_end(), value.trim()))
+}
+
+/// Whether a header continues on another line, which then begins with a space or a tab.
+fn has_folded_header(head: &[u8]) -> bool {
+    // The search has no branches, so that the compiler vectorises it.
+    let pairs = head.iter().zip(head.get(1..).unwrap_or_default());
+    let matches = pairs.map(|(first, second)| {
+        u8::from(*first == b'\n') & (u8::from(*second == b' ') | u8::from(*second == b'\t'))
+    });
+    matches.fold(0, |any, is_match| any | is_match) != 0
 }
 
 /// Replaces each line fold of a head with a space (RFC 9112, section 5.2).
@@ -309,13 +317,13 @@ pub fn decompress<'a>(coding: &str, body: Cow<'a, [u8]>) -> Result<Cow<'a, [u8]>
             expanded => expanded,
         },
         "br" => read_decompressed(brotli_decompressor::Decompressor::new(&*body, 4_096), "br"),
-        "zstd" => expand_zstd(&body),
+        "zstd" => decompress_zstd(&body),
         _ => Err(BodyError::Unknown(coding.to_owned())),
     }
 }
 
 /// A zstd body may have several frames (RFC 8878, section 3.1); the decoder reads one.
-fn expand_zstd(mut frames: &[u8]) -> Result<Cow<'static, [u8]>, BodyError> {
+fn decompress_zstd(mut frames: &[u8]) -> Result<Cow<'static, [u8]>, BodyError> {
     let mut expanded = Vec::new();
     while !frames.is_empty() {
         let decoder = StreamingDecoder::new_with_max_window_size(&mut frames, ZSTD_WINDOW);

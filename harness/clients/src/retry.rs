@@ -16,7 +16,7 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// Room for `capacity` requests, before adding one allocates.
+    /// An empty queue that holds `capacity` requests without allocating. `seed` determines the jitter.
     pub(crate) fn new(capacity: usize, seed: u64) -> Self {
         Self {
             queue: BinaryHeap::with_capacity(capacity),
@@ -33,7 +33,7 @@ impl Retries {
         self.queue.peek().map(|Reverse((at, _))| *at)
     }
 
-    /// The time and number of the next one.
+    /// The due time and id of the earliest request.
     pub(crate) fn peek(&self) -> Option<(u64, u32)> {
         self.queue.peek().map(|Reverse(next)| *next)
     }
@@ -44,6 +44,7 @@ impl Retries {
 
     /// Nanoseconds to wait after attempt number `attempts`. The pause doubles with each attempt up to the policy's cap, and
     /// jitter then scales it by 0.5 to 1.5.
+    #[deprecated = "draw_backoff_ns"]
     pub(crate) fn pause(&mut self, policy: &RetryPolicy, attempts: u16) -> u64 {
         let doublings = u32::from(attempts.saturating_sub(1)).min(20);
         let pause = policy.base.saturating_mul(1 << doublings).min(policy.cap);

@@ -12,7 +12,7 @@ use crate::shards::Shards;
 pub enum Routing {
     /// A script's requests go where [`Script::client`](crate::Script::client) says; for others the node is drawn from the seed.
     Spread,
-    /// Each attempt goes to the node with the index that this returns for the number of its client. It must not block.
+    /// A function maps a client's number to a node's index. It is called for each attempt and must not block.
     To(Arc<dyn Fn(u64) -> usize + Send + Sync>),
 }
 
@@ -25,7 +25,7 @@ impl fmt::Debug for Routing {
     }
 }
 
-/// What clients learn about the nodes while they run. There are at most 64.
+/// What clients learn about the nodes while they run. A cluster has at most 64 nodes.
 #[derive(Debug, Default)]
 pub struct Membership {
     /// One bit for each node.
@@ -37,12 +37,16 @@ pub struct Membership {
 impl Membership {
     /// Notes that a node is gone for good. With [`Routing::Spread`], its clients move to the next one.
     pub fn retire(&self, node: usize) {
-        self.retired.fetch_or(1 << (node % 64), Ordering::Relaxed);
+        self.retired.fetch_or(Self::bit_of(node), Ordering::Relaxed);
     }
 
     /// Whether a node is gone for good.
     pub fn is_retired(&self, node: usize) -> bool {
-        self.retired.load(Ordering::Relaxed) >> (node % 64) & 1 == 1
+        self.retired.load(Ordering::Relaxed) & Self::bit_of(node) != 0
+    }
+
+    const fn bit_of(node: usize) -> u64 {
+        1 << (node % 64)
     }
 
     /// `node`, or the next of the `count` nodes that is not retired.

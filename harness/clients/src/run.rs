@@ -42,17 +42,17 @@ pub enum LoadError {
     Panicked,
 }
 
-/// Sends `source` as `options` say and reports when every one is resolved, given up, or the run is stopped.
+/// Sends the requests of `source`. Returns once all of them are resolved or the run is stopped.
 ///
 /// # Errors
 /// See [`LoadError`]; a server that refuses or fails is not an error but the content of the report.
 pub fn run(options: &Options, source: &dyn Source, control: &Control) -> Result<Report, LoadError> {
     match &options.exchanges {
-        Some(to) => run_source(
+        Some(channel) => run_source(
             options,
             source,
             control,
-            Some(&|exchange| to.send(exchange).is_ok()),
+            Some(&|exchange| channel.send(exchange).is_ok()),
         ),
         None => run_source(options, source, control, None),
     }
@@ -69,6 +69,7 @@ pub fn run_checked(
     control: &Control,
     check: &(dyn Fn(Exchange) + Sync),
 ) -> Result<Report, LoadError> {
+    // The result says whether the exchange was delivered. Unlike a channel, a function always takes it.
     let check = |exchange| {
         check(exchange);
         true
@@ -86,6 +87,7 @@ pub fn run_script(
     script: &mut dyn Script,
     control: &Control,
 ) -> Result<Report, LoadError> {
+    // The number of a script's requests is not known in advance.
     validate(options, 0)?;
 
     thread::scope(|scope| {
@@ -100,11 +102,11 @@ pub fn run_script(
                 0,
             )
         };
-        let sending = thread::Builder::new()
+        let send_thread = thread::Builder::new()
             .name("tally-send-0".to_owned())
             .spawn_scoped(scope, send)?;
 
-        let counters = sending.join().map_err(|_| LoadError::Panicked)??;
+        let counters = send_thread.join().map_err(|_| LoadError::Panicked)??;
         Ok(Report {
             scripted: true,
             ..Report::merge(vec![(counters, Collected::default())])
@@ -147,17 +149,19 @@ fn run_source(
         let named_thread = |name: String| thread::Builder::new().name(name);
         for index in 0..threads {
             let (supply, prefetch) = prefetch(options, source, control, index, threads);
-            let preparing = named_thread(format!("tally-prepare-{index}"))
+            let prepare_thread = named_thread(format!("tally-prepare-{index}"))
                 .spawn_scoped(scope, move || prefetch.run())
                 .inspect_err(|_| control.stop())?;
 
-            let (delivery, builder) = check.map(|_| delivery()).unzip();
-            let checking = builder.zip(check).map(|(builder, check)| {
-                named_thread(format!("tally-check-{index}"))
-                    .spawn_scoped(scope, move || builder.run(check))
-                    .inspect_err(|_| control.stop())
-            });
-            let checking = checking.transpose()?;
+            let (delivery, check_thread) = if let Some(check) = check {
+                let (delivery, worker) = delivery();
+                let check_thread = named_thread(format!("tally-check-{index}"))
+                    .spawn_scoped(scope, move || worker.run(check))
+                    .inspect_err(|_| control.stop())?;
+                (Some(delivery), Some(check_thread))
+            } else {
+                (None, None)
+            };
 
             let handshakes = start_handshakes(scope, options, index).inspect_err(|_| control.stop())?;
             let cancellations = Cancellations::start(scope, &options.endpoint, options.connections_max)
@@ -174,16 +178,20 @@ fn run_source(
                     .and_then(|sender| dispatch(sender, index))
                     .inspect_err(|_| control.stop())
             };
-            let sending = named_thread(format!("tally-send-{index}")).spawn_scoped(scope, send);
-            running.push((sending.inspect_err(|_| control.stop()), preparing, checking));
+            let send_thread = named_thread(format!("tally-send-{index}")).spawn_scoped(scope, send);
+            running.push((
+                send_thread.inspect_err(|_| control.stop()),
+                prepare_thread,
+                check_thread,
+            ));
         }
 
         let mut parts = Vec::with_capacity(threads);
-        for (sending, preparing, checking) in running {
-            let counters = sending?.join().map_err(|_| LoadError::Panicked)??;
-            let mut collected = preparing.join().map_err(|_| LoadError::Panicked)?;
-            if let Some(checking) = checking {
-                collected.unforwarded += checking.join().map_err(|_| LoadError::Panicked)?;
+        for (send_thread, prepare_thread, check_thread) in running {
+            let counters = send_thread?.join().map_err(|_| LoadError::Panicked)??;
+            let mut collected = prepare_thread.join().map_err(|_| LoadError::Panicked)?;
+            if let Some(check_thread) = check_thread {
+                collected.unforwarded += check_thread.join().map_err(|_| LoadError::Panicked)?;
             }
             parts.push((counters, collected));
         }

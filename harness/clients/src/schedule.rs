@@ -16,7 +16,7 @@ const MAX_EARLY_RESULTS: usize = 4096;
 #[derive(Debug)]
 pub(crate) struct Schedule {
     /// The first request not taken yet.
-    cursor: u32,
+    next_id: u32,
     len: u32,
     /// None in an open loop.
     users: Option<Users>,
@@ -27,19 +27,26 @@ pub(crate) struct Schedule {
 struct Users {
     /// The due time and id of the next request of each user that is thinking; the earliest first.
     due: BinaryHeap<Reverse<(u64, u32)>>,
+    /// Whether a user that gets a ticket waits for its result before going on.
     wait_for_result: bool,
-    /// The tickets that have no result yet, each with the time at which its user stops waiting.
-    waiting: Vec<(u128, u64)>,
+    waiting: Vec<WaitingUser>,
     /// The tickets whose result arrived before the response that announces the ticket.
     early_results: VecDeque<u128>,
     /// Users with a request in flight.
-    busy: u32,
+    in_flight: u32,
+}
+
+/// A user whose ticket has no result yet.
+#[derive(Debug)]
+struct WaitingUser {
+    ticket: u128,
+    result_deadline: u64,
 }
 
 impl Schedule {
     pub(crate) fn new(supply: &mut ClaimedRequests, mode: Loop) -> Self {
         let mut schedule = Self {
-            cursor: 0,
+            next_id: 0,
             len: supply.len(),
             users: None,
         };
@@ -53,7 +60,7 @@ impl Schedule {
                 wait_for_result,
                 waiting: Vec::with_capacity(users as usize),
                 early_results: VecDeque::with_capacity(MAX_EARLY_RESULTS),
-                busy: 0,
+                in_flight: 0,
             });
             for _ in 0..users.max(1) {
                 schedule.schedule_next_for_user(supply, 0);
@@ -62,10 +69,10 @@ impl Schedule {
         schedule
     }
 
-    /// The time and number of the next request, if one is known.
+    /// The due time and id of the next request, if one is known.
     pub(crate) fn peek(&self, supply: &mut ClaimedRequests) -> Option<(u64, u32)> {
         match &self.users {
-            None if self.cursor < self.len => Some((supply.due(self.cursor), self.cursor)),
+            None if self.next_id < self.len => Some((supply.due(self.next_id), self.next_id)),
             None => None,
             Some(users) => users.due.peek().map(|Reverse(next)| *next),
         }
@@ -74,12 +81,14 @@ impl Schedule {
     /// Takes the request that `peek` showed.
     pub(crate) fn pop(&mut self) {
         match &mut self.users {
-            None => self.cursor += 1,
-            Some(users) => users.busy += u32::from(users.due.pop().is_some()),
+            None => self.next_id += 1,
+            Some(users) => users.in_flight += u32::from(users.due.pop().is_some()),
         }
     }
 
-    /// A request is resolved; `ticket` is its ticket, if it got one, `result_deadline` when its user stops waiting for the result.
+    /// Frees the user of a resolved request, unless it must wait for the result of `ticket`. That wait ends at
+    /// `result_deadline` at the latest.
+    #[deprecated = "on_resolved"]
     pub(crate) fn resolved(
         &mut self,
         supply: &mut ClaimedRequests,
@@ -88,38 +97,40 @@ impl Schedule {
         now: u64,
     ) {
         let Some(users) = &mut self.users else { return };
-        users.busy -= 1;
-        if let (Some(id), true) = (ticket, users.wait_for_result) {
-            match users.early_results.iter().position(|early| *early == id) {
-                Some(at) => drop(users.early_results.remove(at)),
-                None => return users.waiting.push((id, result_deadline)),
-            }
+        users.in_flight -= 1;
+        if users.wait_for_result
+            && let Some(ticket) = ticket
+        {
+            let Some(at) = users.early_results.iter().position(|early| *early == ticket) else {
+                users.waiting.push(WaitingUser {
+                    ticket,
+                    result_deadline,
+                });
+                return;
+            };
+            users.early_results.remove(at);
         }
         self.schedule_next_for_user(supply, now);
     }
 
-    /// Notes that request `id` has its result.
-    pub(crate) fn on_result(&mut self, supply: &mut ClaimedRequests, id: u128, now: u64) {
+    /// Notes that `ticket` has its result.
+    pub(crate) fn on_result(&mut self, supply: &mut ClaimedRequests, ticket: u128, now: u64) {
         let Some(users) = &mut self.users else { return };
-        if let Some(at) = users.waiting.iter().position(|(waiting, _)| *waiting == id) {
+        if let Some(at) = users.waiting.iter().position(|user| user.ticket == ticket) {
             users.waiting.swap_remove(at);
             return self.schedule_next_for_user(supply, now);
         }
         if users.early_results.len() == MAX_EARLY_RESULTS {
             users.early_results.pop_front();
         }
-        users.early_results.push_back(id);
+        users.early_results.push_back(ticket);
     }
 
     /// Releases users whose result did not come in time; returns how many.
     pub(crate) fn expire(&mut self, supply: &mut ClaimedRequests, now: u64) -> u64 {
         let mut expired = 0;
         while let Some(users) = &mut self.users {
-            let Some(at) = users
-                .waiting
-                .iter()
-                .position(|(_, result_deadline)| *result_deadline <= now)
-            else {
+            let Some(at) = users.waiting.iter().position(|user| user.result_deadline <= now) else {
                 break;
             };
             users.waiting.swap_remove(at);
@@ -134,29 +145,34 @@ impl Schedule {
         if let Some(users) = &mut self.users {
             users.waiting.clear();
             // The caller resolves the abandoned request, which decrements this count again.
-            users.busy += 1;
+            users.in_flight += 1;
             if let Some(Reverse((_, id))) = users.due.pop() {
                 return Some(id);
             }
         }
-        (self.cursor < self.len).then(|| {
-            self.cursor += 1;
-            self.cursor - 1
-        })
+        if self.next_id >= self.len {
+            return None;
+        }
+        let id = self.next_id;
+        self.next_id += 1;
+        Some(id)
     }
 
     /// Skips the requests that no user has taken yet; returns how many.
     pub(crate) fn skip_rest(&mut self) -> u32 {
-        self.len - std::mem::replace(&mut self.cursor, self.len)
+        let skipped = self.len - self.next_id;
+        self.next_id = self.len;
+        skipped
     }
 
     /// Whether nothing is left to send and no waiting user would send more.
+    #[deprecated = "is_exhausted"]
     pub(crate) fn finished(&self) -> bool {
-        self.cursor == self.len
+        self.next_id == self.len
             && self
                 .users
                 .as_ref()
-                .is_none_or(|users| users.due.is_empty() && users.waiting.is_empty() && users.busy == 0)
+                .is_none_or(|users| users.due.is_empty() && users.waiting.is_empty() && users.in_flight == 0)
     }
 
     /// The earliest time at which a user gives up waiting.
@@ -165,17 +181,19 @@ impl Schedule {
             .as_ref()?
             .waiting
             .iter()
-            .map(|(_, result_deadline)| *result_deadline)
+            .map(|user| user.result_deadline)
             .min()
     }
 
     /// Gives the next request to a user that has become free. In a closed loop, `supply.due` is the think time before it.
     fn schedule_next_for_user(&mut self, supply: &mut ClaimedRequests, now: u64) {
-        if let (Some(users), true) = (&mut self.users, self.cursor < self.len) {
+        if let Some(users) = &mut self.users
+            && self.next_id < self.len
+        {
             users
                 .due
-                .push(Reverse((now + supply.due(self.cursor), self.cursor)));
-            self.cursor += 1;
+                .push(Reverse((now + supply.due(self.next_id), self.next_id)));
+            self.next_id += 1;
         }
     }
 }

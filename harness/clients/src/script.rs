@@ -55,12 +55,12 @@ pub trait Script: Send {
         None
     }
 
-    /// How many redirects the current request of `user` follows, if not as many as the options say.
+    /// How many redirects the current request of `user` may follow; none to use the limit in the options.
     fn max_redirects(&self, _user: u32) -> Option<u8> {
         None
     }
 
-    /// An attempt of `user` has failed after this much of its response.
+    /// Called when an attempt of `user` fails, with the part of the response that had arrived.
     fn on_partial(&mut self, _user: u32, _response: Response) {}
 
     /// The request of `user` was redirected.

@@ -37,9 +37,9 @@ use crate::urgency::Urgency;
 
 /// The most consecutive sends before responses are read, when the thread is behind.
 const MAX_BURST: u64 = 16;
-/// A read begins only if the next send is further away than one takes.
+/// About how long a read takes. None begins if the next send is nearer than this.
 const READ_COST_NS: u64 = 12_000;
-/// The thread spins only if the gap between two requests is this many times as long.
+/// The thread spins only if the gap between two requests is at least this many spin windows.
 const MIN_GAP_TO_SPIN_RATIO: u64 = 10;
 /// Idle connections kept in reserve if [`Options::connections_min`] asks for any, opened when there is time.
 const SPARE_CONNECTIONS: usize = 4;
@@ -93,8 +93,10 @@ pub(crate) struct Sender<'a> {
     /// Requests that are started and not resolved.
     pub(crate) in_flight: u32,
     retries: Retries,
+    /// What is sent in place of each redirected request, by id.
     redirects: BTreeMap<u32, redirects::Redirected>,
     /// The requests that a Redis Cluster has sent to another node, by id.
+    #[deprecated = "cluster_redirects"]
     moved: BTreeMap<u32, slots::Moved>,
     pub(crate) pool: Pool,
     /// Passes responses on for checking.
@@ -105,10 +107,13 @@ pub(crate) struct Sender<'a> {
     read_buffer: Box<[u8]>,
     /// The decrypted content of `read_buffer`, for TLS connections.
     plain_text: Box<[u8]>,
+    /// A reused buffer for what a codec decodes from one read.
     decoded: Decoded,
     /// The connection whose output is held back, so that the requests of one burst share a system call.
+    #[deprecated = "unflushed_slot"]
     unflushed: Option<u32>,
     /// When a connection last failed to open; 0 if none has.
+    #[deprecated = "last_connect_failure"]
     last_refused: u64,
     /// Whether the warm-up is over and the run has begun.
     pub(crate) started: bool,
@@ -121,12 +126,16 @@ pub(crate) struct Sender<'a> {
     /// When the last request was started.
     last_start: u64,
     /// No scheduled request is sent before this time, so that the next ones go in one batch.
+    #[deprecated = "sends_held_until"]
     next_batch: u64,
+    /// Watches the CPU use of Tally if the server runs on the same machine.
     crowding: Option<Crowding>,
     /// Whether the thread has given up its real-time priority for now.
     demoted: bool,
     spin_window: Window,
+    /// Turns the kernel's timestamps into the times at which responses arrived.
     arrivals: Arrivals,
+    /// Decides whether reads may be deferred, and whether spinning is worth its cost.
     urgency: Urgency,
     /// When to check next for attempts that have timed out.
     next_sweep: u64,
@@ -273,21 +282,22 @@ impl<'a> Sender<'a> {
         }
 
         // No send is near: use the time for housekeeping, then choose the cheapest way to wait.
-        self.pool.yield_connections(false);
+        let has_due_request = false;
+        self.pool.yield_connections(has_due_request);
         self.open_spare_connection(due, now);
         let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
         let next_housekeeping = next_handover.map_or(self.next_sweep, |at| at.min(self.next_sweep));
-        let sends = [
-            due.map(|due| due - spin),
-            if self.can_send() {
-                self.next_follow_up()
-            } else {
-                None
-            },
-            self.supply.earliest_expiry(),
-        ];
+        let spin_start = due.map(|due| due - spin);
+        let next_follow_up = if self.can_send() {
+            self.next_follow_up()
+        } else {
+            None
+        };
+        // A user that stops waiting for a result goes on to its next request, so an expiry counts as a send.
+        let sends = [spin_start, next_follow_up, self.supply.earliest_expiry()];
         let next_send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
-        if (now + 1..=now + MAX_READ_DEFERRAL_NS).contains(&next_send) && self.may_defer_reads() {
+        let is_short_sleep = now < next_send && next_send <= now + MAX_READ_DEFERRAL_NS;
+        if is_short_sleep && self.may_defer_reads() {
             return IdleWait::SleepThrough(next_send);
         }
         if now < next_housekeeping && next_housekeeping + COARSE_SLEEP_SLACK_NS < next_send {
@@ -312,15 +322,16 @@ impl<'a> Sender<'a> {
             && self.can_send()
     }
 
-    /// Reads what arrived during [`IdleWait::SleepThrough`]. This comes before the send, which would otherwise take a connection
-    /// for busy and use another.
+    /// Reads what arrived during [`IdleWait::SleepThrough`]. Call it before sending, or connections with an unread
+    /// response would still look busy.
     pub(crate) fn read_deferred(&mut self, inbox: &mut Inbox) {
         inbox.poll(0);
-        // As when behind schedule, so that a flood of responses cannot delay the send much.
+        // A due time in the past limits the number of reads, so that a flood of responses cannot delay the send much.
         self.handle_events(inbox, Some(0));
     }
 
     /// Called after a sleep that began at `slept_at`.
+    #[deprecated = "on_wake"]
     pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, sleep: IdleWait) {
         let now = self.clock.now();
         let overshoot = match sleep {
@@ -357,29 +368,31 @@ impl<'a> Sender<'a> {
         let mut handled = 0;
         while !inbox.is_empty() {
             if let Some(due) = due {
-                // Behind schedule, some responses are read all the same: they free the connections that sends need.
                 let now = self.clock.now();
-                if now + READ_COST_NS > due && (now < due || handled >= MAX_BURST / 2) {
+                let has_time = now + READ_COST_NS <= due;
+                // Behind schedule, some responses are read all the same: they free the connections that sends need.
+                let must_free_connections = now >= due && handled < MAX_BURST / 2;
+                if !has_time && !must_free_connections {
                     return;
                 }
             }
             let Some(event) = inbox.next() else { return };
             handled += 1;
             match event.data.u64() {
-                CONTROL_TOKEN => self.take_results(),
+                CONTROL_TOKEN => self.take_ticket_results(),
                 HANDSHAKE_DONE => self.take_finished_handshakes(),
                 token => self.on_event(token, event.flags),
             }
         }
     }
 
-    fn take_results(&mut self) {
+    fn take_ticket_results(&mut self) {
         let mut results = std::mem::take(&mut self.results);
         self.control.take(&mut results);
         let now = self.clock.now();
-        for id in results.drain(..) {
+        for ticket in results.drain(..) {
             if let Supply::Planned(planned) = &mut self.supply {
-                planned.schedule.on_result(&mut planned.requests, id, now);
+                planned.schedule.on_result(&mut planned.requests, ticket, now);
             }
         }
         self.results = results;

@@ -13,8 +13,8 @@ pub enum SendError {
     NeverSent,
     /// No attempt reached the server, so it was certainly not accepted.
     Refused,
-    /// At least one attempt was written and no response came back: accepted or not, only a later read can tell. A later attempt may have
-    /// been told to come back (408, 429), which says nothing of the first.
+    /// At least one attempt was written and got no response, so only a later read can tell whether it was accepted. A 408
+    /// or 429 in response to a later attempt does not settle that.
     Unknown,
 }
 
@@ -76,7 +76,7 @@ pub struct Sent {
     pub node: Option<u16>,
     /// Seconds of `Retry-After`, if the last response had one.
     pub retry_after: Option<u32>,
-    /// Why there is no status.
+    /// Whether the server may have seen a request that got no conclusive response.
     pub error: Option<SendError>,
     /// Why there is no response; set exactly when there is none.
     #[serde(default)]
@@ -114,7 +114,7 @@ impl Sent {
         self.last_byte_ns.saturating_sub(self.intended_ns)
     }
 
-    /// From the first attempt to the last byte, in nanoseconds: blind to time spent waiting for the generator.
+    /// From the first attempt to the last byte, in nanoseconds. It leaves out the time spent waiting for the generator.
     pub fn service_ns(&self) -> u64 {
         self.last_byte_ns
             .saturating_sub(self.sent_ns.unwrap_or(self.last_byte_ns))

@@ -33,10 +33,24 @@ pub struct Shards {
 
 #[derive(Debug, Default)]
 struct Topology {
-    /// By node index: the node's cluster id and the id of its primary. A primary has its own id in both places.
-    nodes: BTreeMap<usize, (String, String)>,
-    /// By id: the `ip:port` and the `hostname:port` that a redirect may name.
-    advertised: BTreeMap<String, [String; 2]>,
+    /// The nodes that Tally connects to, by index.
+    nodes: BTreeMap<usize, Node>,
+    /// The addresses of all nodes of the cluster, by id.
+    advertised: BTreeMap<String, Advertised>,
+}
+
+#[derive(Debug)]
+struct Node {
+    id: String,
+    /// Equal to `id` if the node is a primary.
+    primary_id: String,
+}
+
+/// The two forms in which a redirect may name a node.
+#[derive(Debug)]
+struct Advertised {
+    ip_and_port: String,
+    hostname_and_port: String,
 }
 
 /// Where a node has sent a request.
@@ -92,20 +106,28 @@ impl Shards {
             let has_flag = |flag: &str| flags.split(',').any(|listed| listed == flag);
             // `ip:port@bus-port,hostname`. A node may not know its own IP address.
             let (ip_and_port, rest) = address.split_once('@').unwrap_or((address, ""));
-            if let Some((_, port)) = ip_and_port
-                .rsplit_once(':')
-                .filter(|(ip, _)| !ip.is_empty() && !has_flag("handshake"))
+            if let Some((ip, port)) = ip_and_port.rsplit_once(':')
+                && !ip.is_empty()
+                && !has_flag("handshake")
             {
                 let hostname_and_port = format!("{}:{port}", rest.split(',').nth(1).unwrap_or_default());
-                self.topology()
-                    .advertised
-                    .insert(id.to_owned(), [ip_and_port.to_owned(), hostname_and_port]);
+                self.topology().advertised.insert(
+                    id.to_owned(),
+                    Advertised {
+                        ip_and_port: ip_and_port.to_owned(),
+                        hostname_and_port,
+                    },
+                );
             }
             if has_flag("myself") {
                 let primary = if primary == "-" { id } else { primary };
-                self.topology()
-                    .nodes
-                    .insert(node, (id.to_owned(), primary.to_owned()));
+                self.topology().nodes.insert(
+                    node,
+                    Node {
+                        id: id.to_owned(),
+                        primary_id: primary.to_owned(),
+                    },
+                );
                 self.claim(node, epoch.parse().unwrap_or(0), slots);
             }
         }
@@ -119,11 +141,12 @@ impl Shards {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             self.slots.get(first.parse::<usize>().ok()?..=last.parse().ok()?)
         });
-        for slot in ranges
-            .flatten()
-            .filter(|slot| slot.load(Ordering::Relaxed) & !OWNER_MASK < entry)
-        {
-            slot.store(entry, Ordering::Relaxed);
+        for slot in ranges.flatten() {
+            let known_epoch_bits = slot.load(Ordering::Relaxed) & !OWNER_MASK;
+            // The owner in `entry` is never 0, so an equal epoch wins too.
+            if known_epoch_bits < entry {
+                slot.store(entry, Ordering::Relaxed);
+            }
         }
     }
 
@@ -135,16 +158,20 @@ impl Shards {
 
     /// Reads `MOVED` and `ASK`; none for any other response, and for a node that is not among Tally's.
     pub(crate) fn redirect(&self, response: &Response, from: Option<u16>) -> Option<Redirect> {
-        let is_ask = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
+        let is_ask = match error_code(response)? {
+            "ASK" => true,
+            "MOVED" => false,
+            _ => return None,
+        };
+        // Such as `3999 127.0.0.1:6381`.
         let message = reply_text(response)?;
         let (slot, address) = message.split_once(' ')?;
         let node = self.resolve(address, from)?;
         if !is_ask {
             let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
-            slot.store(
-                slot.load(Ordering::Relaxed) & !OWNER_MASK | (node as u64 + 1),
-                Ordering::Relaxed,
-            );
+            // `MOVED` names the new owner but no epoch, so the known one is kept.
+            let epoch_bits = slot.load(Ordering::Relaxed) & !OWNER_MASK;
+            slot.store(epoch_bits | (node as u64 + 1), Ordering::Relaxed);
         }
         Some(Redirect { node, is_ask })
     }
@@ -156,49 +183,50 @@ impl Shards {
             return self.node_at(address);
         };
 
-        let (id, _) = self.topology().nodes.get(&from?.into())?.clone();
-        let [ip_and_port, _] = self.topology().advertised.get(&id)?.clone();
-        self.node_at(&format!("{}:{port}", ip_and_port.rsplit_once(':')?.0))
+        let id = self.topology().nodes.get(&usize::from(from?))?.id.clone();
+        let ip_and_port = self.topology().advertised.get(&id)?.ip_and_port.clone();
+        let (ip, _) = ip_and_port.rsplit_once(':')?;
+        self.node_at(&format!("{ip}:{port}"))
     }
 
     fn node_at(&self, address: &str) -> Option<usize> {
         let topology = self.topology();
         let is_at = |id: &String| {
-            topology
-                .advertised
-                .get(id)
-                .into_iter()
-                .flatten()
-                .any(|advertised| advertised == address)
+            topology.advertised.get(id).is_some_and(|advertised| {
+                advertised.ip_and_port == address || advertised.hostname_and_port == address
+            })
         };
         topology
             .nodes
             .iter()
-            .find(|(_, (id, _))| is_at(id))
-            .map(|(node, _)| *node)
+            .find(|(_, node)| is_at(&node.id))
+            .map(|(index, _)| *index)
     }
 
     /// The shard of a node, counted from 0 in the order of their first nodes.
     pub fn shard_of(&self, node: usize) -> Option<usize> {
         let nodes = &self.topology().nodes;
         let mut primaries: Vec<&String> = Vec::new();
-        for (_, primary) in nodes.values() {
+        for primary in nodes.values().map(|node| &node.primary_id) {
             if !primaries.contains(&primary) {
                 primaries.push(primary);
             }
         }
-        let (_, node_primary) = nodes.get(&node)?;
+        let node_primary = &nodes.get(&node)?.primary_id;
         primaries.iter().position(|primary| *primary == node_primary)
     }
 
     /// The addresses of the cluster's nodes that are not among Tally's.
+    #[deprecated = "unlisted_addresses"]
     pub fn strangers(&self) -> Vec<String> {
         let topology = self.topology();
         let others = topology
             .advertised
             .iter()
-            .filter(|(id, _)| topology.nodes.values().all(|(node_id, _)| node_id != *id));
-        others.map(|(_, [address, _])| address.clone()).collect()
+            .filter(|(id, _)| topology.nodes.values().all(|node| node.id != **id));
+        others
+            .map(|(_, advertised)| advertised.ip_and_port.clone())
+            .collect()
     }
 }
 

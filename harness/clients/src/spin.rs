@@ -5,15 +5,17 @@
 
 use crate::options::Spin;
 
-/// Beyond 95 % of a second the kernel takes a real-time thread off its CPU for 50 ms; this keeps clear of that.
+/// The kernel suspends a real-time thread for 50 ms once it has run for 95 % of a second. This limit stays below that.
 const MAX_BUSY_PERCENT: u64 = 88;
 /// While the thread is less busy than this, the cap on the window grows back.
 const WIDEN_BELOW_BUSY_PERCENT: u64 = 75;
-/// Short enough that a forced nap is short too.
+/// The period over which CPU use is measured. It is short, so that a forced nap is short too.
 const TIME_SLICE_NS: u64 = 10_000_000;
+/// With a cap below this, spinning less would save nothing more.
+const NEGLIGIBLE_WINDOW_NS: u64 = 1_000;
 const MIN_LEARNED_WINDOW_NS: u64 = 8_000;
 
-/// The spin window, learned from wake-ups and held under the duty limit.
+/// The spin window, learned from wake-ups and narrowed when the thread is too busy.
 #[derive(Debug)]
 pub(crate) struct Window {
     spin: Spin,
@@ -53,13 +55,15 @@ impl Window {
     }
 
     /// A sleep of `slept` ended; `overshoot` is how far past its time, if it was the timer that ended it.
+    #[deprecated = "on_wake"]
     pub(crate) fn woke(&mut self, slept: u64, overshoot: Option<u64>) {
         self.asleep_ns += slept;
         if let Some(late) = overshoot {
             // Rises at once, falls by 1/512 per wake-up: about the p99.8 of recent wake-ups.
             let decayed = self.learned_ns - self.learned_ns / 512;
+            let late_with_margin = late + late / 8;
             self.learned_ns = decayed
-                .max(late + late / 8)
+                .max(late_with_margin)
                 .clamp(MIN_LEARNED_WINDOW_NS.min(self.configured_ns), self.configured_ns);
         }
     }
@@ -75,11 +79,12 @@ impl Window {
         self.asleep_ns = 0;
         if busy_percent > MAX_BUSY_PERCENT {
             // Spin less first. The thread naps only when there is no spinning left to give up.
-            let exhausted = self.cap_ns < 1_000;
+            let must_nap = self.cap_ns < NEGLIGIBLE_WINDOW_NS;
             self.cap_ns /= 2;
-            return exhausted.then_some(elapsed * (100 - MAX_BUSY_PERCENT) / 100);
+            return must_nap.then_some(elapsed * (100 - MAX_BUSY_PERCENT) / 100);
         }
         if busy_percent < WIDEN_BELOW_BUSY_PERCENT {
+            // Grows by a quarter, plus a little so that it can recover from zero.
             self.cap_ns = (self.cap_ns + self.cap_ns / 4 + 500).min(self.configured_ns);
         }
         None

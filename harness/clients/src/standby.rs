@@ -62,7 +62,7 @@ pub(crate) struct StandbyGuard<'a>(&'a Watch);
 
 impl Drop for StandbyGuard<'_> {
     fn drop(&mut self) {
-        self.0.change(RUN_OVER);
+        self.0.set_due(RUN_OVER);
     }
 }
 
@@ -75,16 +75,21 @@ impl Watch {
 
     /// Publishes the next due time; call it while holding the lock on the state.
     pub(crate) fn publish_next_due(&self, due: Option<u64>) {
-        self.change(due.unwrap_or(NOTHING_DUE));
+        self.set_due(due.unwrap_or(NOTHING_DUE));
     }
 
     /// Due times only increase, so a thread that sleeps until one need not be woken for the next. `RUN_OVER` is final.
-    fn change(&self, new_due: u64) {
-        let change = |old_due| (old_due != RUN_OVER).then_some(new_due);
-        let changed = self.due.fetch_update(Ordering::AcqRel, Ordering::Acquire, change);
-        if let (Ok(old_due), Some(thread)) = (changed, self.thread.get())
-            && (old_due == NOTHING_DUE || new_due == RUN_OVER)
-            && old_due != new_due
+    fn set_due(&self, new_due: u64) {
+        let unless_over = |old_due| (old_due != RUN_OVER).then_some(new_due);
+        let Ok(old_due) = self
+            .due
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, unless_over)
+        else {
+            return;
+        };
+        let has_work_again = old_due == NOTHING_DUE && new_due != NOTHING_DUE;
+        if (has_work_again || new_due == RUN_OVER)
+            && let Some(thread) = self.thread.get()
         {
             thread.unpark();
         }
@@ -106,7 +111,7 @@ pub(crate) fn stand_by(
     let mut sent = 0;
     let mut last_due = NOTHING_DUE;
     let mut backoff = TAKEOVER_LAG_NS;
-    let mut next_try = 0;
+    let mut earliest_check = 0;
     let mut alert_until = 0;
     loop {
         let due = watch.due.load(Ordering::Acquire);
@@ -123,18 +128,18 @@ pub(crate) fn stand_by(
         }
 
         let now = clock.now();
-        let check_at = next_try.max(due.saturating_add(takeover_lag));
+        let check_at = earliest_check.max(due.saturating_add(takeover_lag));
         if now < check_at {
             thread::park_timeout(Duration::from_nanos(check_at - now));
             let woke = clock.now();
             // No request is overdue, so the sending thread is keeping up and the next check can wait.
             if watch.due.load(Ordering::Acquire).saturating_add(takeover_lag) > woke {
-                next_try = woke
-                    + if woke < alert_until {
-                        ALERT_CHECK_INTERVAL_NS
-                    } else {
-                        CHECK_INTERVAL_NS
-                    };
+                let interval = if woke < alert_until {
+                    ALERT_CHECK_INTERVAL_NS
+                } else {
+                    CHECK_INTERVAL_NS
+                };
+                earliest_check = woke + interval;
             }
             continue;
         }
@@ -152,7 +157,7 @@ pub(crate) fn stand_by(
 
         // It rests at least as long as it worked, so that it cannot starve a server on its core.
         let finished_at = clock.now();
-        next_try = finished_at + backoff.max(finished_at - now);
+        earliest_check = finished_at + backoff.max(finished_at - now);
     }
 
     StandbyReport {
@@ -236,7 +241,7 @@ mod tests {
             let _at_work = shared.lock().unwrap();
             watch.publish_next_due(Some(0));
             thread::sleep(Duration::from_millis(100));
-            watch.change(RUN_OVER);
+            watch.set_due(RUN_OVER);
         });
         assert_eq!((relief.sent, sent), (0, 0));
         assert!(relief.cpu_ns < 50_000_000, "{relief:?}");

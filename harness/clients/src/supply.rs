@@ -18,6 +18,7 @@ pub(crate) enum Supply<'a> {
 pub(crate) struct Planned {
     pub(crate) requests: ClaimedRequests,
     pub(crate) schedule: Schedule,
+    /// How many requests have no outcome yet, including those that are not sent yet.
     pub(crate) unresolved: u32,
 }
 
@@ -25,8 +26,10 @@ pub(crate) struct Planned {
 pub(crate) struct Scripted<'a> {
     pub(crate) script: &'a mut dyn Script,
     /// Indexed by user.
-    slots: Vec<UserRequest>,
+    users: Vec<UserRequest>,
+    /// The emptied buffers of resolved requests, for reuse.
     spare_buffers: Vec<Vec<u8>>,
+    /// How many requests were taken from the script and have no outcome yet.
     unresolved: u32,
 }
 
@@ -63,7 +66,7 @@ impl<'a> Supply<'a> {
     pub(crate) fn scripted(script: &'a mut dyn Script) -> Self {
         Self::Scripted(Scripted {
             script,
-            slots: Vec::new(),
+            users: Vec::new(),
             spare_buffers: Vec::new(),
             unresolved: 0,
         })
@@ -78,10 +81,10 @@ impl<'a> Supply<'a> {
     pub(crate) fn peek(&mut self) -> Option<(u64, u32)> {
         match self {
             Self::Planned(planned) => planned.schedule.peek(&mut planned.requests),
-            Self::Scripted(Scripted { script, slots, .. }) => {
+            Self::Scripted(Scripted { script, users, .. }) => {
                 let (due, user) = script.peek()?;
-                if slots.len() <= user as usize {
-                    slots.resize(user as usize + 1, UserRequest::vacant());
+                if users.len() <= user as usize {
+                    users.resize(user as usize + 1, UserRequest::vacant());
                 }
                 Some((due, user))
             }
@@ -114,7 +117,7 @@ impl<'a> Supply<'a> {
         match self {
             Self::Planned(planned) => planned.schedule.pop(),
             Self::Scripted(scripted) => {
-                let UserRequest { slot, bytes } = &mut scripted.slots[id as usize];
+                let UserRequest { slot, bytes } = &mut scripted.users[id as usize];
                 *bytes = scripted.spare_buffers.pop().unwrap_or_default();
                 slot.sent.n = scripted.script.take(bytes);
                 scripted.unresolved += 1;
@@ -127,7 +130,7 @@ impl<'a> Supply<'a> {
     pub(crate) fn slot(&self, id: u32) -> &Slot {
         match self {
             Self::Planned(planned) => planned.requests.slot(id),
-            Self::Scripted(scripted) => &scripted.slots[id as usize].slot,
+            Self::Scripted(scripted) => &scripted.users[id as usize].slot,
         }
     }
 
@@ -135,19 +138,20 @@ impl<'a> Supply<'a> {
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
         match self {
             Self::Planned(planned) => planned.requests.slot_mut(id),
-            Self::Scripted(scripted) => &mut scripted.slots[id as usize].slot,
+            Self::Scripted(scripted) => &mut scripted.users[id as usize].slot,
         }
     }
 
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
         match self {
             Self::Planned(planned) => planned.requests.bytes(id),
-            Self::Scripted(scripted) => &scripted.slots[id as usize].bytes,
+            Self::Scripted(scripted) => &scripted.users[id as usize].bytes,
         }
     }
 
     /// Releases the resolved request `id`. After redirects, `redirected` holds the last request sent and the destinations
     /// visited. If the response gave a ticket, the user waits for its result until `result_deadline`.
+    #[deprecated = "on_resolved"]
     pub(crate) fn resolved(
         &mut self,
         id: u32,
@@ -170,7 +174,7 @@ impl<'a> Supply<'a> {
                 let UserRequest {
                     slot: Slot { sent, .. },
                     mut bytes,
-                } = std::mem::replace(&mut scripted.slots[id as usize], vacant);
+                } = std::mem::replace(&mut scripted.users[id as usize], vacant);
                 let (last_request, trail) = redirected.unzip();
                 let response =
                     response.map(|(message, bytes)| Response::new(bytes, &message).with_trail(trail));
@@ -187,6 +191,7 @@ impl<'a> Supply<'a> {
     }
 
     /// Whether no further request will be due. Unlike with [`Self::is_over`], some may still be in flight.
+    #[deprecated = "is_exhausted"]
     pub(crate) fn finished(&self) -> bool {
         match self {
             Self::Planned(planned) => planned.schedule.finished(),
@@ -196,7 +201,10 @@ impl<'a> Supply<'a> {
 
     /// Whether every request is resolved and none is to come.
     pub(crate) fn is_over(&self) -> bool {
-        self.finished() && !matches!(self, Self::Planned(planned) if planned.unresolved > 0)
+        match self {
+            Self::Planned(planned) => self.finished() && planned.unresolved == 0,
+            Self::Scripted(_) => self.finished(),
+        }
     }
 
     /// The earliest time at which a user stops waiting for a ticket's result.

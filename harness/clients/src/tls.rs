@@ -24,7 +24,7 @@ use verifier::{InsecureVerifier, TrustedVerifier};
 /// The largest PEM file; a system's bundle of authorities has about 200 KiB.
 const MAX_PEM_BYTES: u64 = 16 << 20;
 /// The header of an encrypted key in OpenSSL's traditional format (RFC 1421, section 4.6.1.1).
-const OLD_ENCRYPTION: &str = "Proc-Type: 4,ENCRYPTED";
+const LEGACY_ENCRYPTION_HEADER: &str = "Proc-Type: 4,ENCRYPTED";
 const WRONG_HTTP_VERSION: &str = "the server does not support the required version of HTTP";
 const X509_VERSION_1: &str = "the server's certificate is X.509 version 1, which cannot be verified; issue it again with a \
     `subjectAltName`, or set `insecure = true`";
@@ -109,10 +109,10 @@ impl Tls {
 
     fn verifying(name: &str, files: &TlsFiles, checks_name: bool) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
-        let mut named = Vec::new();
+        let mut listed_certificates = Vec::new();
         for path in &files.authorities {
             for certificate in certificates(path)? {
-                named.push(certificate.clone());
+                listed_certificates.push(certificate.clone());
                 roots
                     .add(certificate)
                     .map_err(|error| file_error(path, error.to_string()))?;
@@ -130,7 +130,7 @@ impl Tls {
             .map_err(|_| TlsError::NoAuthorities)?;
         let trusted_verifier = TrustedVerifier {
             authorities,
-            named,
+            listed_certificates,
             checks_name,
         };
         Self::build(name, files, |builder| {
@@ -155,17 +155,18 @@ impl Tls {
     fn build(
         name: &str,
         files: &TlsFiles,
-        trust: impl FnOnce(BuilderWithoutVerifier) -> BuilderWithVerifier,
+        add_verifier: impl FnOnce(BuilderWithoutVerifier) -> BuilderWithVerifier,
     ) -> Result<Self, TlsError> {
-        let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
-        let server = ServerName::try_from(bare.unwrap_or(name).to_owned())
+        // A URL writes an IPv6 address in brackets; a certificate does not.
+        let unbracketed = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
+        let server = ServerName::try_from(unbracketed.unwrap_or(name).to_owned())
             .map_err(|_| TlsError::Name(name.to_owned()))?;
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(TlsError::Certificate)?;
-        let trusting = trust(builder);
+        let builder = add_verifier(builder);
         let config = match &files.certificate {
-            None => trusting.with_no_client_auth(),
+            None => builder.with_no_client_auth(),
             Some(path) => {
                 let secret = private_key(files.key.as_ref().unwrap_or(path))?;
                 let signer = provider().key_provider.load_private_key(secret);
@@ -177,12 +178,13 @@ impl Tls {
                             "the key does not belong to this certificate".to_owned(),
                         ));
                     }
+                    // If the library cannot compare the two, they are assumed to match.
                     Ok(()) | Err(Error::InconsistentKeys(_)) => {}
                     // Whether it is acceptable is for the server to say.
                     Err(error) if is_version_1(&error) => {}
                     Err(error) => return Err(TlsError::Certificate(error)),
                 }
-                trusting.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
         };
         Ok(Self {
@@ -194,7 +196,8 @@ impl Tls {
         })
     }
 
-    /// A copy of these settings that offers `protocol` by ALPN.
+    /// A copy of these settings that offers `protocol` by ALPN. For a protocol that begins in plain text, `start` holds
+    /// the request to switch to TLS and the byte with which the server agrees.
     pub(crate) fn offering(&self, protocol: Option<&str>, start: Option<(&'static [u8], u8)>) -> Self {
         let mut config = (*self.config).clone();
         config.alpn_protocols = protocol.map(Vec::from).into_iter().collect();
@@ -232,6 +235,7 @@ impl Tls {
 
     /// An error message if the handshake did not negotiate the required protocol.
     pub(crate) fn alpn_mismatch(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
+        // A server without ALPN speaks HTTP/1.1.
         let agreed = connection.alpn_protocol().unwrap_or(b"http/1.1");
         let required = self.config.alpn_protocols.first()?;
         (required != agreed).then_some(WRONG_HTTP_VERSION)
@@ -245,7 +249,7 @@ impl Tls {
         rustls::ClientConnection::new(Arc::clone(&self.config), name.clone())
     }
 
-    /// Expects these names of the servers at these addresses.
+    /// Sets the name that the certificate must have at each of these addresses. Invalid names are skipped.
     pub(crate) fn with_names(self, names: impl Iterator<Item = (SocketAddr, String)>) -> Self {
         let names = names.filter_map(|(address, name)| Some((address, ServerName::try_from(name).ok()?)));
         Self {
@@ -300,7 +304,7 @@ fn read_pem(path: &Path) -> Result<String, TlsError> {
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = read_pem(path)?;
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
-        let problem = if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains(OLD_ENCRYPTION) {
+        let problem = if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains(LEGACY_ENCRYPTION_HEADER) {
             "the key is encrypted with a passphrase; write a copy without one: `openssl pkey -in FILE -out plain.pem`"
         } else if text.contains("BEGIN OPENSSH PRIVATE KEY") {
             "it is an SSH key; a TLS key in PEM is needed"
@@ -323,6 +327,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 /// Describes the error; for a TLS error, its underlying cause.
+#[deprecated = "explain_io_error"]
 pub(crate) fn cause(error: &io::Error) -> String {
     let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match tls_error {
@@ -385,7 +390,7 @@ mod tests {
         };
         let traditional = key.replacen(
             '\n',
-            &format!("\n{OLD_ENCRYPTION}\nDEK-Info: AES-256-CBC,00\n\n"),
+            &format!("\n{LEGACY_ENCRYPTION_HEADER}\nDEK-Info: AES-256-CBC,00\n\n"),
             1,
         );
         for (content, cause) in [

@@ -7,7 +7,7 @@
 const FIRST_PROMPT_READS: u32 = 64;
 /// After a read that could not have waited, this many are prompt again. So deferring delays at most one request in a
 /// thousand, which moves no p99.
-const PROMPT_READS: u32 = 1_000;
+const PROMPT_READS_AFTER_URGENT_READ: u32 = 1_000;
 /// A response time, in nanoseconds, below which some tens of microseconds of lag would show.
 const FAST_RESPONSE_NS: u64 = 1_000_000;
 /// A service counts as slow after this many responses in a row that took longer.
@@ -16,25 +16,25 @@ const SLOW_RESPONSES: u32 = 64;
 #[derive(Debug)]
 pub(crate) struct Urgency {
     prompt_reads_left: u32,
-    slow_responses: u32,
+    slow_responses_in_a_row: u32,
 }
 
 impl Urgency {
     pub(crate) const fn new() -> Self {
         Self {
             prompt_reads_left: FIRST_PROMPT_READS,
-            slow_responses: 0,
+            slow_responses_in_a_row: 0,
         }
     }
 
-    /// A read would have given the same times had it come later.
+    /// Notes a read that could have been deferred without changing any measured time.
     pub(crate) const fn on_deferrable_read(&mut self) {
         self.prompt_reads_left = self.prompt_reads_left.saturating_sub(1);
     }
 
-    /// A request depended on the thread reacting to its socket at once.
+    /// Stops deferring reads for a while, because a request depended on the thread reacting to its socket at once.
     pub(crate) const fn require_prompt_reads(&mut self) {
-        self.prompt_reads_left = PROMPT_READS;
+        self.prompt_reads_left = PROMPT_READS_AFTER_URGENT_READ;
     }
 
     /// Whether responses may stay unread until the thread wakes for its next send.
@@ -44,16 +44,16 @@ impl Urgency {
 
     /// A response came this many nanoseconds after its request was sent.
     pub(crate) const fn on_response(&mut self, service_time: u64) {
-        self.slow_responses = if service_time < FAST_RESPONSE_NS {
+        self.slow_responses_in_a_row = if service_time < FAST_RESPONSE_NS {
             0
         } else {
-            self.slow_responses.saturating_add(1)
+            self.slow_responses_in_a_row.saturating_add(1)
         };
     }
 
     /// Whether sending to the microsecond is worth its cost.
     pub(crate) const fn is_service_fast(&self) -> bool {
-        self.slow_responses < SLOW_RESPONSES
+        self.slow_responses_in_a_row < SLOW_RESPONSES
     }
 }
 

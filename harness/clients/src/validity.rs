@@ -27,7 +27,9 @@ pub fn lag_bound(latency_p99: Duration) -> Duration {
 /// How many of the sends in `lag`, nanoseconds each, were later than `bound`.
 pub fn sent_beyond(lag: &Histogram<u64>, bound: Duration) -> u64 {
     let bound = bound.as_nanos() as u64;
-    lag.count_between(lag.next_non_equivalent(bound), u64::MAX)
+    // The histogram rounds values into buckets. Those in the bucket of `bound` count as within it.
+    let next_bucket = lag.next_non_equivalent(bound);
+    lag.count_between(next_bucket, u64::MAX)
 }
 
 /// Whether the generator kept its schedule well enough for the trial to count. An invalid trial is not a slow service.
@@ -35,7 +37,8 @@ pub fn sent_beyond(lag: &Histogram<u64>, bound: Duration) -> u64 {
 /// It did if its lag p99.9 is within the [`lag_bound`]. With fewer than a thousand sends that percentile is the maximum, so one
 /// send may exceed the bound: a pause of the machine that hit a single request moves no percentile that is shown.
 pub fn is_valid(lag: &Histogram<u64>, latency_p99: Duration) -> bool {
-    sent_beyond(lag, lag_bound(latency_p99)) <= (lag.len() / 1000).max(1)
+    let allowed_late_sends = (lag.len() / 1000).max(1);
+    sent_beyond(lag, lag_bound(latency_p99)) <= allowed_late_sends
 }
 
 #[cfg(test)]

@@ -29,8 +29,10 @@ pub(crate) enum Failure {
 }
 
 impl From<Failure> for String {
-    fn from((Failure::Refused(why) | Failure::Starting(why) | Failure::Unknown(why)): Failure) -> Self {
-        why
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Refused(why) | Failure::Starting(why) | Failure::Unknown(why) => why,
+        }
     }
 }
 
@@ -127,6 +129,7 @@ impl Action {
                     .map_err(|error| error.to_string());
                 response.map(|response| Reply::Response(response, begun.elapsed()))
             }
+            // A test for a label is reported like a command that prints nothing.
             Call::Label(label) if nodes.has_label(node, label) => Ok(Reply::Exited(
                 CommandOutput::Success(String::new()),
                 Duration::ZERO,
@@ -152,15 +155,16 @@ impl Action {
     /// Succeeds if the call succeeded and the condition holds. The output of a command is checked as if it were the
     /// body of a response with status 200.
     pub(crate) fn judge(&self, reply: &Reply) -> Result<(), Failure> {
-        let check_condition = |view: &ResponseView<'_>| match self
-            .condition
-            .as_ref()
-            .map(|condition| condition.judge(view, &Values::NONE))
-        {
-            None | Some(CheckOutcome::Passed) => Ok(()),
-            Some(CheckOutcome::Undecided(why)) => Err(Failure::Unknown(why)),
-            Some(CheckOutcome::Failed(why) | CheckOutcome::Gone(why) | CheckOutcome::NotJson(why)) => {
-                Err(Failure::Refused(why))
+        let check_condition = |view: &ResponseView<'_>| {
+            let Some(condition) = &self.condition else {
+                return Ok(());
+            };
+            match condition.judge(view, &Values::NONE) {
+                CheckOutcome::Passed => Ok(()),
+                CheckOutcome::Undecided(why) => Err(Failure::Unknown(why)),
+                CheckOutcome::Failed(why) | CheckOutcome::Gone(why) | CheckOutcome::NotJson(why) => {
+                    Err(Failure::Refused(why))
+                }
             }
         };
         match (reply, &self.call) {
@@ -198,11 +202,13 @@ fn with_ports(condition: &Check, scope: &Scope) -> Result<Check, ParseError> {
     for part in parts {
         let filled = part.split_once("}}").and_then(|(name, rest)| {
             let port = match name.trim() {
+                // The default port is the first one.
                 "port" => scope.ports.first()?.1,
                 name => scope::port(scope, name.strip_prefix("port.")?)?,
             };
             Some(format!("{port}{rest}"))
         });
+        // Any other placeholder stays as it was written.
         text += &filled.unwrap_or_else(|| ["{{", part].concat());
     }
     Check::try_from(text)

@@ -19,14 +19,18 @@ pub struct Member {
     pub(crate) name: String,
     /// The name that it shares with its peers.
     pub(crate) group: String,
+    /// The readiness probe.
     pub(crate) ready: Option<Action>,
     pub(crate) setup: Vec<Action>,
+    /// The name of each role, with the probe that succeeds if the node has it.
     pub(crate) roles: Vec<(String, Action)>,
+    /// The faults of the kind `step` that can run on this node.
     pub(crate) steps: Vec<BoundStep>,
 }
 
 impl Member {
-    /// `address` says where probes reach the port with a name, or the default port.
+    /// Fills in the probes and steps of the node `spec`. `address` maps the name of a port, or `None` for the default
+    /// port, to the address at which probes reach it.
     ///
     /// # Errors
     /// If a probe or a step names a value that `scope` lacks, or has no port.
@@ -58,7 +62,9 @@ impl Member {
         let mut steps = Vec::new();
         for fault in &experiment.faults {
             let step = fault.kind.downcast::<tally_faults::Step>();
-            if let Some((action, proof)) = step.and_then(|step| step.0.get(&spec.name)) {
+            if let Some(tally_faults::Step(actions_by_node)) = step
+                && let Some((action, proof)) = actions_by_node.get(&spec.name)
+            {
                 steps.push(BoundStep {
                     fault: fault.name.clone(),
                     action: bind(action, &fault.name)?,

@@ -37,7 +37,7 @@ pub struct Roles {
 
 #[derive(Debug, Default)]
 struct State {
-    /// By node.
+    /// The newest reading of each node, by index.
     latest: BTreeMap<usize, Reading>,
     /// The holders and unreachable nodes that were recorded last, by program and role.
     published: BTreeMap<(String, String), RoleObservation>,
@@ -45,7 +45,7 @@ struct State {
     claims: BTreeMap<(usize, String), Instant>,
     /// The shard that each node had at time zero, as `PROGRAM/shard-N`. Each shard has its own holders of a role.
     shards: BTreeMap<usize, String>,
-    /// The record, and time zero.
+    /// Where changes of roles are recorded, and the start of the trial; none until observation begins.
     writer: Option<(SharedWriter, Instant)>,
 }
 
@@ -102,7 +102,12 @@ impl Roles {
             if !self.nodes.is_running(index) {
                 continue;
             }
-            last_call.take_if(|(previous, _)| !previous.has_same_call(probe));
+            if last_call
+                .as_ref()
+                .is_some_and(|(previous, _)| !previous.has_same_call(probe))
+            {
+                last_call = None;
+            }
             let (_, reply) = last_call.get_or_insert_with(|| {
                 let reply = probe.call(&*self.nodes, index, PROBE_TIMEOUT, &is_cancelled);
                 (probe, reply.map_err(String::from))
@@ -122,7 +127,8 @@ impl Roles {
         in_parallel(selected, |index| (index, self.probe_node(index)))
     }
 
-    /// Probes the nodes of `program`. Returns those that have `role`, or else why the first has not.
+    /// Probes the nodes of `program`. Returns those that have `role`, or else why the first node lacks it.
+    #[deprecated = "probe_holders"]
     pub(crate) fn holders(&self, program: &str, role: &str) -> Result<Vec<usize>, String> {
         let readings = self.probe_nodes(|index| self.members[index].group == program);
         let holders: Vec<usize> = readings
@@ -142,11 +148,12 @@ impl Roles {
     fn publish(&self, readings: Vec<(usize, Reading)>) {
         let state = &mut *self.state();
         for (index, reading) in readings {
-            if state
+            // Probes run concurrently, so an older one may finish after a newer one.
+            let is_newest = state
                 .latest
                 .get(&index)
-                .is_none_or(|known| known.begun <= reading.begun)
-            {
+                .is_none_or(|known| known.begun <= reading.begun);
+            if is_newest {
                 state.latest.insert(index, reading);
             }
         }
@@ -207,7 +214,7 @@ impl Roles {
                     Some(Err(Failure::Refused(_) | Failure::Starting(_))) => {
                         state.claims.remove(&(index, role.clone()));
                     }
-                    _ => {
+                    None | Some(Err(Failure::Unknown(_))) => {
                         // One slow probe of the new leader must not send clients back to a deposed one.
                         let was_probed = reading.is_some_and(|reading| !reading.roles.is_empty());
                         if was_probed && let Some(since) = state.claims.get(&(index, role.clone())) {
@@ -225,12 +232,14 @@ impl Roles {
     /// Probes every node that has roles, each on its own thread, until the result is dropped.
     pub fn observe(self: &Arc<Self>, writer: SharedWriter, start: Instant) -> Observer {
         for (index, Member { name, group, .. }) in self.members.iter().enumerate() {
-            let shard = self.clients.shard_of(name);
-            self.state()
-                .shards
-                .extend(shard.map(|shard| (index, format!("{group}/shard-{shard}"))));
+            if let Some(shard) = self.clients.shard_of(name) {
+                self.state()
+                    .shards
+                    .insert(index, format!("{group}/shard-{shard}"));
+            }
         }
         self.state().writer = Some((writer, start));
+        // Records the roles that are already known from the startup.
         self.publish(Vec::new());
         let probed = (0..self.members.len()).filter(|index| !self.members[*index].roles.is_empty());
         let threads = probed.map(|index| {
@@ -247,11 +256,11 @@ impl Roles {
         let mut fastest_probe = None;
         while !self.is_over.load(Ordering::Acquire) {
             let reading = self.probe_node(index);
-            if reading
+            let has_responded = reading
                 .roles
                 .values()
-                .any(|result| !matches!(result, Err(Failure::Unknown(_))))
-            {
+                .any(|result| !matches!(result, Err(Failure::Unknown(_))));
+            if has_responded {
                 fastest_probe = Some(reading.begun.elapsed().min(fastest_probe.unwrap_or(MAX_PAUSE)));
             }
             // Before a new claim is recorded, the other holders are probed again: stale readings must not look like two leaders.
@@ -268,11 +277,15 @@ impl Roles {
     /// The nodes that last had a role which node `index` has newly claimed.
     fn rivals(&self, index: usize, reading: &Reading) -> Vec<usize> {
         let latest = &self.state().latest;
-        let is_new =
+        let is_newly_claimed =
             |role: &&String| reading.has(role) && !latest.get(&index).is_some_and(|before| before.has(role));
-        let rivals = latest
-            .iter()
-            .filter(|(_, other)| reading.roles.keys().filter(is_new).any(|role| other.has(role)));
+        let rivals = latest.iter().filter(|(_, other)| {
+            reading
+                .roles
+                .keys()
+                .filter(is_newly_claimed)
+                .any(|role| other.has(role))
+        });
         rivals.map(|(other, _)| *other).collect()
     }
 }

@@ -29,6 +29,7 @@ pub struct Startup<'a, F> {
 
 impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     /// Runs the readiness probe of the node with this name, if it has one. The error says why it is not ready.
+    #[deprecated = "probe_readiness"]
     pub fn probe(&self, name: &str) -> Option<Result<(), String>> {
         let node = self.roles.members.iter().position(|member| member.name == name)?;
         let timeout = self.client.service.connection.timeout.max(PROBE_TIMEOUT);
@@ -42,14 +43,16 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     /// If a step fails.
     pub fn set_up(&self, group: &str) -> Result<(), TrialError> {
         let members = &self.roles.members;
-        let all: Vec<usize> = (0..members.len())
+        let group_nodes: Vec<usize> = (0..members.len())
             .filter(|node| members[*node].group == group)
             .collect();
-        let Some(&first) = all.first() else { return Ok(()) };
+        let Some(&first) = group_nodes.first() else {
+            return Ok(());
+        };
         for (index, step) in members[first].setup.iter().enumerate() {
             let chosen = match &step.spec.on {
                 None => vec![first],
-                Some(SetupNodes::All) => all.clone(),
+                Some(SetupNodes::All) => group_nodes.clone(),
                 Some(SetupNodes::Role(role)) => self.wait_for_holders(&members[first], role)?,
             };
             for node in chosen {
@@ -60,14 +63,13 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     }
 
     fn run_step(&self, node: usize, index: usize) -> Result<(), TrialError> {
-        let (Member { name, setup, .. }, client) = (&self.roles.members[node], self.client);
+        let Member { name, setup, .. } = &self.roles.members[node];
+        let client = self.client;
         let Some(step) = setup.get(index) else {
             return Ok(());
         };
-        let (place, timeout) = (
-            format!("step {} of `setup` on `{name}`", index + 1),
-            client.service.ready_timeout,
-        );
+        let place = format!("step {} of `setup` on `{name}`", index + 1);
+        let timeout = client.service.ready_timeout;
         client.trial.status(&place);
         let poller = Poller::new(timeout, POLL_INTERVAL);
         while let Err(why) = self.run(step, node, timeout) {
@@ -91,12 +93,9 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     /// If one has none in time.
     pub fn await_roles(&self) -> Result<(), TrialError> {
         let ServiceClient { service, trial, .. } = self.client;
-        for first in self
-            .roles
-            .members
-            .chunk_by(|a, b| a.group == b.group)
-            .map(|group| &group[0])
-        {
+        for group in self.roles.members.chunk_by(|a, b| a.group == b.group) {
+            // The first node stands for its group.
+            let first = &group[0];
             let is_target = service.targets().iter().any(|target| target.name == first.name);
             for (role, _) in &first.roles {
                 let is_followed_by_load = is_target && service.client.follow.as_ref() == Some(role);
@@ -118,7 +117,8 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
 
     /// Waits until a node of the group that begins with `first` has `role`, and returns all that have it.
     fn wait_for_holders(&self, first: &Member, role: &str) -> Result<Vec<usize>, TrialError> {
-        let (Member { group, name, .. }, timeout) = (first, self.client.service.ready_timeout);
+        let Member { group, name, .. } = first;
+        let timeout = self.client.service.ready_timeout;
         self.client
             .trial
             .status(&format!("waiting for a `{role}` of `{group}`"));
@@ -154,6 +154,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
 }
 
 /// An error that ends with the last lines of a node's log.
+#[deprecated = "error_with_log"]
 pub fn with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
     let log = client.logs.join(format!("{node}.log"));
     if !log.exists() {

@@ -80,8 +80,8 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
 
     let mut exit = Exit::Pass;
     let mut reports = Vec::new();
-    for wanted in &args.runs {
-        let checked = RunReader::open(&global.runs_dir, wanted)
+    for run_name in &args.runs {
+        let checked = RunReader::open(&global.runs_dir, run_name)
             .map_err(|error| (Exit::BadInput, error.to_string()))
             .and_then(|run| check_run(&run, args, output));
         match checked {
@@ -108,12 +108,12 @@ type CheckOutcome = Result<(Exit, Value), (Exit, String)>;
 
 fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
     let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
-    let stored = run.trials().map_err(unreadable)?;
-    if stored.is_empty() {
+    let stored_trials = run.trials().map_err(unreadable)?;
+    if stored_trials.is_empty() {
         return Err((Exit::BadInput, format!("{} has no trial to check", run.id())));
     }
     let status = run.record().status;
-    let mut gaps = record_gaps(run, stored.len());
+    let mut gaps = record_gaps(run, stored_trials.len());
     let changed = run.changed().map_err(unreadable)?;
     // A run that has not finished has no results, and edited ones prove nothing.
     let mut results: Option<RunReport> = run.document(Document::Results).ok();
@@ -122,7 +122,7 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
     }
     let mut claims = Vec::new();
     let mut trials = Vec::new();
-    for trial in stored {
+    for trial in stored_trials {
         let mut options = match plan_of(run, &trial) {
             Ok(plan) => check_options(&plan),
             Err(error) => {
@@ -183,12 +183,12 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
         trials.push(report);
     }
     // Every edited file is mentioned below, but only an edit to a file that the checker reads affects the verdict.
-    let edits = if changed.iter().any(|file| is_evidence(file)) {
+    let evidence_edits = if changed.iter().any(|file| is_evidence(file)) {
         describe_changes(&changed)
     } else {
         None
     };
-    for gap in gaps.iter().chain(&edits) {
+    for gap in gaps.iter().chain(&evidence_edits) {
         claims.push(Claim::new(
             ClaimSubject::Trial,
             ClaimState::Unknown(Reason::RecordIncomplete),
@@ -210,8 +210,8 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
 
 /// Whether the checker reads this file of a run.
 fn is_evidence(file: &Path) -> bool {
-    let read = ["plan.json", "run.json", "resolved.json"].map(Path::new);
-    file.starts_with("trials") || read.contains(&file)
+    let inputs = ["plan.json", "run.json", "resolved.json"].map(Path::new);
+    file.starts_with("trials") || inputs.contains(&file)
 }
 
 /// The part of `resolved.json` that is needed here. The rest differs between releases.
@@ -223,17 +223,15 @@ struct Resolved {
 /// Why parts of a run cannot be checked, even if the rest is correct.
 fn record_gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
     let mut gaps = Vec::new();
-    let why_unfinished = match run.record().status {
-        RunStatus::Complete => None,
-        RunStatus::Running => Some("it is still running: check it again when it is over"),
-        RunStatus::Interrupted => Some("it was interrupted, so its record is incomplete"),
+    match run.record().status {
+        RunStatus::Complete => {}
+        RunStatus::Running => gaps.push("it is still running: check it again when it is over".to_owned()),
+        RunStatus::Interrupted => gaps.push("it was interrupted, so its record is incomplete".to_owned()),
         RunStatus::Crashed => {
             let cause = run.write_failure().unwrap_or("its harness was killed");
             gaps.push(format!("{cause}, so what it had not yet written is missing"));
-            None
         }
-    };
-    gaps.extend(why_unfinished.map(str::to_owned));
+    }
     let planned = run.resolved::<Resolved>().ok().map(|resolved| resolved.trials);
     if let Some(planned) = planned.filter(|planned| *planned > stored_trials as u64) {
         gaps.push(format!("{stored_trials} of its {planned} trials have a record"));

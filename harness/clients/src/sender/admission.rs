@@ -14,7 +14,7 @@ use crate::sent::Failure;
 use crate::supply::Supply;
 
 impl Sender<'_> {
-    /// The time and number of the next request of the schedule. In a closed loop, waiting for the rate limit is think time.
+    /// The due time and id of the next request of the schedule. In a closed loop, waiting for the rate limit is think time.
     pub(super) fn next_request(&mut self) -> Option<(u64, u32)> {
         if self.is_finishing() {
             return None;
@@ -61,6 +61,7 @@ impl Sender<'_> {
             let now = self.clock.now();
             let Some((due, id)) = next.filter(|(due, _)| *due <= now) else {
                 self.blocked_since = None;
+                // All that was due is sent. On a crowded machine, let the next requests gather into a batch.
                 if sent > 0 && self.options.mode == Loop::Open {
                     let batch = self.crowding.as_ref().map_or(0, |crowding| crowding.batch_ns);
                     self.next_batch = now + batch;
@@ -78,20 +79,7 @@ impl Sender<'_> {
                 continue;
             }
 
-            if self.options.mode != Loop::Open {
-                let ready = self.ready_at(Priority::User);
-                if ready > now {
-                    self.users_held_until = ready;
-                    self.blocked_since = None;
-                    self.counters.mark_throttled(id);
-                    break;
-                }
-            } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
-                // Only a script's arrival rate was checked against the limit beforehand, not the requests that each
-                // arrival makes. So they may have to wait, which counts as lag.
-                self.next_batch = self.ready_at(Priority::FollowUp);
-                self.blocked_since = None;
-                self.counters.mark_throttled(id);
+            if self.hold_for_rate_limit(id, now) {
                 break;
             }
             if !self.can_deliver() {
@@ -100,14 +88,19 @@ impl Sender<'_> {
                 break;
             }
 
+            // In these two cases, the server is not known until the script has built the request.
             let follows_url = !self.options.origins.is_empty() && self.supply.follows_url(id);
-            let has_key = self.supply.is_scripted() && self.shards().is_some();
-            if (follows_url || has_key) && self.can_send() {
+            let is_routed_by_key = self.supply.is_scripted() && self.shards().is_some();
+            if (follows_url || is_routed_by_key) && self.can_send() {
                 sent += 1;
                 self.take_and_start(id, now);
                 continue;
             }
-            let choice = if follows_url { None } else { self.choose(id, now) };
+            let choice = if follows_url {
+                None
+            } else {
+                self.choose_connection(id, now)
+            };
             let Some(choice) = choice else {
                 self.blocked_since.get_or_insert(now);
                 self.counters.mark_starved(id);
@@ -126,7 +119,7 @@ impl Sender<'_> {
             let began = queued_since.map_or(now, |since| since.max(due));
             self.supply.slot_mut(id).queued = now - began;
             self.begin_attempt(id, began);
-            self.start(choice, id, now);
+            self.send_on(choice, id, now);
             let is_scheduled = self.options.mode == Loop::Open && queued_since.is_none();
             self.charge_rate_limit(if is_scheduled { due } else { now });
         }
@@ -135,12 +128,32 @@ impl Sender<'_> {
         sent
     }
 
+    /// Holds back new requests if the rate limit does not allow `id` yet. Returns whether it did.
+    fn hold_for_rate_limit(&mut self, id: u32, now: u64) -> bool {
+        if self.options.mode != Loop::Open {
+            let ready = self.ready_at(Priority::User);
+            if ready <= now {
+                return false;
+            }
+            self.users_held_until = ready;
+        } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
+            // Only a script's arrival rate was checked against the limit beforehand, not the requests that each
+            // arrival makes. So they may have to wait, which counts as lag.
+            self.next_batch = self.ready_at(Priority::FollowUp);
+        } else {
+            return false;
+        }
+        self.blocked_since = None;
+        self.counters.mark_throttled(id);
+        true
+    }
+
     /// Starts a script's request whose server is known only once it has been taken: by its URL, or by its key in a sharded cluster.
     fn take_and_start(&mut self, id: u32, now: u64) {
         self.supply.pop(id);
         self.begin_attempt(id, now);
-        if let Some(choice) = self.choose(id, now) {
-            self.start(choice, id, now);
+        if let Some(choice) = self.choose_connection(id, now) {
+            self.send_on(choice, id, now);
             self.charge_rate_limit(now);
         } else {
             self.counters.mark_starved(id);
@@ -168,7 +181,7 @@ impl Sender<'_> {
             self.follow_ups_held_until = self.ready_at(Priority::FollowUp);
             return false;
         } else {
-            let Some(choice) = self.choose(id, now) else {
+            let Some(choice) = self.choose_connection(id, now) else {
                 return false;
             };
             Some(choice)
@@ -184,7 +197,7 @@ impl Sender<'_> {
         match choice {
             Some(choice) => {
                 self.begin_attempt(id, now);
-                self.start(choice, id, now);
+                self.send_on(choice, id, now);
                 self.charge_rate_limit(now);
             }
             None => self.give_up_waiting(id, Failure::NoConnection, now),
@@ -193,8 +206,8 @@ impl Sender<'_> {
     }
 
     /// Finds the connection for an attempt of `id`.
-    fn choose(&mut self, id: u32, now: u64) -> Option<Choice> {
-        let address = self.address(id);
+    fn choose_connection(&mut self, id: u32, now: u64) -> Option<Choice> {
+        let address = self.route(id);
         match (self.connection_owner(id), address) {
             (Some(owner), _) => self.pool.choose_owned(owner, address, now),
             (None, Some(address)) => self.pool.choose_at(address, now),
@@ -213,7 +226,8 @@ impl Sender<'_> {
     }
 
     /// The index of the address that an attempt of `id` must go to; none if any of the endpoint's will do.
-    fn address(&mut self, id: u32) -> Option<usize> {
+    /// The chosen origin or node is noted in the request's record.
+    fn route(&mut self, id: u32) -> Option<usize> {
         if !self.options.origins.is_empty() {
             let origin = self.origin(id);
             self.supply.slot_mut(id).sent.origin = origin.map(|index| index as u8);
@@ -230,12 +244,14 @@ impl Sender<'_> {
             supply @ Supply::Planned(_) => draw(self.options.seed, supply.slot(id).sent.n),
         };
         let number = match routing {
-            Routing::To(node) => node(client) as u64,
+            Routing::To(node_of) => node_of(client) as u64,
             Routing::Spread => client,
         };
         let count = 1 + self.options.endpoint.others.len();
         let mut node = number as usize % count;
-        if let (Some(Routing::Spread), Some(membership)) = (&self.options.routing, &self.options.membership) {
+        if matches!(routing, Routing::Spread)
+            && let Some(membership) = &self.options.membership
+        {
             node = membership.next_live(node, count);
         }
         let node = self.shard_owner(id).unwrap_or(node);
@@ -249,6 +265,7 @@ impl Sender<'_> {
         slot.sent.indeterminate = slot.exposed;
         slot.sent.first_byte_ns = 0;
         slot.sent.events = None;
+        // Following a redirect, or trying another address, is part of an attempt that is already counted.
         if std::mem::take(&mut slot.continues_attempt) {
             return;
         }
@@ -262,7 +279,8 @@ impl Sender<'_> {
         }
     }
 
-    fn start(&mut self, choice: Choice, id: u32, now: u64) {
+    /// Sends `id` on the chosen connection, which may have to be opened first.
+    fn send_on(&mut self, choice: Choice, id: u32, now: u64) {
         self.last_start = now;
         match choice {
             Choice::Open(slot) => {

@@ -57,6 +57,7 @@ impl Sender<'_> {
         })
     }
 
+    /// Ends the expired requests of an open connection, keeping the connection if its protocol can cancel them.
     fn cancel_expired(&mut self, slot: u32, now: u64) {
         while let Some(index) = self.find_expired(&self.pool.slots[slot as usize], now) {
             let connection = &mut self.pool.slots[slot as usize];
@@ -73,7 +74,8 @@ impl Sender<'_> {
             connection.in_flight.remove(index);
             // A connection that was silent for the whole attempt may be dead, so it gets no new requests. The requests
             // already on it keep their own timeouts.
-            connection.is_draining |= !is_cancelled || connection.last_read < request.started;
+            let was_silent = connection.last_read < request.started;
+            connection.is_draining |= !is_cancelled || was_silent;
             // A lost connection is reported by an epoll event.
             let _ = connection.flush();
             self.pool.update(slot, now);
@@ -87,9 +89,8 @@ impl Sender<'_> {
     /// A stream that has lasted its full duration and delivered an event ends as a response. Anything else is a
     /// timeout.
     fn on_expired(&mut self, request: &InFlight, mut partial: Option<(Message, Vec<u8>)>, now: u64) {
-        if request
-            .stream_ends_at
-            .is_some_and(|stream_ends_at| now >= stream_ends_at)
+        let has_lasted_full_duration = request.stream_ends_at.is_some_and(|end| now >= end);
+        if has_lasted_full_duration
             && let Some((message, bytes)) = &mut partial
             && let Some(events) = message.events.as_mut().filter(|events| events.count > 0)
         {

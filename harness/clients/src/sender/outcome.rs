@@ -11,7 +11,8 @@ use crate::options::Loop;
 use crate::sent::{Failure, SendError};
 use crate::supply::Supply;
 
-/// The most free retries of one request: a server that closes this many connections in a row is not just closing idle ones.
+/// How often a request may be resent without counting against the retry policy. A server that closes this many
+/// connections in a row is not just closing idle ones.
 const MAX_RESENDS: u16 = 16;
 /// The most unsent requests that each get a record when a run is stopped. Recording the rest of a soak test would take minutes.
 const MAX_ABANDONED: u32 = 1_000_000;
@@ -31,7 +32,7 @@ impl Sender<'_> {
         let size = message.end - message.start + message.discarded;
         *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
 
-        if self.follow_redirect(id, &message, bytes).is_some() {
+        if self.follow_redirect(id, &message, bytes) {
             return self.retries.push(now, id);
         }
         if let Some(at) = self.follow_cluster_redirect(id, &message, bytes, now) {
@@ -49,7 +50,7 @@ impl Sender<'_> {
         record.id = self
             .options
             .ticket
-            .and_then(|ticket| ticket(message.status, &bytes[message.body..message.end]));
+            .and_then(|read_ticket| read_ticket(message.status, &bytes[message.body..message.end]));
 
         let policy = &self.options.retry;
         let should_retry = match record.status {
@@ -58,10 +59,10 @@ impl Sender<'_> {
             _ => false,
         };
         if should_retry {
-            let wait = u64::from(record.retry_after.unwrap_or(0)) * 1_000_000_000;
+            let retry_after_ns = u64::from(record.retry_after.unwrap_or(0)) * 1_000_000_000;
             // After a 503 the server may still have accepted the request.
             let may_be_accepted = record.status == 503;
-            if let Some(at) = self.next_attempt(id, now.saturating_add(wait)) {
+            if let Some(at) = self.next_attempt(id, now.saturating_add(retry_after_ns)) {
                 self.supply.slot_mut(id).exposed |= may_be_accepted;
                 return self.retries.push(at, id);
             }
@@ -118,10 +119,12 @@ impl Sender<'_> {
         record.last_byte_ns = now;
         record.read_delay_ns = 0;
         record.failure = Some(failure);
-        record.error = Some(match (record.attempts, exposed) {
-            (0, _) => SendError::NeverSent,
-            (_, true) => SendError::Unknown,
-            (_, false) => SendError::Refused,
+        record.error = Some(if record.attempts == 0 {
+            SendError::NeverSent
+        } else if exposed {
+            SendError::Unknown
+        } else {
+            SendError::Refused
         });
         self.resolve(id, None, now);
     }
@@ -137,7 +140,8 @@ impl Sender<'_> {
     pub(crate) fn abandon(&mut self) {
         let now = self.clock.now();
         for slot in 0..self.pool.slots.len() as u32 {
-            self.disconnect(slot, false, Failure::Stopped);
+            let is_unread = false;
+            self.disconnect(slot, is_unread, Failure::Stopped);
         }
         let options = self.options;
         // If nobody reads the records, the unsent requests of a closed loop, or of a very long schedule, are only counted.
@@ -161,6 +165,7 @@ impl Sender<'_> {
         }
     }
 
+    /// Finishes request `id`: counts it, passes its record and response on, and releases it.
     fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
         let deadline = self.deadline(id);
         self.forget_moves(id);
@@ -188,6 +193,7 @@ impl Sender<'_> {
         }
     }
 
+    /// When request `id` is given up. Time spent queued under the user's connection limit does not count.
     pub(super) fn deadline(&self, id: u32) -> u64 {
         let slot = self.supply.slot(id);
         (slot.sent.intended_ns + slot.queued).saturating_add(self.options.deadline.as_nanos() as u64)

@@ -37,17 +37,20 @@ impl Sender<'_> {
         self.options.redirects
     }
 
-    /// Prepares the next request if `message` is a redirect to follow.
-    pub(super) fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
+    /// Prepares the next request if `message` is a redirect to follow, and returns whether it is.
+    pub(super) fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> bool {
         let hops = self.supply.slot(id).sent.redirects;
         if !matches!(message.status, 301 | 302 | 303 | 307 | 308) || hops >= self.max_redirects(id) {
-            return None;
+            return false;
         }
 
         let response = Response::new(bytes, message);
-        let (_, location) = response
+        let Some((_, location)) = response
             .headers()
-            .find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
+            .find(|(name, _)| name.eq_ignore_ascii_case("location"))
+        else {
+            return false;
+        };
         let first = Addressed {
             bytes: self.supply.bytes(id),
             origin: self.supply.origin(id),
@@ -57,13 +60,14 @@ impl Sender<'_> {
             origin: last.origin,
         });
         let is_secure = self.options.server(last.origin).security.is_some();
-        let mut next = redirect::follow(
+        let next = redirect::follow(
             [first, last],
             is_secure,
             message.status,
             &redirect::escaped(location, &bytes[message.start..message.body]),
             &self.options.origins,
-        )?;
+        );
+        let Some(mut next) = next else { return false };
 
         let mut redirected = self.redirects.remove(&id).unwrap_or_else(|| Redirected {
             request: self.supply.bytes(id).to_vec(),
@@ -93,6 +97,6 @@ impl Sender<'_> {
         slot.exposed = true;
         slot.continues_attempt = true;
         slot.sent.redirects = hops + 1;
-        Some(())
+        true
     }
 }

@@ -15,7 +15,9 @@ const BACKOFF_STEP_NS: u64 = 2_000_000;
 /// A request that was redirected.
 #[derive(Debug, Default)]
 pub(super) struct Moved {
+    /// The node that the last redirect named.
     node: usize,
+    /// How many redirects it has followed.
     hops: u8,
 }
 
@@ -27,6 +29,7 @@ impl<'a> Sender<'a> {
     /// The node that the next attempt of `id` must go to, if its key decides that.
     pub(super) fn shard_owner(&self, id: u32) -> Option<usize> {
         let shards = self.shards()?;
+        // A redirect holds only within its attempt; a retry looks the key up again.
         match self.moved.get(&id) {
             Some(moved) if self.supply.slot(id).continues_attempt => Some(moved.node),
             _ => shards.owner(self.supply.bytes(id)),
@@ -59,6 +62,7 @@ impl<'a> Sender<'a> {
                 hops,
             },
         );
+        // An `ASK` holds for one hop, so the marked copy made for an earlier one is dropped.
         self.redirects.remove(&id);
         if redirect.is_ask {
             let asked = Redirected {

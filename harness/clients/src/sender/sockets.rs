@@ -50,7 +50,9 @@ impl Sender<'_> {
     fn connect_failed(&mut self, address: usize, id: u32) {
         let now = self.clock.now();
         let is_routed = self.options.routing.is_some() && address < self.pool.endpoint_address_count;
-        if !is_routed && self.pool.avoid(address, now) && now < self.deadline(id) {
+        // A request that is routed to one node must not fall back to another.
+        let has_other_address = !is_routed && self.pool.avoid(address, now);
+        if has_other_address && now < self.deadline(id) {
             self.supply.slot_mut(id).continues_attempt = true;
             self.retries.push(now, id);
         } else {
@@ -82,8 +84,8 @@ impl Sender<'_> {
             let Some(slot) = self.pool.slot_of(token) else {
                 continue;
             };
-            let secured = outcome.and_then(|(stream, secure)| {
-                let secured = self.pool.secured(slot, stream, secure);
+            let secured = outcome.and_then(|(stream, session)| {
+                let secured = self.pool.secured(slot, stream, session);
                 secured.map_err(|error| error.to_string())
             });
             match secured {
@@ -152,7 +154,10 @@ impl Sender<'_> {
                 Ok(length) => {
                     let sent = &mut self.supply.slot_mut(id).sent;
                     sent.bytes_sent = sent.bytes_sent.saturating_add(length);
-                    if !std::mem::replace(&mut connection.is_used, true) && sent.origin.is_none() {
+                    let is_first_use = !connection.is_used;
+                    connection.is_used = true;
+                    let goes_to_endpoint = sent.origin.is_none();
+                    if is_first_use && goes_to_endpoint {
                         sent.new_connections = sent.new_connections.saturating_add(1);
                     }
                     if let Supply::Scripted(scripted) = &self.supply
@@ -171,6 +176,7 @@ impl Sender<'_> {
             }
         }
 
+        // Output is held for one connection at a time, and only while that can take more requests.
         if self.unflushed != Some(slot) {
             self.flush_held();
             self.unflushed = Some(slot);
@@ -187,7 +193,7 @@ impl Sender<'_> {
         if let Err(error) = self.pool.slots[slot as usize].flush() {
             self.urgency.require_prompt_reads();
             if error.kind() != ErrorKind::WouldBlock {
-                // The server may have responded without reading on.
+                // The server may have responded and closed before it had read the whole request.
                 self.read(slot, EventFlags::HUP);
             }
             self.pool.update(slot, self.clock.now());
@@ -219,8 +225,8 @@ impl Sender<'_> {
 
     /// Reads what has arrived.
     fn read(&mut self, slot: u32, flags: EventFlags) {
-        let is_ending = flags.intersects(EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR);
-        let mut has_more = is_ending || flags.contains(EventFlags::IN);
+        let is_server_closing = flags.intersects(EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR);
+        let mut has_more = is_server_closing || flags.contains(EventFlags::IN);
         while has_more && self.pool.slots[slot as usize].phase == Phase::Open {
             let Some(stream) = &self.pool.slots[slot as usize].stream else {
                 return;
@@ -228,26 +234,27 @@ impl Sender<'_> {
             match read_timestamped(stream, &mut self.read_buffer) {
                 Ok((0, _)) => return self.on_eof(slot),
                 Ok((count, timestamp)) => {
-                    self.receive(slot, count, timestamp, is_ending);
-                    has_more = is_ending || count == self.read_buffer.len();
+                    self.receive(slot, count, timestamp, is_server_closing);
+                    has_more = is_server_closing || count == self.read_buffer.len();
                 }
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return,
                 Err(error) if error == Errno::PIPE || self.raced_with_close(slot, 0) => {
-                    return self.disconnect(slot, true, Failure::Reset);
+                    let is_unread = true;
+                    return self.disconnect(slot, is_unread, Failure::Reset);
                 }
                 Err(_) => return self.on_connection_lost(slot, Failure::Reset),
             }
         }
     }
 
-    /// Decodes the first `count` bytes of `read_buffer`; `is_ending` says that the server is closing the connection.
-    fn receive(&mut self, slot: u32, count: usize, timestamp: Option<i64>, is_ending: bool) {
+    /// Decodes the first `count` bytes of `read_buffer`; `is_server_closing` says that the server is closing the connection.
+    fn receive(&mut self, slot: u32, count: usize, timestamp: Option<i64>, is_server_closing: bool) {
         let moment = self.clock.moment();
         let now = moment.at;
         let connection = &mut self.pool.slots[slot as usize];
         let arrived = timestamp.map_or(now, |timestamp| self.arrivals.time(timestamp, moment, run_delay));
-        // Timestamps are out of order if segments were.
+        // Timestamps are out of order if TCP segments were, but arrival times must not go backwards.
         let arrived = arrived.max(connection.last_read);
         let input = match connection.decrypt(&self.read_buffer[..count], &mut self.plain_text) {
             Ok(input) => input,
@@ -256,7 +263,7 @@ impl Sender<'_> {
                 return self.on_connection_lost(slot, Failure::Tls);
             }
         };
-        connection.is_draining |= is_ending || connection.tls_closed;
+        connection.is_draining |= is_server_closing || connection.tls_closed;
 
         let mut result = Ok(());
         if let Some(codec) = &mut connection.codec
@@ -283,7 +290,8 @@ impl Sender<'_> {
         self.on_decoded(slot, arrived, now);
         if let Err(reason) = result {
             let failure = self.count_unusable(reason);
-            return self.disconnect(slot, false, failure);
+            let is_unread = false;
+            return self.disconnect(slot, is_unread, failure);
         }
 
         // A lost connection is reported by an epoll event.
@@ -346,13 +354,14 @@ impl Sender<'_> {
             self.on_decoded(slot, now, now);
         }
         let connection = &self.pool.slots[slot as usize];
-        let last = connection
+        let unanswered = connection
             .in_flight
             .back()
             .filter(|last| !connection.is_blocked && connection.is_last_and_unanswered(last));
-        let is_unread = last.is_some()
+        let is_unread = unanswered.is_some()
             && (connection.was_closed_before_last_write() || self.raced_with_close(slot, MIN_KEEP_ALIVE_NS));
-        let is_last_attempt = last.is_some_and(|last| last.id != WARM_UP_ID && self.is_last_attempt(last.id));
+        let is_last_attempt =
+            unanswered.is_some_and(|last| last.id != WARM_UP_ID && self.is_last_attempt(last.id));
         if is_last_attempt && !is_unread && connection.in_flight.len() == 1 {
             // Wait before failing the request: a reset may still follow, and show that the server never read it.
             self.pool.slots[slot as usize].phase = Phase::HalfClosed(now);
@@ -403,7 +412,9 @@ impl Sender<'_> {
 
     /// Closes a connection and fails its requests; `is_unread` says that the server never read the last bytes.
     pub(super) fn disconnect(&mut self, slot: u32, is_unread: bool, failure: Failure) {
-        if let (Failure::Timeout | Failure::Stopped, Some(cancellations)) = (failure, &self.cancellations) {
+        if matches!(failure, Failure::Timeout | Failure::Stopped)
+            && let Some(cancellations) = &self.cancellations
+        {
             self.pool.cancel(slot, cancellations);
         }
         let mut connection = self.pool.close(slot);

@@ -9,7 +9,7 @@ const KEYLESS: &[&str] = &[
     "CLIENT", "CLUSTER", "CONFIG", "DEBUG", "ECHO", "FUNCTION", "INFO", "KEYS", "PING", "SCAN", "SCRIPT",
     "WAIT", "WAITAOF",
 ];
-/// Their keys follow the script and the number of keys.
+/// Commands that run a script. Their first key is the third argument: `EVAL script numkeys key`.
 const SCRIPTS: &[&str] = &["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"];
 
 /// The slot of the first key; none without one, and after `READONLY`, which asks for whichever node the client is on.
@@ -25,7 +25,8 @@ pub(super) fn of_request(request: &[u8]) -> Option<usize> {
         if is_one_of(&["READONLY"]) {
             return None;
         }
-        if let Some(key) = words.nth(if is_one_of(SCRIPTS) { 2 } else { 0 })
+        let arguments_before_key = if is_one_of(SCRIPTS) { 2 } else { 0 };
+        if let Some(key) = words.nth(arguments_before_key)
             && !is_one_of(KEYLESS)
         {
             return Some(usize::from(crc16(hash_tag(key).unwrap_or(key))) % SLOTS);
@@ -34,7 +35,7 @@ pub(super) fn of_request(request: &[u8]) -> Option<usize> {
     None
 }
 
-/// What is between the first `{` and the next `}`, unless that is empty.
+/// The part of a key that is hashed in place of the whole, such as `42` in `user:{42}:name`. An empty tag is ignored.
 fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     let rest = &key[memchr::memchr(b'{', key)? + 1..];
     Some(&rest[..memchr::memchr(b'}', rest)?]).filter(|tag| !tag.is_empty())
@@ -42,11 +43,16 @@ fn hash_tag(key: &[u8]) -> Option<&[u8]> {
 
 /// CRC-16/XMODEM.
 fn crc16(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |crc, byte| {
-        (0..8).fold(crc ^ (u16::from(*byte) << 8), |crc, _| {
-            (crc << 1) ^ ((crc >> 15) * 0x1021)
-        })
-    })
+    const POLYNOMIAL: u16 = 0x1021;
+    let mut crc = 0_u16;
+    for byte in bytes {
+        crc ^= u16::from(*byte) << 8;
+        for _ in 0..8 {
+            let top_bit = crc >> 15;
+            crc = (crc << 1) ^ (top_bit * POLYNOMIAL);
+        }
+    }
+    crc
 }
 
 #[cfg(test)]

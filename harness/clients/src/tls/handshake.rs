@@ -58,7 +58,7 @@ struct PendingHandshake {
     connection: Box<ClientConnection>,
     security: Arc<Tls>,
     /// Whether the server has agreed to start TLS. Only a protocol that begins in plain text has to wait for that.
-    is_started: bool,
+    has_server_agreed: bool,
     deadline: Instant,
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn handshakes(
     Ok((handshakes, worker))
 }
 
-/// Edge-triggered, so that a counter need never be read.
+/// Adds `descriptor` to `epoll`. It is edge-triggered, so that an eventfd need not be read to reset it.
 fn watch(epoll: &OwnedFd, descriptor: impl std::os::fd::AsFd, token: u64) -> io::Result<()> {
     let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
     Ok(epoll::add(
@@ -107,8 +107,8 @@ fn watch(epoll: &OwnedFd, descriptor: impl std::os::fd::AsFd, token: u64) -> io:
 
 /// Signals an eventfd. The write fails only when 2^64 - 2 wake-ups are outstanding, and then the other thread is awake
 /// anyway.
-fn wake(counter: &OwnedFd) {
-    let _ = rustix::io::write(counter, &1u64.to_ne_bytes());
+fn wake(event: &OwnedFd) {
+    let _ = rustix::io::write(event, &1u64.to_ne_bytes());
 }
 
 impl Handshakes {
@@ -135,7 +135,7 @@ impl Handshakes {
 
 impl Drop for Handshakes {
     fn drop(&mut self) {
-        // The channels must be closed before the handshake thread is woken to check them.
+        // Replacing the sender closes the channel, which must happen before the handshake thread wakes to check it.
         self.socket_sender = sync_channel(0).0;
         wake(&self.new_socket_event);
     }
@@ -153,12 +153,13 @@ impl HandshakeWorker {
             // Find the earliest deadline by a linear scan; there are few open handshakes.
             let deadline = self.in_progress.values().map(|pending| pending.deadline).min();
             let time_left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            // An extra millisecond makes sure that the deadline has passed on waking.
             let time_left = time_left.map(|time_left| timespec(time_left.as_nanos() as u64 + 1_000_000));
             let count = epoll::wait(&self.epoll, &mut events, time_left.as_ref()).unwrap_or(0);
             for event in &events[..count] {
                 match event.data.u64() {
                     NEW_SOCKET => {
-                        if !self.take_new() {
+                        if !self.start_queued() {
                             return;
                         }
                     }
@@ -183,7 +184,7 @@ impl HandshakeWorker {
     }
 
     /// Starts the queued handshakes; returns false once the sending thread has closed the channel.
-    fn take_new(&mut self) -> bool {
+    fn start_queued(&mut self) -> bool {
         loop {
             let (token, security, stream) = match self.socket_receiver.try_recv() {
                 Ok(queued) => queued,
@@ -197,20 +198,20 @@ impl HandshakeWorker {
                 .request_start(&mut &stream)
                 .and_then(|()| watch(&self.epoll, &stream, token))
                 .map_err(|error| error.to_string());
-            match connection.and_then(|connection| watched.map(|()| connection)) {
-                Ok(connection) => {
+            match (connection, watched) {
+                (Ok(connection), Ok(())) => {
                     let deadline = Instant::now() + self.timeout;
                     let pending = PendingHandshake {
                         stream,
                         connection: Box::new(connection),
                         security,
-                        is_started: false,
+                        has_server_agreed: false,
                         deadline,
                     };
                     self.in_progress.insert(token, pending);
                     self.advance(token);
                 }
-                Err(reason) => self.report(token, Err(reason)),
+                (Err(reason), _) | (_, Err(reason)) => self.report(token, Err(reason)),
             }
         }
     }
@@ -221,7 +222,7 @@ impl HandshakeWorker {
             mut stream,
             mut connection,
             security,
-            mut is_started,
+            mut has_server_agreed,
             deadline,
         }) = self.in_progress.remove(&token)
         else {
@@ -234,20 +235,20 @@ impl HandshakeWorker {
                 }
                 break Ok(Some(connection));
             }
-            let uses_tls = if is_started {
+            let uses_tls = if has_server_agreed {
                 connection.complete_io(&mut stream).map(|_| true)
             } else {
                 security.confirm_start(&mut stream)
             };
             match uses_tls {
-                Ok(true) => is_started = true,
+                Ok(true) => has_server_agreed = true,
                 Ok(false) => break Ok(None),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     let pending = PendingHandshake {
                         stream,
                         connection,
                         security,
-                        is_started,
+                        has_server_agreed,
                         deadline,
                     };
                     self.in_progress.insert(token, pending);

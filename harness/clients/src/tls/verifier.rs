@@ -14,7 +14,8 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 pub(super) struct TrustedVerifier {
     pub(super) authorities: Arc<WebPkiServerVerifier>,
     /// The certificates in the files that the user listed as trusted.
-    pub(super) named: Vec<CertificateDer<'static>>,
+    pub(super) listed_certificates: Vec<CertificateDer<'static>>,
+    /// Whether the certificate must be for the server's name.
     pub(super) checks_name: bool,
 }
 
@@ -36,11 +37,12 @@ impl ServerCertVerifier for TrustedVerifier {
             &verification,
             Err(Error::InvalidCertificate(CertificateError::Other(_)))
         );
-        let verification = if is_authority && self.named.iter().any(|named| named == end_entity) {
-            verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)
-        } else {
-            verification.map(drop)
-        };
+        let verification =
+            if is_authority && self.listed_certificates.iter().any(|listed| listed == end_entity) {
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)
+            } else {
+                verification.map(drop)
+            };
         match verification {
             Ok(()) => {}
             // The name is checked last, so the chain is valid.

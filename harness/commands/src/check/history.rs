@@ -1,6 +1,6 @@
 //! `tally check --model M FILE...`: checks Jepsen's histories.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -115,8 +115,9 @@ impl HistoryFlags {
         Ok(AnyModel::named(name))
     }
 
-    /// The `chosen` model, with the promises of an exported run wherever no flag states another.
-    fn promised(&self, chosen: AnyModel, origin: Option<Origin>) -> AnyModel {
+    /// The `chosen` model with the promises that the flags state. A file that Tally exported for the same model names
+    /// its own promises in `origin`, and those serve as defaults.
+    fn model_with_promises(&self, chosen: AnyModel, origin: Option<Origin>) -> AnyModel {
         let exported = origin
             .map(|origin| origin.model)
             .filter(|model| model.kind().name == chosen.kind().name);
@@ -157,13 +158,15 @@ pub(super) fn run(
     for file in files {
         let text = tally_tables::read_text(Path::new(file), MAX_FILE_BYTES)
             .map_err(|error| error.of(Some(file)).to_string());
-        match text.and_then(|text| {
-            let model = flags.promised(model, Origin::of(&text));
+        let imported = text.and_then(|text| {
+            let model = flags.model_with_promises(model, Origin::of(&text));
             jepsen::read(&text, model, &conventions).map_err(|error| format!("{file}:{error}"))
-        }) {
+        });
+        match imported {
             Ok(mut imported) => {
                 let doubt = imported.origin.as_ref().and_then(|origin| origin.doubt.as_ref());
                 if doubt.is_some_and(|doubt| doubt.is_misread) {
+                    // Misread responses prove nothing, so the history is cut before its first event.
                     imported.history.truncate(i64::MIN);
                 }
 
@@ -213,24 +216,31 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     let doubt = doubt.map(|doubt| Doubt::new(doubt.cause, doubt.remedy));
 
     let start = Instant::now();
-    let progress = RefCell::new((0, None));
+    let last_shown_second = Cell::new(0);
+    // Created after the first second, so that a quick check shows no progress.
+    let progress = RefCell::new(None);
     let found = check_history(history, options, &|| {
-        let (last_shown_second, display) = &mut *progress.borrow_mut();
         let seconds = start.elapsed().as_secs();
-        if std::mem::replace(last_shown_second, seconds) < seconds {
+        if seconds > last_shown_second.get() {
+            last_shown_second.set(seconds);
             let status = format!(
                 "{file}: searching, {seconds} s of at most {} s",
                 options.time_limit.as_secs()
             );
-            display.get_or_insert_with(|| output.progress()).tick(&status);
+            progress
+                .borrow_mut()
+                .get_or_insert_with(|| output.progress())
+                .tick(&status);
         }
     });
 
+    // The checker's evidence has positions in the file where the report needs times.
     let time = |position: u64| imported.time(position);
     let violations = found.violations.iter().map(|violation| {
         let mut example = model_example(history, violation);
         for step in &mut example.evidence {
-            (step.sent, step.done) = (step.sent.map(time), step.done.map(time));
+            step.sent = step.sent.map(time);
+            step.done = step.done.map(time);
         }
         Violation {
             kind: violation.anomaly.to_string(),
@@ -263,7 +273,7 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     }
 }
 
-/// Each event of the nemesis, as a fault without a duration.
+/// Each event of the nemesis (Jepsen's fault injector), as a fault without a duration.
 fn nemesis_faults(imported: &Imported) -> Vec<FaultRecord> {
     let faults = imported.nemesis.iter().map(|(position, name)| {
         let at = imported.time(*position as u64);
