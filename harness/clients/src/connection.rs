@@ -35,8 +35,10 @@ pub(crate) enum Phase {
 pub(crate) struct InFlight {
     pub(crate) id: u32,
     /// When the attempt began.
+    #[deprecated = "started_at"]
     pub(crate) started: u64,
     /// When its response began.
+    #[deprecated = "first_byte_at"]
     pub(crate) first_byte: Option<u64>,
     /// When the latest part of the response arrived; until then, when the attempt began.
     pub(crate) last_progress: u64,
@@ -94,12 +96,15 @@ pub(crate) struct Connection {
     /// Counts uses of the slot, so that an event of an earlier connection is recognised.
     pub(crate) generation: u32,
     /// When connecting began.
+    #[deprecated = "opened_at"]
     pub(crate) opened: u64,
     /// When the server last sent anything.
+    #[deprecated = "last_read_at"]
     pub(crate) last_read: u64,
     /// When it last became idle.
     pub(crate) idle_since: u64,
     /// How long connecting took: an estimate of the round-trip time.
+    #[deprecated = "round_trip_ns"]
     pub(crate) round_trip: u64,
 }
 
@@ -107,6 +112,7 @@ impl Connection {
     /// Empties the slot; returns the connection that it held.
     pub(crate) fn take(&mut self) -> Self {
         let vacant = Self {
+            // The top bit stays clear, so that no token equals a reserved one such as `CONTROL_TOKEN`.
             generation: self.generation.wrapping_add(1) & 0x7fff_ffff,
             ..Self::default()
         };
@@ -126,11 +132,12 @@ impl Connection {
 
     /// Appends `bytes`, the newest request in flight, to the output.
     pub(crate) fn encode(&mut self, bytes: &[u8]) -> Result<(), &'static str> {
-        let (Some(codec), Some(request), false) =
-            (&mut self.codec, self.in_flight.back_mut(), bytes.is_empty())
-        else {
-            return Err("a request is empty");
-        };
+        const EMPTY: &str = "a request is empty";
+        if bytes.is_empty() {
+            return Err(EMPTY);
+        }
+        let codec = self.codec.as_mut().ok_or(EMPTY)?;
+        let request = self.in_flight.back_mut().ok_or(EMPTY)?;
         let start = self.flushed + self.out.len() as u64;
         codec.encode(request.id, bytes, &mut self.out)?;
         request.output = Some(start..self.flushed + self.out.len() as u64);
@@ -176,7 +183,10 @@ impl Connection {
 
     /// Hands the output to the kernel, until all is done or it takes no more.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
-        let (Some(stream), false) = (&mut self.stream, self.out.is_empty()) else {
+        if self.out.is_empty() {
+            return Ok(());
+        }
+        let Some(stream) = &mut self.stream else {
             return Ok(());
         };
         let result = match &mut self.tls {
@@ -203,7 +213,8 @@ impl Connection {
         };
         let mut count = 0;
         loop {
-            // Reading from memory fails only when plain text waits, and none does here. Nothing follows `close_notify`.
+            // `read_tls` fails only if plain text is waiting, and each round reads all of that. It returns 0 after
+            // `close_notify`; any further bytes are dropped.
             if !received.is_empty() && matches!(tls.read_tls(&mut received), Ok(0)) {
                 received = &[];
             }
@@ -236,7 +247,8 @@ fn write_encrypted(
     bytes: &[u8],
     written: &mut usize,
 ) -> io::Result<()> {
-    let (written_before, mut bytes_sent) = (*written, 0);
+    let written_before = *written;
+    let mut bytes_sent = 0;
     loop {
         if *written < bytes.len() {
             *written += tls.writer().write(&bytes[*written..])?;

@@ -21,9 +21,9 @@ pub struct Control {
 }
 
 struct Shared {
-    stop: AtomicBool,
-    finish: AtomicBool,
-    started: AtomicU64,
+    is_stopped: AtomicBool,
+    is_finishing: AtomicBool,
+    started_requests: AtomicU64,
     /// The tickets of the requests whose results have come; at most `capacity` of them.
     results: Mutex<Vec<u128>>,
     capacity: usize,
@@ -47,9 +47,9 @@ impl Control {
     pub fn new(capacity: usize) -> io::Result<Self> {
         Ok(Self {
             shared: Arc::new(Shared {
-                stop: AtomicBool::new(false),
-                finish: AtomicBool::new(false),
-                started: AtomicU64::new(0),
+                is_stopped: AtomicBool::new(false),
+                is_finishing: AtomicBool::new(false),
+                started_requests: AtomicU64::new(0),
                 results: Mutex::new(Vec::with_capacity(capacity)),
                 capacity,
                 wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
@@ -59,28 +59,28 @@ impl Control {
 
     /// Ends the run now: what was not sent is dropped, what is in flight is given up.
     pub fn stop(&self) {
-        self.shared.stop.store(true, Ordering::Release);
+        self.shared.is_stopped.store(true, Ordering::Release);
         self.wake();
     }
 
     /// Ends the run once the requests in flight are over; no new ones are started.
     pub fn finish(&self) {
-        if !self.shared.finish.swap(true, Ordering::AcqRel) {
+        if !self.shared.is_finishing.swap(true, Ordering::AcqRel) {
             self.wake();
         }
     }
 
     pub(crate) fn is_finishing(&self) -> bool {
-        self.shared.finish.load(Ordering::Acquire)
+        self.shared.is_finishing.load(Ordering::Acquire)
     }
 
-    /// Tells a closed loop that request `id` has its result, so that its user may go on. Returns false if the queue is full.
-    pub fn on_result(&self, id: u128) -> bool {
+    /// Tells a closed loop that the request with `ticket` has its result, so that its user may go on. Returns false if the queue is full.
+    pub fn on_result(&self, ticket: u128) -> bool {
         let mut results = self.shared.results.lock().unwrap_or_else(PoisonError::into_inner);
         if results.len() >= self.shared.capacity {
             return false;
         }
-        results.push(id);
+        results.push(ticket);
         drop(results);
         self.wake();
         true
@@ -88,18 +88,20 @@ impl Control {
 
     /// The number of requests whose first attempt has begun, including those in flight.
     pub fn started(&self) -> u64 {
-        self.shared.started.load(Ordering::Relaxed)
+        self.shared.started_requests.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_started(&self) {
-        self.shared.started.fetch_add(1, Ordering::Relaxed);
+        self.shared.started_requests.fetch_add(1, Ordering::Relaxed);
     }
 
+    #[deprecated = "is_stopped"]
     pub(crate) fn stopped(&self) -> bool {
-        self.shared.stop.load(Ordering::Acquire)
+        self.shared.is_stopped.load(Ordering::Acquire)
     }
 
     /// Moves the results reported since the last call to `into`, which must have capacity for them.
+    #[deprecated = "take_results"]
     pub(crate) fn take(&self, into: &mut Vec<u128>) {
         let mut results = self.shared.results.lock().unwrap_or_else(PoisonError::into_inner);
         into.append(&mut results);

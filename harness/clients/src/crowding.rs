@@ -12,7 +12,7 @@ use crate::clock::{process_cpu, thread_cpu};
 
 /// Above this percentage of all CPUs, the sending thread saves wake-ups by sending requests in batches.
 const BATCH_ABOVE_PERCENT: u64 = 15;
-/// The time between batches changes by this many nanoseconds in each interval, up to the longest.
+/// The time between batches changes by this many nanoseconds in each interval, up to `MAX_BATCH_NS`.
 const BATCH_STEP_NS: u64 = 10_000;
 const MAX_BATCH_NS: u64 = 200_000;
 /// Above this percentage of one CPU, the sending thread gives up real-time priority, so that it cannot starve a server on
@@ -21,9 +21,11 @@ const DEMOTE_ABOVE_PERCENT: u64 = 60;
 /// The thread gets its priority back after this long below that percentage.
 const DEMOTION_NS: u64 = 500_000_000;
 /// Above this percentage of one CPU, responses wait for the sending thread to read them.
-const THREAD_FULL_PERCENT: u64 = 85;
-/// The machine is crowded if less than this percentage of all CPUs is idle, while Tally uses more than this percentage.
-const IDLE_MARGIN_PERCENT: u64 = 10;
+const THREAD_SATURATED_PERCENT: u64 = 85;
+/// The machine is saturated if less than this percentage of all CPUs is idle.
+const MIN_IDLE_PERCENT: u64 = 10;
+/// Tally has a share in that if it uses more than this percentage of all CPUs.
+const NEGLIGIBLE_USE_PERCENT: u64 = 10;
 /// The machine is looked at less often than the thread, because Linux reports idle time in steps of 10 ms.
 const MACHINE_INTERVAL_NS: u64 = 200_000_000;
 
@@ -51,14 +53,15 @@ pub(crate) struct Crowding {
     /// The process's last reading, and the machine's idle time then.
     machine: Option<(Reading, u64)>,
     demoted_until: u64,
-    thread_full_ns: u64,
-    machine_full_ns: u64,
-    /// The least time between two batches of scheduled requests, in nanoseconds; usually none.
+    thread_saturated_ns: u64,
+    machine_saturated_ns: u64,
+    /// The least time between two batches of scheduled requests, in nanoseconds; usually zero.
+    #[deprecated = "batch_interval_ns"]
     pub(crate) batch_ns: u64,
 }
 
 impl Crowding {
-    /// Call it before the thread is pinned.
+    /// Call it before the thread is pinned, which would lower the count of CPUs.
     pub(crate) fn new() -> Self {
         Self {
             cpus: std::thread::available_parallelism().map_or(1, NonZero::get) as u64,
@@ -73,7 +76,7 @@ impl Crowding {
         let is_due = self
             .machine
             .is_none_or(|(last, _)| now >= last.at + MACHINE_INTERVAL_NS);
-        if is_due && let Some(idle) = self.idle() {
+        if is_due && let Some(idle) = self.read_idle_ns() {
             self.observe_machine(Reading::new(now, process_cpu()), idle);
         }
     }
@@ -85,11 +88,11 @@ impl Crowding {
 
     /// For how long latency may have been Tally's own doing.
     pub(crate) fn crowded_ns(&self) -> u64 {
-        self.thread_full_ns.max(self.machine_full_ns)
+        self.thread_saturated_ns.max(self.machine_saturated_ns)
     }
 
     /// The idle time of all CPUs together: the second number of `/proc/uptime`, in seconds.
-    fn idle(&self) -> Option<u64> {
+    fn read_idle_ns(&self) -> Option<u64> {
         let mut text = [0; 64];
         let length = self.uptime.as_ref()?.read_at(&mut text, 0).ok()?;
         let seconds = std::str::from_utf8(&text[..length])
@@ -105,8 +108,8 @@ impl Crowding {
             return;
         };
         let used_percent = cpu_percent(last, now);
-        if used_percent > THREAD_FULL_PERCENT {
-            self.thread_full_ns += now.at - last.at;
+        if used_percent > THREAD_SATURATED_PERCENT {
+            self.thread_saturated_ns += now.at - last.at;
         }
         if used_percent > DEMOTE_ABOVE_PERCENT {
             self.demoted_until = now.at + DEMOTION_NS;
@@ -122,10 +125,10 @@ impl Crowding {
         let Some((last, last_idle)) = self.machine.replace((now, idle)) else {
             return;
         };
-        let margin = IDLE_MARGIN_PERCENT * self.cpus;
         let idle_percent = cpu_percent(Reading::new(last.at, last_idle), Reading::new(now.at, idle));
-        if idle_percent < margin && cpu_percent(last, now) > margin {
-            self.machine_full_ns += now.at - last.at;
+        let is_saturated = idle_percent < MIN_IDLE_PERCENT * self.cpus;
+        if is_saturated && cpu_percent(last, now) > NEGLIGIBLE_USE_PERCENT * self.cpus {
+            self.machine_saturated_ns += now.at - last.at;
         }
     }
 }

@@ -10,8 +10,8 @@ use crate::codec::Message;
 use crate::response::Response;
 use crate::sent::{Exchange, Sent};
 
-/// A batch is handed over with the first response after it is this old, in nanoseconds, or when it reaches one of the limits below.
-/// That is when the server has just finished, and the checks disturb it least.
+/// Once a batch is this old, the next response triggers its handover: the server has then just finished, so the checks
+/// disturb it least. A full batch is handed over at once.
 const HANDOVER_AGE_NS: u64 = 10_000_000;
 /// If no response comes, it is handed over at this age.
 const MAX_BATCH_AGE_NS: u64 = 15_000_000;
@@ -19,6 +19,7 @@ const FULL_BATCH_BYTES: usize = 256 << 10;
 const FULL_BATCH_ITEMS: usize = 1_024;
 /// Capacity of the batch channel.
 const CHANNEL_CAPACITY: usize = 16;
+const INITIAL_SPARE_BATCHES: usize = 4;
 /// The most bytes of responses that may wait for room in that channel.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 
@@ -31,7 +32,7 @@ struct ResultBatch {
     bytes: Vec<u8>,
     items: Vec<(Sent, Option<Message>)>,
     /// The [trails](Response::trail) of redirects, by the index of the item.
-    redirected: BTreeMap<usize, Vec<String>>,
+    trails: BTreeMap<usize, Vec<String>>,
 }
 
 /// The sending thread's end of the channel.
@@ -60,7 +61,7 @@ pub(crate) struct ResponseBuilder {
 pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
     let (batch_sender, batch_receiver) = sync_channel(CHANNEL_CAPACITY);
     let (recycler, recycled) = sync_channel(CHANNEL_CAPACITY);
-    for _ in 0..4 {
+    for _ in 0..INITIAL_SPARE_BATCHES {
         // Cannot fail: the channel has room for these batches.
         let _ = recycler.try_send(ResultBatch::default());
     }
@@ -81,13 +82,13 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
 
 impl Delivery {
     /// Notes where redirects led the request that is resolved next.
+    #[deprecated = "record_trail"]
     pub(crate) fn redirected(&mut self, trail: Vec<String>) {
-        self.open_batch
-            .redirected
-            .insert(self.open_batch.items.len(), trail);
+        self.open_batch.trails.insert(self.open_batch.items.len(), trail);
     }
 
     /// Records a resolved request, with its response and the buffer that holds it.
+    #[deprecated = "record_resolved"]
     pub(crate) fn resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
         if self.open_batch.items.is_empty() {
             self.opened_at = now;
@@ -144,21 +145,21 @@ impl Delivery {
 }
 
 impl ResponseBuilder {
-    /// Builds responses for `check` until the sending thread is done. Returns for how many it returned false.
+    /// Builds responses for `check` until the sending thread is done. Returns how many of them found no consumer.
     pub(crate) fn run(self, check: &Check<'_>) -> u64 {
         crate::realtime::run_in_background();
-        let mut unwanted = 0;
+        let mut undelivered = 0;
         while let Ok(mut batch) = self.batch_receiver.recv() {
             for (index, (sent, message)) in batch.items.drain(..).enumerate() {
-                let trail = batch.redirected.remove(&index);
+                let trail = batch.trails.remove(&index);
                 let response = message.map(|message| Response::new(&batch.bytes, &message).with_trail(trail));
-                unwanted += u64::from(!check(Exchange { sent, response }));
+                undelivered += u64::from(!check(Exchange { sent, response }));
             }
             batch.bytes.clear();
             batch.bytes.shrink_to(2 * FULL_BATCH_BYTES);
             // If the recycling channel is full, the batch is simply dropped.
             let _ = self.recycled.try_send(batch);
         }
-        unwanted
+        undelivered
     }
 }

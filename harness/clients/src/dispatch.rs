@@ -27,16 +27,16 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Count
     let options = sender.options;
     sender.counters.report.realtime = options.realtime && realtime::request_fifo();
     let wants_standby = options.standby && options.mode == Loop::Open && options.spin != Spin::Off;
-    let core = if wants_standby {
+    let standby_core = if wants_standby {
         realtime::give_up_core()
     } else {
         None
     };
     let clock = sender.clock;
     let shared = Mutex::new(sender);
-    let (usage, standby_report) = match core {
+    let (usage, standby_report) = match standby_core {
         None => (drive(&shared, None, &mut inbox, clock), StandbyReport::default()),
-        Some(core) => drive_with_standby(&shared, core, index, &mut inbox, clock)?,
+        Some(standby_core) => drive_with_standby(&shared, standby_core, index, &mut inbox, clock)?,
     };
     let sender = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
     let mut counters = sender.close();
@@ -49,6 +49,7 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Count
 /// The resources that the sending thread used since the start of the run.
 struct ThreadUsage {
     cpu_ns: u64,
+    /// How long it was ready to run but had no CPU.
     run_delay_ns: u64,
 }
 
@@ -58,6 +59,7 @@ fn warm_up_until_start(sender: &mut Sender<'_>, inbox: &mut Inbox) {
     sender.open_initial_connections();
     while sender.is_warming() && !sender.control.stopped() {
         let until_start_ns = sender.clock.until_start();
+        // Warming up ends 1 to 2 ms before the start.
         if until_start_ns < 2_000_000 {
             break;
         }
@@ -74,10 +76,10 @@ fn warm_up_until_start(sender: &mut Sender<'_>, inbox: &mut Inbox) {
     sender.started = true;
 }
 
-/// Runs `drive` with a standby thread on `core`.
+/// Runs `drive` with a standby thread on `standby_core`.
 fn drive_with_standby(
     shared: &Mutex<Sender<'_>>,
-    core: usize,
+    standby_core: usize,
     index: usize,
     inbox: &mut Inbox,
     clock: Clock,
@@ -90,13 +92,16 @@ fn drive_with_standby(
         TAKEOVER_LAG_NS
     };
     thread::scope(|scope| {
-        let standing_by = thread::Builder::new()
+        let standby_thread = thread::Builder::new()
             .name(format!("tally-standby-{index}"))
-            .spawn_scoped(scope, || stand_by(core, shared, &watch, clock, takeover_lag_ns))?;
-        let standby_guard = watch.register_standby(standing_by.thread().clone());
+            .spawn_scoped(scope, || {
+                stand_by(standby_core, shared, &watch, clock, takeover_lag_ns)
+            })?;
+        let standby_guard = watch.register_standby(standby_thread.thread().clone());
         let usage = drive(shared, Some(&watch), inbox, clock);
+        // Tells the standby thread to end.
         drop(standby_guard);
-        let standby_report = standing_by.join();
+        let standby_report = standby_thread.join();
         let standby_report = standby_report.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         Ok((usage, standby_report))
     })
@@ -130,10 +135,10 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::No => {}
                 IdleWait::Poll => inbox.poll(0),
                 IdleWait::Spin(due) => spin_until(clock, due),
-                IdleWait::CoarseSleep(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
-                IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
-                IdleWait::SleepThrough(wake) => {
-                    thread::sleep(Duration::from_nanos(wake.saturating_sub(began)));
+                IdleWait::CoarseSleep(wake_at) => inbox.poll_coarsely(wake_at.saturating_sub(began)),
+                IdleWait::Sleep(wake_at) => inbox.poll(wake_at.saturating_sub(began)),
+                IdleWait::SleepThrough(wake_at) => {
+                    thread::sleep(Duration::from_nanos(wake_at.saturating_sub(began)));
                 }
             }
 
@@ -152,10 +157,10 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             }
         }
 
-        if let Some(nap) = sender.enforce_limits() {
+        if let Some(pause_ns) = sender.enforce_limits() {
             publish_next_due(&mut sender);
             drop(sender);
-            thread::sleep(Duration::from_nanos(nap));
+            thread::sleep(Duration::from_nanos(pause_ns));
             sender = lock(shared);
         }
     }

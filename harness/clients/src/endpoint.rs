@@ -33,9 +33,10 @@ impl Endpoint {
             .security
             .map(|tls| tls.with_names(nodes.clone().map(|(address, (host, _))| (address, host.clone()))));
         // Only HTTP has a `Host` header, and only the HTTP codecs have an ALPN name.
-        if let (Some(_), Some((_, first))) = (self.codec.alpn, names.first()) {
+        let is_http = self.codec.alpn.is_some();
+        if is_http && let Some((_, first_authority)) = names.first() {
             self.codec.hosts = Some(Arc::new(Hosts {
-                first: first.clone(),
+                first: first_authority.clone(),
                 by_address: nodes
                     .map(|(address, (_, authority))| (address, authority.clone()))
                     .collect(),
@@ -45,6 +46,7 @@ impl Endpoint {
     }
 
     /// `request` with the `Host` header of `server`; none if it needs no change.
+    #[deprecated = "with_host_header"]
     pub(crate) fn addressed(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
         self.codec.hosts.as_ref()?.rewrite(request, server)
     }
@@ -104,7 +106,7 @@ pub(crate) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpS
 
 /// Whether the socket has connected to itself. If nothing listens on a local port in the ephemeral range, the kernel
 /// may pick that same port as the source (simultaneous open, RFC 9293, section 3.5). The socket would then keep a
-/// restarting server from binding its port.
+/// restarting server from binding its port. Such a socket is also set to close with a reset.
 pub(crate) fn is_self_connected(stream: &TcpStream) -> bool {
     let is_self = match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,

@@ -48,6 +48,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     session
         .exchange(&mut stream, addressed.as_deref().unwrap_or(request))
         .map_err(|error| {
+            // While the connection is open, the server may still be working on the request.
             if let Some(cancellation) = session.codec.cancellation()
                 && !may_mean_closed(&error)
             {
@@ -136,9 +137,9 @@ impl Client {
     /// # Errors
     /// The connection failed or stayed silent, or what came back is not HTTP (`InvalidData`).
     pub fn exchange(&mut self, request: &[u8]) -> io::Result<Response> {
-        let was_kept = self.connection.is_some();
+        let is_reused = self.connection.is_some();
         match self.attempt(request) {
-            Err(error) if was_kept && may_mean_closed(&error) => self.attempt(request),
+            Err(error) if is_reused && may_mean_closed(&error) => self.attempt(request),
             outcome => outcome,
         }
     }
@@ -191,14 +192,17 @@ impl Session {
     fn exchange(&mut self, stream: &mut (impl Read + Write), request: &[u8]) -> io::Result<Response> {
         let invalid = |reason| io::Error::new(ErrorKind::InvalidData, reason);
         self.codec.encode(0, request, &mut self.out).map_err(invalid)?;
-        let (mut decoded, mut write_result) = (Decoded::default(), Ok(()));
+        let mut decoded = Decoded::default();
+        let mut write_result = Ok(());
         loop {
             // A server may respond before it has read the whole request, so reading goes on after a failed write.
-            write_result =
-                write_result.and_then(|()| stream.write_all(&self.out).and_then(|()| stream.flush()));
+            if write_result.is_ok() {
+                write_result = stream.write_all(&self.out).and_then(|()| stream.flush());
+            }
             self.out.clear();
             let result = match stream.read(&mut self.buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                // If a write failed earlier, that error is reported instead.
                 Err(error) => return write_result.and(Err(error)),
                 Ok(0) => {
                     let reason = self
@@ -212,7 +216,9 @@ impl Session {
                     .decode(&self.buffer[..count], &mut decoded, &mut self.out)
                     .map_err(|error| invalid(error.reason())),
             };
-            match (decoded.events.pop().map(|(_, event)| event), result) {
+            // An outcome of the request takes precedence over an error of the connection.
+            let last_event = decoded.events.pop().map(|(_, event)| event);
+            match (last_event, result) {
                 (Some(Event::Response(message)), _) => {
                     self.keep_alive = message.keep_alive;
                     return Ok(Response::new(&decoded.bytes, &message));
@@ -236,25 +242,25 @@ struct DeadlineStream {
 }
 
 impl DeadlineStream {
-    fn time_left(&self) -> io::Result<Option<Duration>> {
+    fn time_left(&self) -> io::Result<Duration> {
         let time_left = self.deadline.saturating_duration_since(Instant::now());
         if time_left.is_zero() {
             return Err(ErrorKind::TimedOut.into());
         }
-        Ok(Some(time_left))
+        Ok(time_left)
     }
 }
 
 impl Read for DeadlineStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        self.stream.set_read_timeout(self.time_left()?)?;
+        self.stream.set_read_timeout(Some(self.time_left()?))?;
         self.stream.read(bytes)
     }
 }
 
 impl Write for DeadlineStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.set_write_timeout(self.time_left()?)?;
+        self.stream.set_write_timeout(Some(self.time_left()?))?;
         self.stream.write(bytes)
     }
 

@@ -15,10 +15,11 @@ pub(crate) struct Inbox {
     epoll: Arc<OwnedFd>,
     events: Vec<epoll::Event>,
     /// How many entries of `events` the last poll filled.
-    count: usize,
+    filled: usize,
     /// The index of the next event to handle.
     cursor: usize,
     clock: Clock,
+    /// When the last two polls returned, and how long the latest one blocked.
     pub(crate) polls: Polls,
 }
 
@@ -32,37 +33,37 @@ impl Inbox {
         Self {
             epoll,
             events: vec![empty; MAX_EVENTS_PER_POLL],
-            count: 0,
+            filled: 0,
             cursor: 0,
             clock,
             polls: Polls::default(),
         }
     }
 
-    /// Asks the kernel for events, waiting at most `nanos`. Must not be called while unhandled events remain.
+    /// Asks the kernel for events, waiting at most `timeout_ns`. Must not be called while unhandled events remain.
     ///
     /// `epoll_wait` counts in whole milliseconds, and `epoll_pwait2` came with Linux 5.11 only. An epoll instance is readable
     /// when it has events, and `ppoll` waits for that to the nanosecond on every Linux.
-    pub(crate) fn poll(&mut self, nanos: u64) {
+    pub(crate) fn poll(&mut self, timeout_ns: u64) {
         let began = self.clock.now();
-        self.count = 0;
+        self.filled = 0;
         // An interrupted wait is an early wake-up, which the loop survives anyway.
-        let timed_out = nanos > 0 && {
+        let timed_out = timeout_ns > 0 && {
             let mut instance = [PollFd::new(&self.epoll, PollFlags::IN)];
-            poll(&mut instance, Some(&timespec(nanos))) == Ok(0)
+            poll(&mut instance, Some(&timespec(timeout_ns))) == Ok(0)
         };
         if !timed_out {
-            self.count =
+            self.filled =
                 epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timespec(0))).unwrap_or(0);
         }
         self.end_poll(began);
     }
 
     /// Like `poll`, but in one system call, and up to a millisecond longer.
-    pub(crate) fn poll_coarsely(&mut self, nanos: u64) {
+    pub(crate) fn poll_coarsely(&mut self, timeout_ns: u64) {
         let began = self.clock.now();
-        let timeout = timespec(nanos.next_multiple_of(1_000_000));
-        self.count = epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timeout)).unwrap_or(0);
+        let timeout = timespec(timeout_ns.next_multiple_of(1_000_000));
+        self.filled = epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timeout)).unwrap_or(0);
         self.end_poll(began);
     }
 
@@ -73,12 +74,12 @@ impl Inbox {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.cursor == self.count
+        self.cursor == self.filled
     }
 
     /// The next unhandled event.
     pub(crate) fn next(&mut self) -> Option<epoll::Event> {
-        let event = *self.events[..self.count].get(self.cursor)?;
+        let event = *self.events[..self.filled].get(self.cursor)?;
         self.cursor += 1;
         Some(event)
     }

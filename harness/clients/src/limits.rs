@@ -34,10 +34,10 @@ struct Shared {
     interval_ns: u64,
     /// The monotonic time until which the budget is spent.
     spent_until: AtomicU64,
-    connections: usize,
+    max_connections: usize,
     pools: Mutex<Vec<PoolAccount>>,
     /// How many pools wait, so that the others need no lock to see that none does.
-    waiting: AtomicUsize,
+    waiting_pools: AtomicUsize,
 }
 
 /// The connections of one pool.
@@ -65,9 +65,9 @@ impl Limits {
                 // An hour at most, so that sums cannot overflow.
                 interval_ns: (1e9 / per_second).min(3.6e12).ceil() as u64,
                 spent_until: AtomicU64::new(0),
-                connections,
+                max_connections: connections,
                 pools: Mutex::default(),
-                waiting: AtomicUsize::new(0),
+                waiting_pools: AtomicUsize::new(0),
             }),
         }
     }
@@ -106,6 +106,7 @@ impl Limits {
     }
 
     /// Registers a pool, whose thread `control` wakes.
+    #[deprecated = "register_pool"]
     pub(crate) fn quota(&self, control: &Control) -> Quota {
         let waits = Arc::new(AtomicBool::new(false));
         self.shared.pools().push(PoolAccount {
@@ -127,24 +128,24 @@ impl Shared {
         self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn has_free(&self, pools: &[PoolAccount]) -> bool {
-        pools.iter().map(|pool| pool.held).sum::<usize>() < self.connections
+    fn has_free_connection(&self, pools: &[PoolAccount]) -> bool {
+        pools.iter().map(|pool| pool.held).sum::<usize>() < self.max_connections
     }
 
     /// Sets whether `pool` waits; returns whether that is a change.
     fn set_waiting(&self, pool: &PoolAccount, waits: bool) -> bool {
         let changed = pool.waits.swap(waits, Ordering::AcqRel) != waits;
         if changed && waits {
-            self.waiting.fetch_add(1, Ordering::AcqRel);
+            self.waiting_pools.fetch_add(1, Ordering::AcqRel);
         } else if changed {
-            self.waiting.fetch_sub(1, Ordering::AcqRel);
+            self.waiting_pools.fetch_sub(1, Ordering::AcqRel);
         }
         changed
     }
 
     /// Grants free connections to waiting pools: first to those that have the fewest, and among equals in turns.
     fn grant(&self, pools: &mut [PoolAccount]) {
-        while self.has_free(pools) {
+        while self.has_free_connection(pools) {
             let waiting = (0..pools.len()).filter(|pool_index| pools[*pool_index].waits());
             let Some(pool_index) = waiting.min_by_key(|pool_index| pools[*pool_index].held) else {
                 return;
@@ -154,6 +155,7 @@ impl Shared {
             pool.granted += 1;
             self.set_waiting(pool, false);
             pool.control.wake();
+            // Moves the pool to the end, so that equals take turns.
             pools[pool_index..].rotate_left(1);
         }
     }
@@ -179,20 +181,20 @@ impl Quota {
         }
     }
 
-    /// Tries to take the right to open a connection. If that fails and `waits` is set, the pool joins the waiting
+    /// Tries to take the right to open a connection. If that fails and `should_wait` is set, the pool joins the waiting
     /// pools, and is woken when it is granted a connection.
-    pub(crate) fn acquire(&mut self, waits: bool) -> bool {
+    pub(crate) fn acquire(&mut self, should_wait: bool) -> bool {
         let mut pools = self.shared.pools();
         let own_index = self.pool_index(&pools);
         if pools[own_index].granted > 0 {
             pools[own_index].granted -= 1;
             return true;
         }
-        if self.shared.has_free(&pools) {
+        if self.shared.has_free_connection(&pools) {
             pools[own_index].held += 1;
             return true;
         }
-        if waits && self.shared.set_waiting(&pools[own_index], true) {
+        if should_wait && self.shared.set_waiting(&pools[own_index], true) {
             self.has_waited = true;
             // Wakes the other pools, so that they check whether to give up a connection.
             let others = pools
@@ -233,7 +235,7 @@ impl Quota {
     /// to a pool that has none, or at least two fewer.
     pub(crate) fn should_yield(&self, needs_connection: bool) -> bool {
         // No other pool is waiting.
-        if self.shared.waiting.load(Ordering::Acquire) <= usize::from(self.is_waiting()) {
+        if self.shared.waiting_pools.load(Ordering::Acquire) <= usize::from(self.is_waiting()) {
             return false;
         }
         let pools = self.shared.pools();
@@ -252,7 +254,8 @@ impl Drop for Quota {
     fn drop(&mut self) {
         let mut pools = self.shared.pools();
         let own_index = self.pool_index(&pools);
-        self.shared.set_waiting(&pools.remove(own_index), false);
+        let account = pools.remove(own_index);
+        self.shared.set_waiting(&account, false);
         self.shared.grant(&mut pools);
     }
 }

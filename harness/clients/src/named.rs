@@ -21,16 +21,12 @@ impl Hosts {
             .by_address
             .get(&server)
             .filter(|node_host| **node_host != self.first)?;
-        let head = request[..find(request, b"\r\n\r\n")? + 2].to_ascii_lowercase();
+        // The head keeps its last line break, because `Host` may be the last header.
+        let head_end = find(request, b"\r\n\r\n")? + "\r\n".len();
+        let head = request[..head_end].to_ascii_lowercase();
         let line = format!("\r\nhost: {}\r\n", self.first.to_ascii_lowercase());
-        let host_end = find(&head, line.as_bytes())? + line.len() - 2;
-        Some(
-            [
-                &request[..host_end - self.first.len()],
-                node_host.as_bytes(),
-                &request[host_end..],
-            ]
-            .concat(),
-        )
+        let host_end = find(&head, line.as_bytes())? + line.len() - "\r\n".len();
+        let host_start = host_end - self.first.len();
+        Some([&request[..host_start], node_host.as_bytes(), &request[host_end..]].concat())
     }
 }

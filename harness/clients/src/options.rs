@@ -31,13 +31,17 @@ pub struct RetryPolicy {
     /// An attempt without a complete response after this long is cancelled; in HTTP/1.1 that closes its connection.
     pub attempt_timeout: Duration,
     /// The backoff before the second attempt, doubled for each later one. Jitter scales it by 0.5 to 1.5.
+    #[deprecated = "initial_backoff"]
     pub base: Duration,
     /// The longest pause before jitter, which can add half of it.
+    #[deprecated = "max_backoff"]
     pub cap: Duration,
     /// Whether 429 and 503 are tried again (after `Retry-After`) rather than being the outcome.
+    #[deprecated = "retries_429_and_503"]
     pub busy: bool,
-    /// Like `busy`, but only for 503: for a server whose 503 leaves open whether it took the request, and that honours its
-    /// idempotency key.
+    /// Whether 503 is retried even if 429 is not. This suits a server that may have taken a request despite a 503, and
+    /// that honours idempotency keys.
+    #[deprecated = "retries_503"]
     pub unavailable: bool,
 }
 
@@ -71,7 +75,8 @@ impl Default for RetryPolicy {
 pub enum Loop {
     /// Every request at its own time, whatever comes back.
     Open,
-    /// This many virtual users; each thinks for the request's `due_ns`, sends it, and waits for its response.
+    /// Each virtual user pauses, sends a request, and waits for its response. In this mode, a request's `due_ns` is the
+    /// length of that pause (the think time), not a point in time.
     Closed {
         /// At least 1.
         users: u32,
@@ -101,31 +106,34 @@ pub struct Options {
     /// Whether each user of a script has connections of its own. At the limit, the one that has been idle longest is closed.
     pub connects_per_user: bool,
     /// Whether waiting for a connection is latency, because the limit models the client. Otherwise it is lag of the generator.
+    #[deprecated = "connection_wait_is_latency"]
     pub queues: bool,
     /// The limits that this run shares with others against the same server.
     pub limits: Limits,
     /// Whether the server competes with the generator for CPUs. Then a busy sending thread sends in small batches and gives up
-    /// real-time priority, and
-    /// [`crate::Report::crowded`] is measured.
+    /// real-time priority, and [`crate::Report::crowded`] is measured.
     pub shares_machine: bool,
-    /// For a load balancer that distributes connections, not requests. A connection takes no more requests after 0.5 to 1.5 times
-    /// this long, so that new servers get load too; the spread keeps connections from all ending at once. And requests share a
-    /// connection only when no other may be opened. None keeps connections for as long as the server does.
+    /// How long a connection takes requests, on average; none for as long as the server keeps it open.
+    ///
+    /// Behind a load balancer that distributes connections, reconnecting lets new servers get load too. Each connection
+    /// lasts 0.5 to 1.5 times this long, so that they do not all end at once. With a lifetime, requests share a
+    /// connection only when no further one may be opened.
+    #[deprecated = "connection_lifetime"]
     pub life: Option<Duration>,
-    /// Sent once on every connection opened before the run, and its response read: a warm path. None sends nothing.
+    /// A request that warms up each connection opened before the run.
     pub warm_up: Option<Vec<u8>>,
     /// See [`Spin`].
     pub spin: Spin,
     /// Whether to ask for `SCHED_FIFO`; refused silently without the right to it, see [`crate::Report::realtime`].
     pub realtime: bool,
     /// Whether a standby thread sends the requests that an open-loop sending thread is 20 us late for (0.2 ms if it
-    /// `shares_machine`). The two threads stay on
-    /// different cores, so this needs two cores. There is no standby thread with [`Spin::Off`].
+    /// `shares_machine`). The two threads stay on different cores, so this needs two cores.
+    /// There is no standby thread with [`Spin::Off`].
     pub standby: bool,
     /// The zero of every time in the run; requests are due relative to it. Leave about 50 ms for warming.
     pub start: Instant,
-    /// A request that is not resolved this long after its intended time is given up. One that [queued](Self::queues) and got a
-    /// connection has that much longer.
+    /// A request that is not resolved this long after its intended time is given up. If waiting for a connection
+    /// counts as latency, the time that a request waited before it got one is added to its deadline.
     pub deadline: Duration,
     /// See [`RetryPolicy`].
     pub retry: RetryPolicy,
@@ -135,24 +143,28 @@ pub struct Options {
     pub mode: Loop,
     /// For a server that accepts a request and completes it later: extracts the request's ticket from the status and body of a
     /// response, if that is such an acceptance. None if every response completes its request.
+    #[deprecated = "extract_ticket"]
     pub ticket: Option<fn(u16, &[u8]) -> Option<u128>>,
     /// Gets a copy of every resolved request as it happens. A full channel never delays sending: what does not fit is forwarded
     /// later and counted in [`crate::Report::spilled`]. The run ends when all are forwarded, so the other end has to be emptied
     /// by another thread, or dropped.
+    #[deprecated = "live_records"]
     pub live: Option<SyncSender<Sent>>,
     /// Gets every resolved request with its response, a few milliseconds after it came. A full channel never delays sending: what
     /// does not fit is forwarded later, in full. Only when more than 64 MiB of responses wait do requests wait, too, and count as
-    /// [`crate::Report::starved`]. Like `live`, it has to be emptied by another thread, or dropped.
+    /// [`crate::Report::starved`]. The channel has to be emptied by another thread, or dropped.
     pub exchanges: Option<SyncSender<Exchange>>,
     /// The most redirects to follow per request, on the same server or to one of `origins`. The response is the last response,
     /// timed from when the first request was due.
+    #[deprecated = "max_redirects"]
     pub redirects: u8,
     /// Makes the cookie jar for the redirects of a request that has no script; none if they get no cookies.
     pub redirect_cookies: Option<fn() -> Box<dyn RedirectCookies>>,
-    /// A response may be this long, head and body as they are sent; of a longer one in HTTP only the head is kept.
+    /// The most bytes of a response as sent, head and body together. Of a longer HTTP response, only the head is kept.
     pub response_limit: usize,
-    /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
-    /// requests that a closed loop has not begun when it is finished or stopped are only counted.
+    /// Whether the report lists every request. In a long run that costs more memory than everything else. If this is off and
+    /// there is no live channel, the requests that a closed loop never began are only counted.
+    #[deprecated = "keeps_records"]
     pub keep: bool,
 }
 

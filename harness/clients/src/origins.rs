@@ -35,8 +35,8 @@ impl Origin {
             "" => default_port(is_secure),
             port => port.strip_prefix(':')?.parse().ok()?,
         };
-        let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:".contains(&byte);
-        (!host.is_empty() && host.bytes().all(is_valid)).then(|| Self {
+        let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:".contains(&byte);
+        (!host.is_empty() && host.bytes().all(is_host_byte)).then(|| Self {
             is_secure,
             host: host.to_ascii_lowercase(),
             port,
@@ -84,8 +84,8 @@ pub struct AllowedHost {
 
 impl AllowedHost {
     fn endpoint(&self, origin: &Origin) -> Option<Endpoint> {
-        let has_port = (self.ports.as_ref()).is_none_or(|ports| ports.contains(&origin.port));
-        if !has_port || !self.name.eq_ignore_ascii_case(&origin.host) {
+        let is_port_allowed = (self.ports.as_ref()).is_none_or(|ports| ports.contains(&origin.port));
+        if !is_port_allowed || !self.name.eq_ignore_ascii_case(&origin.host) {
             return None;
         }
 
@@ -112,7 +112,7 @@ pub struct TargetOrigin {
 #[derive(Debug, Default)]
 pub struct Origins {
     pub(crate) target: TargetOrigin,
-    /// Filled from the front.
+    /// The named origins, then the discovered ones, then vacant places for more.
     servers: Vec<OnceLock<(Origin, Endpoint)>>,
     allowed: Vec<AllowedHost>,
 }
@@ -131,16 +131,17 @@ impl Origins {
         }
     }
 
-    /// The index of `origin`; none if requests may not go there.
+    /// The index of `origin`, which is added if it is new and allowed; none if requests may not go there.
     pub fn index(&self, origin: &Origin) -> Option<usize> {
         if let Some(index) = self.known().position(|(known, _)| known == origin) {
             return Some(index);
         }
         let endpoint = self.allowed.iter().find_map(|host| host.endpoint(origin))?;
         // Another thread may take a vacant place first, for this origin or another.
-        self.servers
-            .iter()
-            .position(|place| place.get_or_init(|| (origin.clone(), endpoint.clone())).0 == *origin)
+        self.servers.iter().position(|place| {
+            let (occupant, _) = place.get_or_init(|| (origin.clone(), endpoint.clone()));
+            occupant == origin
+        })
     }
 
     /// Whether the origin with this index is reached over TLS.

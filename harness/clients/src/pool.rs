@@ -94,7 +94,7 @@ pub(crate) struct Pool {
     pub(crate) epoll: Arc<OwnedFd>,
     pub(crate) slots: Vec<Connection>,
     /// The list that each connection is in, by slot.
-    listed: Vec<Option<List>>,
+    list_by_slot: Vec<Option<List>>,
     addresses: Vec<Address>,
     /// How many of them are the endpoint's. Those of [`Options::origins`] follow, as far as they have been used.
     pub(crate) endpoint_address_count: usize,
@@ -105,9 +105,9 @@ pub(crate) struct Pool {
     /// The slots without a connection.
     vacant: Vec<u32>,
     /// [`Options::life`] in nanoseconds.
-    life: Option<u64>,
+    lifetime_ns: Option<u64>,
     /// The token of the connection that was last drained for another pool.
-    yielded: Option<u64>,
+    yielded_token: Option<u64>,
     /// How many slots are [`Phase::Connecting`].
     pub(crate) connecting: usize,
     pub(crate) handshakes: Option<Handshakes>,
@@ -126,15 +126,15 @@ impl Pool {
         Ok(Self {
             epoll: Arc::new(epoll),
             slots: (0..max_connections).map(|_| Connection::default()).collect(),
-            listed: vec![None; max_connections],
+            list_by_slot: vec![None; max_connections],
             addresses: Address::all(&options.endpoint, None, max_connections).collect(),
             owned: owned::Owned::default(),
             endpoint_address_count: 1 + options.endpoint.others.len(),
             codec: options.endpoint.codec.clone(),
             last_address: 0,
             vacant: (0..max_connections as u32).rev().collect(),
-            life: options.life.map(|life| life.as_nanos() as u64),
-            yielded: None,
+            lifetime_ns: options.life.map(|lifetime| lifetime.as_nanos() as u64),
+            yielded_token: None,
             connecting: 0,
             handshakes,
             quota,
@@ -148,7 +148,7 @@ impl Pool {
         let idle = self.take_idle(address, now);
         let shared = || {
             // Behind a load balancer, more connections reach more servers.
-            if self.life.is_some() {
+            if self.lifetime_ns.is_some() {
                 return None;
             }
             let unflushed = unflushed.filter(|slot| self.addresses[address].shared.contains(slot));
@@ -158,7 +158,7 @@ impl Pool {
         if let Some(slot) = idle.or_else(shared) {
             return Some(Choice::Open(slot));
         }
-        if !self.vacant.is_empty() && self.quota.acquire(false) {
+        if self.try_reserve_connection() {
             return Some(Choice::New(address));
         }
         // No connection may be opened, so try the open ones at every address of the endpoint.
@@ -183,6 +183,11 @@ impl Pool {
             return Some(Choice::Open(slot));
         }
         self.make_room().then_some(Choice::New(address))
+    }
+
+    /// Takes the right to open a connection if one is free, without joining the pools that wait.
+    fn try_reserve_connection(&mut self) -> bool {
+        !self.vacant.is_empty() && self.quota.acquire(false)
     }
 
     /// Takes the right to open a connection. At the limit it closes an idle one for that, or drains the busy ones and fails.
@@ -248,7 +253,7 @@ impl Pool {
 
     fn take_idle(&mut self, address: usize, now: u64) -> Option<u32> {
         while let Some(slot) = self.addresses[address].idle.pop() {
-            self.listed[slot as usize] = None;
+            self.list_by_slot[slot as usize] = None;
             if !self.is_stale(slot, now) {
                 return Some(slot);
             }
@@ -270,6 +275,7 @@ impl Pool {
     }
 
     /// How many requests can be sent at once without opening a connection, at least; a multiplexed connection counts for two.
+    #[deprecated = "spare_capacity"]
     pub(crate) fn room(&self) -> usize {
         let addresses = self.addresses.iter();
         let unowned = addresses.map(|address| address.idle.len() + 2 * address.shared.len());
@@ -291,17 +297,20 @@ impl Pool {
         }
         // A multiplexed connection may never become idle by itself. One is drained at a time.
         if self.room() > 0
-            && self.yielded.is_none_or(|token| self.slot_of(token).is_none())
+            && self
+                .yielded_token
+                .is_none_or(|token| self.slot_of(token).is_none())
             && self.quota.should_yield(true)
             && let Some(slot) = self.oldest(List::Shared)
         {
             self.slots[slot as usize].is_draining = true;
-            self.yielded = Some(self.slots[slot as usize].token(slot));
+            self.yielded_token = Some(self.slots[slot as usize].token(slot));
             self.move_to_list(slot, None);
         }
     }
 
     /// No request is waiting for a connection any more.
+    #[deprecated = "stop_waiting"]
     pub(crate) fn withdraw(&mut self) {
         self.quota.withdraw();
     }
@@ -312,20 +321,19 @@ impl Pool {
         if connection.phase != Phase::Open {
             return self.move_to_list(slot, None);
         }
-        match (connection.has_room(), connection.in_flight.is_empty()) {
-            (false, true) => drop(self.close(slot)),
-            (false, false) => self.move_to_list(slot, None),
-            (true, false) => self.move_to_list(slot, Some(List::Shared)),
-            (true, true) if self.listed[slot as usize] == Some(List::Idle) => {}
-            (true, true) => {
-                connection.idle_since = now;
-                self.move_to_list(slot, Some(List::Idle));
-            }
+        let has_room = connection.has_room();
+        if !connection.in_flight.is_empty() {
+            self.move_to_list(slot, has_room.then_some(List::Shared));
+        } else if !has_room {
+            self.close(slot);
+        } else if self.list_by_slot[slot as usize] != Some(List::Idle) {
+            connection.idle_since = now;
+            self.move_to_list(slot, Some(List::Idle));
         }
     }
 
     fn move_to_list(&mut self, slot: u32, to: Option<List>) {
-        let from = std::mem::replace(&mut self.listed[slot as usize], to);
+        let from = std::mem::replace(&mut self.list_by_slot[slot as usize], to);
         let connection = &self.slots[slot as usize];
         if connection.owner.is_some() {
             self.owned.with_room += usize::from(to.is_some());
@@ -337,7 +345,7 @@ impl Pool {
         }
         let address = &mut self.addresses[connection.address];
         if let Some(list) = from {
-            address.list(list).retain(|listed| *listed != slot);
+            address.list(list).retain(|other| *other != slot);
         }
         if let Some(list) = to {
             address.list(list).push(slot);
@@ -345,15 +353,18 @@ impl Pool {
     }
 
     /// Whether a connection has outlived [`Options::life`]: each has its own limit, between 0.5 and 1.5 times that.
+    #[deprecated = "is_past_lifetime"]
     pub(crate) fn is_old(&self, slot: u32, now: u64) -> bool {
-        let Some(life) = self.life else { return false };
+        let Some(lifetime_ns) = self.lifetime_ns else {
+            return false;
+        };
         let connection = &self.slots[slot as usize];
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
-        let hash =
-            (connection.token(slot) ^ connection.token(slot) >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let token = connection.token(slot);
+        let hash = (token ^ (token >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         // The top ten bits give a factor from 512/1024 to 1535/1024.
         let factor = (hash >> 54) + 512;
-        now.saturating_sub(connection.opened) >= life / 1_024 * factor
+        now.saturating_sub(connection.opened) >= lifetime_ns / 1_024 * factor
     }
 
     /// Begins to connect; `request` is to be sent as soon as that succeeds.
@@ -376,7 +387,7 @@ impl Pool {
     /// Opens a connection that no request is waiting for; returns false if that is not allowed or fails.
     pub(crate) fn open_ahead(&mut self, now: u64) -> bool {
         let address = self.next_address(now);
-        !self.vacant.is_empty() && self.quota.acquire(false) && self.open(address, None, None, now).is_ok()
+        self.try_reserve_connection() && self.open(address, None, None, now).is_ok()
     }
 
     fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<u32> {
@@ -388,11 +399,13 @@ impl Pool {
         register_with_epoll(&self.epoll, &stream, connection.token(slot))?;
         self.vacant.pop();
         self.connecting += 1;
-        (connection.phase, connection.stream) = (Phase::Connecting, Some(stream));
-        (connection.address, connection.opened) = (address, now);
-        connection
-            .in_flight
-            .extend(request.map(|id| InFlight::new(id, now, None)));
+        connection.phase = Phase::Connecting;
+        connection.stream = Some(stream);
+        connection.address = address;
+        connection.opened = now;
+        if let Some(id) = request {
+            connection.in_flight.push_back(InFlight::new(id, now, None));
+        }
         Ok(slot)
     }
 
@@ -410,6 +423,7 @@ impl Pool {
     }
 
     /// Takes a socket back after its handshake.
+    #[deprecated = "finish_handshake"]
     pub(crate) fn secured(
         &mut self,
         slot: u32,
@@ -424,6 +438,7 @@ impl Pool {
     }
 
     /// A connection is established; returns the address of its server.
+    #[deprecated = "mark_connected"]
     pub(crate) fn connected(&mut self, slot: u32, now: u64) -> SocketAddr {
         self.connecting -= 1;
         let connection = &mut self.slots[slot as usize];
@@ -440,8 +455,9 @@ impl Pool {
     /// The slot an event is for, unless its connection is gone.
     pub(crate) fn slot_of(&self, token: u64) -> Option<u32> {
         let slot = token as u32;
+        let generation = token >> 32;
         let connection = self.slots.get(slot as usize)?;
-        (connection.phase != Phase::Closed && u64::from(connection.generation) == token >> 32).then_some(slot)
+        (connection.phase != Phase::Closed && u64::from(connection.generation) == generation).then_some(slot)
     }
 
     /// Has the server stop working on the request of a connection, which the caller must close next.

@@ -29,10 +29,12 @@ pub(crate) struct Slot {
     /// Its record, which is also its state.
     pub(crate) sent: Sent,
     /// Whether it may have reached the server without a response.
+    #[deprecated = "may_have_reached_server"]
     pub(crate) exposed: bool,
     /// Whether its next sending continues the attempt: after a redirect, or at another address of the server.
     pub(crate) continues_attempt: bool,
     /// Nanoseconds that it queued for a connection. They extend its deadline, so that the server gets its full time.
+    #[deprecated = "queued_ns"]
     pub(crate) queued: u64,
     /// Whether the live channel took its record.
     pub(crate) forwarded: bool,
@@ -132,6 +134,7 @@ impl ClaimedRequests {
     }
 
     /// Takes prepared blocks until the block of request `id` is held. Waits if that block is not prepared yet.
+    #[deprecated = "claim_up_to"]
     pub(crate) fn ensure(&mut self, id: u32) {
         while id as usize >> self.block_len_log2 >= self.first_block + self.held.len() {
             let block = match self.ready_blocks.try_recv() {
@@ -155,41 +158,54 @@ impl ClaimedRequests {
         self.slot(id).sent.intended_ns
     }
 
+    /// Where the block of request `id` is in `held`.
+    const fn held_index(&self, id: u32) -> usize {
+        (id as usize >> self.block_len_log2) - self.first_block
+    }
+
+    /// `id` modulo the length of a block.
+    const fn place_in_block(&self, id: u32) -> usize {
+        id as usize & ((1 << self.block_len_log2) - 1)
+    }
+
     fn block(&self, id: u32) -> &Block {
-        match &self.held[(id as usize >> self.block_len_log2) - self.first_block] {
+        match &self.held[self.held_index(id)] {
             Some(block) => block,
             None => unreachable!("a resolved request is not touched again"),
         }
     }
 
-    /// A request that was ensured and is not resolved.
+    /// A request that was claimed and is not resolved.
     pub(crate) fn slot(&self, id: u32) -> &Slot {
-        &self.block(id).slots[id as usize & ((1 << self.block_len_log2) - 1)]
+        &self.block(id).slots[self.place_in_block(id)]
     }
 
     /// Like `slot`, but mutable.
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
-        match &mut self.held[(id as usize >> self.block_len_log2) - self.first_block] {
-            Some(block) => &mut block.slots[id as usize & ((1 << self.block_len_log2) - 1)],
+        let held_index = self.held_index(id);
+        let place = self.place_in_block(id);
+        match &mut self.held[held_index] {
+            Some(block) => &mut block.slots[place],
             None => unreachable!("a resolved request is not touched again"),
         }
     }
 
     /// The bytes of the request.
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
-        self.block(id)
-            .bytes(id as usize & ((1 << self.block_len_log2) - 1))
+        self.block(id).bytes(self.place_in_block(id))
     }
 
     /// `id` is resolved and will not be touched again. The last one of a block gives the block back.
+    #[deprecated = "mark_resolved"]
     pub(crate) fn resolved(&mut self, id: u32) {
-        let place = &mut self.held[(id as usize >> self.block_len_log2) - self.first_block];
-        let Some(block) = place else { return };
+        let held_index = self.held_index(id);
+        let entry = &mut self.held[held_index];
+        let Some(block) = entry else { return };
         block.unresolved -= 1;
         if block.unresolved > 0 {
             return;
         }
-        self.blocks_to_return.extend(place.take());
+        self.blocks_to_return.extend(entry.take());
         while let Some(None) = self.held.front() {
             self.held.pop_front();
             self.first_block += 1;
@@ -227,7 +243,7 @@ pub(crate) struct Collected {
     /// Records that were dropped because the receiver was gone.
     pub(crate) unforwarded: u64,
     /// Records that wait for room in the live channel.
-    spill: VecDeque<Sent>,
+    backlog: VecDeque<Sent>,
 }
 
 /// The preparing side of one sending thread.
@@ -237,7 +253,7 @@ pub(crate) struct Prefetch<'a> {
     control: &'a Control,
     live: Option<SyncSender<Sent>>,
     /// See [`Options::keep`].
-    keep: bool,
+    keeps_records: bool,
     thread_index: usize,
     thread_count: usize,
     block_len: usize,
@@ -262,7 +278,7 @@ pub(crate) fn prefetch<'a>(
         source,
         control,
         live: options.live.clone(),
-        keep: options.keep,
+        keeps_records: options.keep,
         thread_index,
         thread_count,
         block_len,
@@ -283,9 +299,8 @@ fn block_len(source: &dyn Source) -> usize {
         source.write(count, &mut bytes);
         count += 1;
     }
-    1 << (BLOCK_BYTES * count / bytes.len().max(1))
-        .clamp(1, MAX_BLOCK_REQUESTS)
-        .ilog2()
+    let requests_that_fit = BLOCK_BYTES * count / bytes.len().max(1);
+    1 << requests_that_fit.clamp(1, MAX_BLOCK_REQUESTS).ilog2()
 }
 
 impl Prefetch<'_> {
@@ -297,7 +312,7 @@ impl Prefetch<'_> {
             .saturating_sub(self.thread_index)
             .div_ceil(self.thread_count);
         let order = self.order(len);
-        let index = |place: usize| match &order {
+        let source_index = |place: usize| match &order {
             Some(order) => order[place] as usize,
             None => self.thread_index + place * self.thread_count,
         };
@@ -308,7 +323,7 @@ impl Prefetch<'_> {
         for start in (0..len).step_by(self.block_len) {
             let mut block = spare.pop().unwrap_or_default();
             for place in start..len.min(start + self.block_len) {
-                let index = index(place);
+                let index = source_index(place);
                 let request = self.source.scheduled(index);
                 // After a stop, records are still needed, but the requests' bytes are not.
                 let needs_bytes = !self.control.stopped() && !self.control.is_finishing();
@@ -324,7 +339,7 @@ impl Prefetch<'_> {
             }
 
             while let Ok(mut block) = self.resolved_blocks.try_recv() {
-                collected.take(&block, self.keep, live.is_some());
+                collected.take(&block, self.keeps_records, live.is_some());
                 block.clear();
                 spare.push(block);
             }
@@ -333,11 +348,11 @@ impl Prefetch<'_> {
 
         drop(self.ready_blocks);
         while let Ok(block) = self.resolved_blocks.recv() {
-            collected.take(&block, self.keep, live.is_some());
+            collected.take(&block, self.keeps_records, live.is_some());
             collected.forward(live);
         }
 
-        while let Some(sent) = collected.spill.pop_front() {
+        while let Some(sent) = collected.backlog.pop_front() {
             let is_receiver_gone = live.is_none_or(|live| live.send(sent).is_err());
             collected.unforwarded += u64::from(is_receiver_gone);
         }
@@ -359,25 +374,27 @@ impl Prefetch<'_> {
 
 impl Collected {
     /// Takes the records out of a block.
-    fn take(&mut self, block: &Block, keep: bool, is_live: bool) {
+    fn take(&mut self, block: &Block, keeps_records: bool, has_live_channel: bool) {
         for slot in &block.slots {
-            if keep {
+            if keeps_records {
                 self.requests.push(slot.sent);
             }
-            if is_live && !slot.forwarded {
+            if has_live_channel && !slot.forwarded {
                 self.spilled += 1;
-                self.spill.push_back(slot.sent);
+                self.backlog.push_back(slot.sent);
             }
         }
     }
 
     /// Forwards the records that fit now.
     fn forward(&mut self, live: Option<&SyncSender<Sent>>) {
-        while let (Some(live), Some(sent)) = (live, self.spill.front()) {
+        while let (Some(live), Some(sent)) = (live, self.backlog.front()) {
             match live.try_send(*sent) {
-                Ok(()) => drop(self.spill.pop_front()),
+                Ok(()) => drop(self.backlog.pop_front()),
                 Err(TrySendError::Full(_)) => return,
-                Err(TrySendError::Disconnected(_)) => self.unforwarded += self.spill.drain(..).count() as u64,
+                Err(TrySendError::Disconnected(_)) => {
+                    self.unforwarded += self.backlog.drain(..).count() as u64;
+                }
             }
         }
     }

@@ -14,17 +14,17 @@ use thread_priority::unix::{
 use thread_priority::{ThreadPriority, ThreadPriorityValue};
 
 /// Low among the real-time priorities: above every ordinary thread, below the kernel's own.
-const PRIORITY: u8 = 10;
+const FIFO_PRIORITY: u8 = 10;
 
 /// Lets timers of this thread fire on time instead of up to 50 us later (the kernel's default slack).
 pub(crate) fn tighten_timers() {
-    // Without it the thread still works, later; the lag record shows it.
+    // If this fails, the thread only wakes later, which shows as lag.
     let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
 }
 
 /// Requests `SCHED_FIFO`; returns whether it was granted.
 pub(crate) fn request_fifo() -> bool {
-    let Ok(value) = ThreadPriorityValue::try_from(PRIORITY) else {
+    let Ok(value) = ThreadPriorityValue::try_from(FIFO_PRIORITY) else {
         return false;
     };
     set_thread_priority_and_policy(
@@ -50,7 +50,7 @@ pub(crate) fn run_in_background() {
 /// Changes the policy and keeps the nice value.
 fn set_normal_policy(policy: NormalThreadSchedulePolicy) {
     let nice = getpriority_process(None).unwrap_or(0);
-    // The library sets a nice value with the policy, which is put back. If either fails, the thread still does its work.
+    // The library overwrites the nice value, so the old one is restored. If either call fails, the thread still works.
     let _ = set_thread_priority_and_policy(
         thread_native_id(),
         ThreadPriority::Max,
@@ -79,10 +79,10 @@ pub(crate) fn give_up_core() -> Option<usize> {
 
 /// Pins this thread to `core`.
 pub(crate) fn pin_to_core(core: usize) {
-    let mut only = CpuSet::new();
-    only.set(core);
+    let mut affinity = CpuSet::new();
+    affinity.set(core);
     // If pinning fails the thread still helps, unless it runs on the same core as the sending thread.
-    let _ = sched_setaffinity(None, &only);
+    let _ = sched_setaffinity(None, &affinity);
 }
 
 /// Whether this process may use real-time scheduling; tried on a thread of its own, so that the caller stays as it is.

@@ -58,12 +58,14 @@ pub(crate) fn escaped(location: &str, head: &[u8]) -> String {
 #[derive(Clone, Copy)]
 pub(crate) struct Addressed<'a> {
     pub(crate) bytes: &'a [u8],
+    /// An index in [`Origins`], or none for the target.
     pub(crate) origin: Option<usize>,
 }
 
 /// The request that follows a redirect.
 pub(crate) struct Followed {
     pub(crate) request: Vec<u8>,
+    /// An index in [`Origins`], or none for the target.
     pub(crate) origin: Option<usize>,
     /// See [`Response::trail`].
     pub(crate) destination: String,
@@ -93,8 +95,9 @@ impl<'a> RequestParts<'a> {
 }
 
 fn describes_body(name: &str) -> bool {
-    name.get(..8)
-        .is_some_and(|start| start.eq_ignore_ascii_case("content-"))
+    const PREFIX: &str = "content-";
+    name.get(..PREFIX.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(PREFIX))
 }
 
 /// The request that follows `last` after a redirect with `status` to `location`; none if that is invalid or not allowed. `first`
@@ -115,14 +118,16 @@ pub(crate) fn follow(
     let (_, host) = *fields
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("host"))?;
-    let (other, path) = resolve(location.trim(), path, host, is_secure)?;
-    let origin = match &other {
+    let (new_origin, path) = resolve(location.trim(), path, host, is_secure)?;
+    let origin = match &new_origin {
         None => last.origin,
         Some(other) if origins.target.names.contains(other) => None,
         Some(other) => Some(origins.index(other)?),
     };
 
-    let authority = other.as_ref().map_or_else(|| host.to_owned(), Origin::authority);
+    let authority = new_origin
+        .as_ref()
+        .map_or_else(|| host.to_owned(), Origin::authority);
     if origin != last.origin {
         // Back at the first origin, the request gets its original headers again. At the target, it gets the target's
         // headers.
@@ -142,6 +147,7 @@ pub(crate) fn follow(
                     .any(|known| known.eq_ignore_ascii_case(name))
         });
         fields.insert(0, ("Host", &authority));
+        // The destination's headers replace those with the same name.
         fields.retain(|(name, _)| {
             destination_headers
                 .iter()
@@ -169,10 +175,14 @@ pub(crate) fn follow(
         request.extend_from_slice(body);
     }
 
-    let destination = match other.map_or(is_secure, |other| other.is_secure) {
-        _ if first.origin.is_none() && origin.is_none() => path,
-        true => format!("https://{authority}{path}"),
-        false => format!("http://{authority}{path}"),
+    let begins_and_ends_at_target = first.origin.is_none() && origin.is_none();
+    let leads_to_tls = new_origin.map_or(is_secure, |other| other.is_secure);
+    let destination = if begins_and_ends_at_target {
+        path
+    } else if leads_to_tls {
+        format!("https://{authority}{path}")
+    } else {
+        format!("http://{authority}{path}")
     };
     Some(Followed {
         request,
@@ -199,14 +209,17 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
     let path_and_query = match rest.strip_prefix("//") {
         Some(rest) => {
             let end = rest.find(['/', '?']).unwrap_or(rest.len());
-            other_origin = Some(Origin::new(leads_to_tls, &rest[..end])?);
+            let named_origin = Origin::new(leads_to_tls, &rest[..end])?;
             // An absolute URL may name the origin that the request already went to.
-            other_origin.take_if(|other| Origin::new(is_secure, host).as_ref() == Some(other));
+            if Origin::new(is_secure, host).as_ref() != Some(&named_origin) {
+                other_origin = Some(named_origin);
+            }
             match &rest[end..] {
                 path if path.starts_with('/') => path.to_owned(),
                 query => format!("/{query}"),
             }
         }
+        // A URL with another scheme must name its host.
         None if leads_to_tls != is_secure => return None,
         None if rest.starts_with('/') => rest.to_owned(),
         None => {
@@ -218,8 +231,8 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
             }
         }
     };
-    let is_clean = path_and_query.bytes().all(|byte| byte.is_ascii_graphic());
-    is_clean.then(|| (other_origin, without_dots(&path_and_query)))
+    let is_printable = path_and_query.bytes().all(|byte| byte.is_ascii_graphic());
+    is_printable.then(|| (other_origin, without_dots(&path_and_query)))
 }
 
 /// Resolves `.` and `..` in a path: `/a/b/../c` becomes `/a/c` (RFC 3986, section 5.2.4).
@@ -235,6 +248,7 @@ fn without_dots(path_and_query: &str) -> String {
                     parts.pop();
                 }
                 if is_last {
+                    // Keeps the trailing slash: `/a/b/..` becomes `/a/`.
                     parts.push("");
                 }
             }

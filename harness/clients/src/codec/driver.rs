@@ -13,7 +13,7 @@ use super::{Codec, DecodeError, Decoded, Event, Link};
 
 const MALFORMED: &str = "the driver's output cannot be used";
 /// Operations in flight on one connection.
-const CAPACITY: usize = 1_024;
+const MAX_IN_FLIGHT: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(super) struct Driver {
@@ -26,6 +26,7 @@ pub(super) struct Driver {
     in_flight: BTreeMap<u64, u32>,
     /// The part of the next response line that has arrived.
     line: Vec<u8>,
+    /// The reason given in the first `invalid` response on any connection.
     fatal_error: Arc<OnceLock<String>>,
 }
 
@@ -48,26 +49,27 @@ impl Driver {
     /// Reports the response in `self.line`, unless its request was cancelled. Returns none if the line is malformed.
     fn on_line(&mut self, decoded: &mut Decoded) -> Option<()> {
         let mut fields = str::from_utf8(&self.line).ok()?.trim_end().splitn(4, ' ');
-        let Some(id) = self.in_flight.remove(&fields.next()?.parse().ok()?) else {
+        let serial: u64 = fields.next()?.parse().ok()?;
+        let Some(id) = self.in_flight.remove(&serial) else {
             return Some(());
         };
-        match (fields.next()?, fields.next()?, fields.next()?) {
-            ("invalid", _, why) => {
+        let outcome = fields.next()?;
+        let code = fields.next()?;
+        let json = fields.next()?;
+        match outcome {
+            "invalid" => {
                 self.fatal_error
-                    .get_or_init(|| serde_json::from_str(why).unwrap_or_default());
+                    .get_or_init(|| serde_json::from_str(json).unwrap_or_default());
                 decoded.event(id, Event::Invalid(MALFORMED.into()));
             }
-            (.., json) if json.len() > self.max_response_bytes => {
+            _ if json.len() > self.max_response_bytes => {
                 decoded.event(id, Event::Invalid(DecodeError::TooLarge));
             }
-            ("ok", _, value) => decoded.response(id, value.as_bytes()),
-            (outcome @ ("fail" | "unknown"), code, message) => {
-                ErrorReply::new(
-                    code,
-                    serde_json::from_str::<String>(message).ok()?,
-                    outcome == "fail",
-                )
-                .report(id, decoded);
+            "ok" => decoded.response(id, json.as_bytes()),
+            "fail" | "unknown" => {
+                let message: String = serde_json::from_str(json).ok()?;
+                let is_definite = outcome == "fail";
+                ErrorReply::new(code, message, is_definite).report(id, decoded);
             }
             _ => return None,
         }
@@ -78,7 +80,9 @@ impl Driver {
 fn push_list<T>(items: impl Iterator<Item = T>, push: impl Fn(T, &mut Vec<u8>), out: &mut Vec<u8>) {
     out.push(b'[');
     for (index, item) in items.enumerate() {
-        out.extend((index > 0).then_some(b','));
+        if index > 0 {
+            out.push(b',');
+        }
         push(item, out);
     }
     out.push(b']');
@@ -94,21 +98,23 @@ fn push_arguments(arguments: Arguments<'_>, out: &mut Vec<u8>) {
 
 impl Codec for Driver {
     fn capacity(&self) -> usize {
-        CAPACITY
+        MAX_IN_FLIGHT
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         let mut commands = Commands(request);
-        let mut first = commands.next().ok_or("a request has no operation")?;
+        let mut first_command = commands.next().ok_or("a request has no operation")?;
         self.serial += 1;
         self.in_flight.insert(self.serial, id);
         out.extend_from_slice(itoa::Buffer::new().format(self.serial).as_bytes());
         out.extend_from_slice(br#" "op":"#);
         // A single command is an operation with its arguments. Several commands are sent as one transaction.
-        if commands.0.is_empty() {
-            push_string(first.next().flatten().unwrap_or_default(), out);
+        let is_only_command = commands.0.is_empty();
+        if is_only_command {
+            let operation = first_command.next().flatten().unwrap_or_default();
+            push_string(operation, out);
             out.extend_from_slice(br#","args":"#);
-            push_arguments(first, out);
+            push_arguments(first_command, out);
         } else {
             out.extend_from_slice(br#""transaction","args":"#);
             push_list(Commands(request), push_arguments, out);
@@ -117,7 +123,7 @@ impl Codec for Driver {
         Ok(())
     }
 
-    /// The host limits the length of a line.
+    /// `self.line` needs no size check here, because the host limits the length of a line.
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
         for part in input.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);

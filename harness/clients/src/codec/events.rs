@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Where the client ends a stream: at the first of these.
+/// Where the client ends a stream: as soon as one of these conditions is met.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamEnd {
     /// After this many events.
@@ -25,7 +25,7 @@ pub struct Events {
     pub count: u32,
     /// When the first event was complete.
     pub first_ns: u64,
-    /// The longest time from one to the next, or from the last until the client stopped waiting.
+    /// The longest time from one event to the next, or from the last until the client stopped waiting.
     pub longest_gap_ns: u64,
     /// Whether the stream reached its [`StreamEnd`].
     pub has_reached_end: bool,
@@ -66,7 +66,7 @@ impl StreamSyntax {
 }
 
 /// Where a line of a server-sent event lacks the optional space after the name of its field.
-fn missing_space(line: &[u8]) -> Option<usize> {
+fn missing_space_offset(line: &[u8]) -> Option<usize> {
     let fields: [&[u8]; 4] = [b"data:", b"event:", b"id:", b"retry:"];
     let field = fields.iter().find(|field| line.starts_with(field))?;
     (line.get(field.len()) != Some(&b' ')).then_some(field.len())
@@ -78,7 +78,7 @@ fn with_spaces(text: &str) -> Vec<u8> {
     for line in text.as_bytes().split_inclusive(|byte| *byte == b'\n') {
         let start = spaced.len();
         spaced.extend_from_slice(line);
-        if let Some(at) = missing_space(line) {
+        if let Some(at) = missing_space_offset(line) {
             spaced.insert(start + at, b' ');
         }
     }
@@ -91,11 +91,11 @@ pub(super) struct Scanner {
     syntax: StreamSyntax,
     end: StreamEnd,
     /// [`StreamEnd::last`] normalised like `pending`, with a space after each field name; none if that changes nothing.
-    spaced_last: Option<Vec<u8>>,
+    spaced_end_text: Option<Vec<u8>>,
     pub(super) events: Events,
     latest_event_ns: u64,
     /// When the latest input arrived.
-    input_ns: u64,
+    latest_input_ns: u64,
     /// The lines of the unfinished event, without comments, and with a space after the name of each field.
     pub(super) pending: Vec<u8>,
     /// The offset of the unfinished line in `pending`.
@@ -108,34 +108,36 @@ pub(super) struct Scanner {
 
 impl Scanner {
     pub(super) fn new(syntax: StreamSyntax, end: StreamEnd) -> Self {
-        let last = end.last.as_deref();
+        let spaced_end_text = end.last.as_deref().and_then(|text| {
+            let spaced = with_spaces(text);
+            (spaced.len() > text.len()).then_some(spaced)
+        });
         Self {
             syntax,
-            spaced_last: last
-                .and_then(|text| Some(with_spaces(text)).filter(|spaced| spaced.len() > text.len())),
+            spaced_end_text,
             end,
             ..Self::default()
         }
     }
 
-    /// The events of a response that ends here. The last of JSON Lines needs no line break.
+    /// The events of a response that ends here. In JSON Lines, the last line counts even without a line break.
     pub(super) fn events_at_end(&self) -> Events {
         if self.syntax != StreamSyntax::JsonLines || self.pending.is_empty() {
             return self.events;
         }
         let mut ended = Self {
             end: self.end.clone(),
-            spaced_last: None,
+            spaced_end_text: None,
             pending: self.pending.clone(),
             ..*self
         };
-        ended.end_line(self.input_ns);
+        ended.end_line(self.latest_input_ns);
         ended.events
     }
 
     /// Returns how much of `input` comes before the end of the stream.
     pub(super) fn scan(&mut self, input: &[u8], now: u64) -> usize {
-        self.input_ns = now;
+        self.latest_input_ns = now;
         let mut used = 0;
         for piece in input.split_inclusive(|byte| matches!(byte, b'\r' | b'\n')) {
             if self.events.has_reached_end {
@@ -183,7 +185,7 @@ impl Scanner {
             [b':', ..] => self.pending.truncate(self.line_start),
             line => {
                 self.has_data |= line == b"data" || line.starts_with(b"data:");
-                if let Some(at) = missing_space(line) {
+                if let Some(at) = missing_space_offset(line) {
                     self.pending.insert(self.line_start + at, b' ');
                 }
                 self.pending.push(b'\n');
@@ -205,7 +207,7 @@ impl Scanner {
 
         let spellings = [
             self.end.last.as_deref().map(str::as_bytes),
-            self.spaced_last.as_deref(),
+            self.spaced_end_text.as_deref(),
         ];
         let is_last = spellings
             .into_iter()

@@ -15,13 +15,19 @@ use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 const MAX_HEADERS: usize = 128;
 
+#[derive(Clone, Copy, Debug)]
+struct RequestInFlight {
+    id: u32,
+    /// The response to a HEAD request has no body, whatever its headers say.
+    is_head_request: bool,
+}
+
 /// One connection, with one request at a time.
 #[derive(Debug)]
 pub(super) struct Http1 {
     /// The most bytes of one response to keep.
     limit: usize,
-    /// The request in flight, and whether it is a HEAD, whose response has no body.
-    request: Option<(u32, bool)>,
+    request: Option<RequestInFlight>,
     parser: Parser,
     /// The start of a response that did not arrive in one piece.
     pending: Vec<u8>,
@@ -51,6 +57,7 @@ impl Http1 {
         let mut head = std::mem::take(&mut self.pending);
         let body = head.split_off(message.body);
 
+        // `Framing` strips the chunk sizes, so the stored body is not chunked.
         let message = Message {
             chunked: false,
             ..message
@@ -78,7 +85,11 @@ impl Codec for Http1 {
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
-        (self.request, self.parser) = (Some((id, request.starts_with(b"HEAD "))), Parser::default());
+        self.request = Some(RequestInFlight {
+            id,
+            is_head_request: request.starts_with(b"HEAD "),
+        });
+        self.parser = Parser::default();
         out.extend_from_slice(request);
         self.stream_end = StreamEnd::default();
         Ok(())
@@ -90,14 +101,16 @@ impl Codec for Http1 {
 
     fn take_partial(&mut self, _: u32, now: u64) -> Option<(Message, Vec<u8>)> {
         self.request.take()?;
-        let framed = self.framing.take().map(|framing| (framing, Vec::new()));
-        let (mut framing, unread) = framed.or_else(|| self.begin_framing())?;
+        let (mut framing, unread) = match self.framing.take() {
+            Some(framing) => (framing, Vec::new()),
+            None => self.begin_framing()?,
+        };
         framing.read(&unread, now).ok()?;
         Some(framing.incoming.abandon(now))
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
-        let Some((id, is_head_request)) = self.request else {
+        let Some(RequestInFlight { id, is_head_request }) = self.request else {
             self.has_unsolicited_bytes = true;
             return Ok(());
         };
@@ -113,23 +126,26 @@ impl Codec for Http1 {
         }
         let received = if is_first_piece { input } else { &self.pending };
         let parsed = self.parser.read(received, is_head_request, self.limit);
-        let is_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
+        let is_too_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
         // The head fits the limit, but the body cannot simply be buffered: it is too large, or its events must be timed.
         let needs_framing = self.parser.head.is_some_and(|(head, _)| {
-            head.body <= self.limit && (is_large || head.scanned_syntax(&self.stream_end).is_some())
+            let head_end = head.body;
+            head_end <= self.limit && (is_too_large || head.scanned_syntax(&self.stream_end).is_some())
         });
 
-        match parsed {
-            _ if needs_framing => {
-                if is_first_piece {
-                    self.pending.extend_from_slice(input);
-                    decoded.event(id, Event::Partial);
-                }
-                if let Some((framing, body)) = self.begin_framing() {
-                    self.framing = Some(framing);
-                    self.read_framed(id, &body, decoded)?;
-                }
+        if needs_framing {
+            if is_first_piece {
+                self.pending.extend_from_slice(input);
+                decoded.event(id, Event::Partial);
             }
+            if let Some((framing, body)) = self.begin_framing() {
+                self.framing = Some(framing);
+                self.read_framed(id, &body, decoded)?;
+            }
+            return Ok(());
+        }
+
+        match parsed {
             Parsed::Partial if is_first_piece => {
                 self.pending.extend_from_slice(input);
                 decoded.event(id, Event::Partial);
@@ -152,7 +168,7 @@ impl Codec for Http1 {
     }
 
     fn eof(&mut self, decoded: &mut Decoded) -> Option<&'static str> {
-        let (id, _) = self.request?;
+        let id = self.request?.id;
         let (message, bytes) = match &mut self.framing {
             Some(framing) if framing.ending == Ending::Close => {
                 (framing.incoming.finish(), &mut framing.incoming.bytes)
@@ -199,7 +215,7 @@ pub(crate) struct Parser {
     /// What is known of the message, once its head is there.
     head: Option<(Message, Ending)>,
     /// The head, or the next chunk, begins here.
-    at: usize,
+    offset: usize,
 }
 
 impl Parser {
@@ -238,6 +254,7 @@ impl Parser {
     }
 
     /// Called when the connection closed after `bytes`: returns the message if the close ends it.
+    #[deprecated = "message_at_close"]
     pub(crate) fn ended(&self, bytes: &[u8]) -> Option<Message> {
         let (mut message, ending) = self.head?;
         message.end = bytes.len();
@@ -259,32 +276,32 @@ impl Parser {
                 .allow_obsolete_multiline_headers_in_responses(true)
                 .allow_spaces_after_header_name_in_responses(true)
                 .allow_multiple_spaces_in_response_status_delimiters(true);
-            let rest = &bytes[self.at..];
+            let rest = &bytes[self.offset..];
             let length = match config.parse_response_with_uninit_headers(&mut head, rest, &mut headers) {
                 Ok(Status::Complete(length)) => length,
                 Ok(Status::Partial) => return Ok(None),
                 Err(httparse::Error::TooManyHeaders) => return Err("more than 128 headers"),
                 Err(_) => return Err("not an HTTP/1.x response"),
             };
-            let found = interpret_head(&head, self.at, self.at + length, is_head_request)?;
+            let (message, ending) =
+                interpret_head(&head, self.offset, self.offset + length, is_head_request)?;
+            self.offset += length;
             // 101 is final: the connection no longer speaks HTTP (RFC 9110, section 15.2.2).
-            if matches!(found.0.status, 100 | 102..=199) {
-                self.at += length;
-                continue;
+            let is_informational = matches!(message.status, 100 | 102..=199);
+            if !is_informational {
+                self.head = Some((message, ending));
+                return Ok(self.head);
             }
-            self.at += length;
-            self.head = Some(found);
-            return Ok(Some(found));
         }
     }
 
     /// Where the last chunk and its trailers end, if they are here.
     fn read_chunks(&mut self, bytes: &[u8]) -> Result<Option<usize>, &'static str> {
-        while let Some((data, next)) = chunk(bytes, self.at)? {
+        while let Some((data, next)) = chunk(bytes, self.offset)? {
             if data.is_empty() {
                 return Ok(Some(next));
             }
-            self.at = next;
+            self.offset = next;
         }
         Ok(None)
     }
@@ -296,12 +313,12 @@ const MALFORMED_CHUNKS: &str = "the chunks of the body are malformed";
 /// chunk. The last chunk has no data, and its offset is the end of the message.
 pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usize)>, &'static str> {
     let rest = bytes.get(at..).unwrap_or_default();
-    let (line, size) = match httparse::parse_chunk_size(rest) {
+    let (size_line_length, size) = match httparse::parse_chunk_size(rest) {
         Ok(Status::Complete(found)) => found,
         Ok(Status::Partial) => return Ok(None),
         Err(_) => return Err(MALFORMED_CHUNKS),
     };
-    let start = at + line;
+    let start = at + size_line_length;
     if size == 0 {
         return Ok(end_of_trailers(bytes, start).map(|end| (start..start, end)));
     }
@@ -351,6 +368,7 @@ fn interpret_head(
                 }
             }
         } else if name.eq_ignore_ascii_case("transfer-encoding") {
+            // Only the last coding decides how the body ends.
             transfer_coding = value.rsplit(|byte| *byte == b',').next().map(<[u8]>::trim_ascii);
         } else if name.eq_ignore_ascii_case("connection") {
             for option in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {

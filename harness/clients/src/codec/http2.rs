@@ -27,6 +27,7 @@ const MAX_STREAMS: usize = 1_024;
 const MAX_WINDOW_BYTES: u32 = 0x7fff_ffff;
 /// The length of a frame header.
 const FRAME_HEADER_BYTES: usize = 9;
+const DATA_FRAME_TYPE: u8 = 0;
 /// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
 const CONNECTION_HEADERS: [&str; 6] = [
     "connection",
@@ -48,19 +49,20 @@ pub(super) struct Http2 {
     /// The oldest first.
     streams: VecDeque<Stream>,
     capacity: usize,
-    frames: FrameFilter,
+    frame_filter: FrameFilter,
 }
 
 impl Http2 {
     pub(super) fn new(link: Link) -> Self {
-        let (pipe, mut builder) = (Pipe::default(), Builder::new());
+        let pipe = Pipe::default();
+        let mut builder = Builder::new();
         builder
             .enable_push(false)
             .initial_window_size(MAX_WINDOW_BYTES)
             .initial_connection_window_size(MAX_WINDOW_BYTES)
             // Until the server's settings arrive, only one stream is sure to be accepted.
             .initial_max_send_streams(1)
-            // Late responses to requests that timed out count against this limit.
+            // No limit, because late responses to requests that timed out would count against it.
             .max_local_error_reset_streams(None);
         let Poll::Ready(Ok((sender, connection))) =
             pin!(builder.handshake(pipe.clone())).poll(&mut noop_context())
@@ -74,7 +76,7 @@ impl Http2 {
             connection: Some(connection),
             streams: VecDeque::new(),
             capacity: 1,
-            frames: FrameFilter::default(),
+            frame_filter: FrameFilter::default(),
         }
     }
 
@@ -93,8 +95,10 @@ impl Http2 {
         let Poll::Ready(result) = polled else {
             return Ok(());
         };
-        (self.connection, self.capacity) = (None, 0);
+        self.connection = None;
+        self.capacity = 0;
         match result {
+            // A "library" error is one that `h2` raised itself, because of what the server sent.
             Err(error) if error.is_library() => Err(PROTOCOL_VIOLATION),
             _ => Ok(()),
         }
@@ -134,7 +138,7 @@ impl Codec for Http2 {
             woken: Arc::new(Woken(AtomicBool::new(true))),
             incoming: Incoming::default(),
             end: StreamEnd::default(),
-            is_closed: false,
+            is_response_complete: false,
         });
         // Protocol errors come from input only.
         let _ = self.drive(out);
@@ -156,9 +160,10 @@ impl Codec for Http2 {
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
-        self.frames.pass(input, &mut self.pipe.lock().input)?;
+        self.frame_filter.pass(input, &mut self.pipe.lock().input)?;
         let mut result = self.drive(out);
-        let (limit, mut has_cancelled) = (self.link.response_limit, false);
+        let limit = self.link.response_limit;
+        let mut has_cancelled = false;
         self.streams.retain_mut(|stream| {
             if !stream.woken.0.load(Ordering::Relaxed) {
                 return true;
@@ -190,7 +195,7 @@ impl Codec for Http2 {
 
     fn eof(&mut self, _: &mut Decoded) -> Option<&'static str> {
         // An HTTP/2 server begins with its settings, unasked.
-        (!self.frames.has_begun).then_some(
+        (!self.frame_filter.has_begun).then_some(
             "the server closed the connection and sent nothing; does it need TLS, or speak only HTTP/1.1?",
         )
     }
@@ -221,7 +226,7 @@ struct Stream {
     incoming: Incoming,
     end: StreamEnd,
     /// Whether the server has sent the whole response.
-    is_closed: bool,
+    is_response_complete: bool,
 }
 
 #[derive(Debug)]
@@ -247,11 +252,12 @@ impl Stream {
 
     /// Resets the stream unless it is closed; returns whether there may be a frame to send.
     fn cancel(&mut self) -> bool {
-        let is_open = self.has_upload || !self.is_closed;
-        if is_open {
+        // The upload may still be running after the response is complete.
+        let may_be_open = self.has_upload || !self.is_response_complete;
+        if may_be_open {
             self.upload.send_reset(Reason::CANCEL);
         }
-        is_open
+        may_be_open
     }
 
     /// Collects what has arrived of the response.
@@ -286,7 +292,7 @@ impl Stream {
             write_fields(&trailers, &mut self.incoming.bytes);
             self.incoming.message.trailers = self.incoming.bytes.len() - end;
         }
-        self.is_closed = true;
+        self.is_response_complete = true;
         Poll::Ready(Ok(()))
     }
 }
@@ -362,7 +368,7 @@ fn parse_http1_request(request: &[u8], is_secure: bool) -> Option<(Request<()>, 
     let path = parsed.path?;
     let shared = PathAndQuery::from_maybe_shared(request.slice_ref(path.as_bytes()));
     // `http` rejects these characters, which RFC 3986 does not allow either.
-    let escaped = |_| {
+    let parse_escaped = |_| {
         path.replace('<', "%3C")
             .replace('>', "%3E")
             .replace('`', "%60")
@@ -370,7 +376,7 @@ fn parse_http1_request(request: &[u8], is_secure: bool) -> Option<(Request<()>, 
             .parse()
     };
     let mut uri = http::uri::Parts::default();
-    uri.path_and_query = Some(shared.or_else(escaped).ok()?);
+    uri.path_and_query = Some(shared.or_else(parse_escaped).ok()?);
 
     for field in parsed.headers.iter() {
         let name = HeaderName::from_bytes(field.name.as_bytes()).ok()?;
@@ -380,6 +386,7 @@ fn parse_http1_request(request: &[u8], is_secure: bool) -> Option<(Request<()>, 
                 uri.scheme = Some(if is_secure { Scheme::HTTPS } else { Scheme::HTTP });
                 uri.authority = Some(Authority::from_maybe_shared(value).ok()?);
             }
+            // HTTP/2 allows `TE` only with this value (section 8.2.2).
             "te" if value != "trailers" => {}
             name if CONNECTION_HEADERS.contains(&name) => {}
             _ => {
@@ -400,26 +407,30 @@ struct FrameFilter {
     /// The part of the next frame header that has arrived.
     header: Vec<u8>,
     /// The bytes that are still to come of the current frame.
-    payload: usize,
+    payload_left: usize,
+    /// Whether the first frame header has arrived.
     has_begun: bool,
 }
 
 impl FrameFilter {
     fn pass(&mut self, mut input: &[u8], out: &mut VecDeque<u8>) -> Result<(), &'static str> {
         while !input.is_empty() {
-            let (payload, rest) = input.split_at(self.payload.min(input.len()));
+            let (payload, rest) = input.split_at(self.payload_left.min(input.len()));
             out.extend(payload);
-            self.payload -= payload.len();
+            self.payload_left -= payload.len();
             let (header, rest) = rest.split_at((FRAME_HEADER_BYTES - self.header.len()).min(rest.len()));
             self.header.extend_from_slice(header);
             input = rest;
+            // A complete header has three bytes of length, the type, the flags, and four bytes of stream id.
             if let [high, middle, low, kind, flags, _, _, _, _] = self.header[..] {
-                if !std::mem::replace(&mut self.has_begun, true) && self.header.starts_with(b"HTTP/1.") {
+                let is_first_frame = !self.has_begun;
+                self.has_begun = true;
+                if is_first_frame && self.header.starts_with(b"HTTP/1.") {
                     return Err("the server responds in HTTP/1.1, but HTTP/2 is required");
                 }
-                self.payload = u32::from_be_bytes([0, high, middle, low]) as usize;
-                // Frame type 0 is DATA.
-                if (self.payload, kind, flags) != (0, 0, 0) {
+                self.payload_left = u32::from_be_bytes([0, high, middle, low]) as usize;
+                let is_empty_data = kind == DATA_FRAME_TYPE && self.payload_left == 0 && flags == 0;
+                if !is_empty_data {
                     out.extend(&self.header);
                 }
                 self.header.clear();
@@ -448,11 +459,12 @@ impl Pipe {
 impl AsyncRead for Pipe {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let input = &mut self.lock().input;
-        let count = input.as_slices().0.len().min(into.remaining());
+        let (contiguous, _) = input.as_slices();
+        let count = contiguous.len().min(into.remaining());
         if count == 0 {
             return Poll::Pending;
         }
-        into.put_slice(&input.as_slices().0[..count]);
+        into.put_slice(&contiguous[..count]);
         input.drain(..count);
         Poll::Ready(Ok(()))
     }

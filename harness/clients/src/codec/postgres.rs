@@ -56,18 +56,26 @@ struct Prepared {
     columns: Vec<Column>,
 }
 
+/// A statement whose description is awaited.
+#[derive(Debug, Default)]
+struct Preparing {
+    sql: Vec<u8>,
+    name: String,
+}
+
 /// The request in flight.
 #[derive(Debug, Default)]
 struct Progress {
     id: Option<u32>,
     /// The offset of the next statement in the request.
-    next: usize,
+    next_statement: usize,
     /// The bytes of the response so far.
-    received: usize,
+    received_bytes: usize,
     /// Whether the server has begun to respond.
     has_begun: bool,
     /// Whether Sync was sent, after the last statement or after an error.
-    is_synced: bool,
+    has_sent_sync: bool,
+    /// Whether a statement may have committed already, so that an error no longer means that nothing changed.
     may_have_committed: bool,
     /// Whether the statement in flight may commit, and so wait for a standby.
     may_be_committing: bool,
@@ -76,13 +84,13 @@ struct Progress {
     /// Whether the request starts over after the rollback, because its prepared statement was lost.
     restarts: bool,
     /// Whether the request ended inside a transaction, so that `ROLLBACK` was sent.
-    is_left_open: bool,
+    left_transaction_open: bool,
     error: Option<ErrorReply>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Postgres {
-    limit: usize,
+    max_response_bytes: usize,
     server: Arc<Server>,
     /// None once the login is complete.
     authentication: Option<Authentication>,
@@ -95,8 +103,8 @@ pub(super) struct Postgres {
     output: BytesMut,
     /// The prepared statements, by their SQL text.
     prepared: BTreeMap<Vec<u8>, Arc<Prepared>>,
-    /// The text and name of the statement whose description is awaited.
-    preparing: (Vec<u8>, String),
+    preparing: Preparing,
+    /// The statement in flight.
     statement: Arc<Prepared>,
     request: Vec<u8>,
     progress: Progress,
@@ -104,9 +112,9 @@ pub(super) struct Postgres {
 }
 
 impl Postgres {
-    pub(super) fn new(limit: usize, account: Arc<Account>, server: Arc<Server>) -> Self {
+    pub(super) fn new(max_response_bytes: usize, account: Arc<Account>, server: Arc<Server>) -> Self {
         Self {
-            limit,
+            max_response_bytes,
             server,
             authentication: Some(Authentication::new(account)),
             ..Self::default()
@@ -119,7 +127,7 @@ impl Postgres {
     }
 
     fn send_statement(&mut self) -> io::Result<()> {
-        let mut commands = Commands(&self.request[self.progress.next..]);
+        let mut commands = Commands(&self.request[self.progress.next_statement..]);
         let mut arguments = commands.next().ok_or(io::ErrorKind::InvalidInput)?;
         let sql = arguments.next().flatten().unwrap_or_default();
         let out = &mut self.output;
@@ -140,34 +148,39 @@ impl Postgres {
             }
             frontend::parse(&name, &String::from_utf8_lossy(sql), [], out)?;
             frontend::describe(STATEMENT, &name, out)?;
-            self.preparing = (sql.to_vec(), name);
-            &self.preparing.1
+            self.preparing = Preparing {
+                sql: sql.to_vec(),
+                name,
+            };
+            &self.preparing.name
         };
 
-        let write = |value: Option<&[u8]>, out: &mut BytesMut| {
+        let write_parameter = |value: Option<&[u8]>, out: &mut BytesMut| {
             out.extend_from_slice(value.unwrap_or_default());
             Ok(value.map_or(IsNull::Yes, |_| IsNull::No))
         };
-        frontend::bind("", name, [], arguments, write, [], out).map_err(|_| io::ErrorKind::InvalidInput)?;
+        // `""` is the unnamed portal, the empty lists select the text format, and 0 means no limit on rows.
+        frontend::bind("", name, [], arguments, write_parameter, [], out)
+            .map_err(|_| io::ErrorKind::InvalidInput)?;
         frontend::execute("", 0, out)?;
 
-        // A procedure may commit, and then fail.
         let keyword = sql
             .split(|byte| !byte.is_ascii_alphabetic())
             .next()
             .unwrap_or_default();
-        let starts_with_any = |keywords: &[&str]| {
+        let keyword_is_one_of = |keywords: &[&str]| {
             keywords
                 .iter()
                 .any(|known| keyword.eq_ignore_ascii_case(known.as_bytes()))
         };
-        self.progress.may_have_committed |= starts_with_any(&["CALL", "DO"]);
-        self.progress.next = self.request.len() - commands.0.len();
-        self.progress.is_synced = commands.0.is_empty();
+        // A procedure may commit, and then fail.
+        self.progress.may_have_committed |= keyword_is_one_of(&["CALL", "DO"]);
+        self.progress.next_statement = self.request.len() - commands.0.len();
+        self.progress.has_sent_sync = commands.0.is_empty();
         self.progress.may_be_committing =
-            self.progress.is_synced || starts_with_any(&["CALL", "DO", "COMMIT", "END", "PREPARE"]);
+            self.progress.has_sent_sync || keyword_is_one_of(&["CALL", "DO", "COMMIT", "END", "PREPARE"]);
 
-        if self.progress.is_synced {
+        if self.progress.has_sent_sync {
             frontend::sync(out);
         } else {
             frontend::flush(out);
@@ -177,58 +190,51 @@ impl Postgres {
     }
 
     fn on_message(&mut self, message: Message, decoded: &mut Decoded) -> io::Result<()> {
-        match (message, &mut self.authentication) {
-            (Message::NotificationResponse(_) | Message::ParameterStatus(_), _) => {}
-            (Message::BackendKeyData(body), _) => {
+        match message {
+            Message::NotificationResponse(_) | Message::ParameterStatus(_) => {}
+            Message::BackendKeyData(body) => {
                 self.cancel_key = Some((body.process_id(), body.secret_key()));
             }
-            (Message::NoticeResponse(body), _) => self.on_notice(|kind| field(body.fields(), kind))?,
-            (Message::ErrorResponse(body), _) => self.on_error(&body, decoded)?,
-            (Message::ReadyForQuery(_), Some(_)) if self.server.needs_standby_query() => {
-                (self.authentication, self.awaits_standby_setting) = (None, true);
+            Message::NoticeResponse(body) => self.on_notice(|kind| field(body.fields(), kind))?,
+            Message::ErrorResponse(body) => self.on_error(&body, decoded)?,
+            // The login is complete.
+            Message::ReadyForQuery(_)
+                if self.authentication.is_some() && self.server.needs_standby_query() =>
+            {
+                self.authentication = None;
+                self.awaits_standby_setting = true;
                 frontend::query(Server::STANDBY_QUERY, &mut self.output)?;
             }
-            (Message::ReadyForQuery(_), authentication)
-                if authentication.is_some() || self.awaits_standby_setting =>
-            {
-                (self.authentication, self.awaits_standby_setting) = (None, false);
+            Message::ReadyForQuery(_) if self.is_starting() => {
+                self.authentication = None;
+                self.awaits_standby_setting = false;
                 if self.progress.id.is_some() {
                     self.send_statement()?;
                 }
             }
-            (Message::DataRow(row), _) if self.awaits_standby_setting => {
-                self.server.set_standby(
-                    row.ranges()
-                        .next()?
-                        .flatten()
-                        .is_some_and(|names| !names.is_empty()),
-                );
+            Message::DataRow(row) if self.awaits_standby_setting => {
+                let standby_names = row.ranges().next()?.flatten();
+                self.server
+                    .set_standby(standby_names.is_some_and(|names| !names.is_empty()));
             }
             _ if self.awaits_standby_setting => {}
-            (message, Some(authentication)) => {
-                if let Err(why) = authentication.reply(&message, &mut self.output) {
-                    self.close_with(
-                        &ErrorReply::new(INVALID_AUTHORIZATION, why.to_string(), true),
-                        decoded,
-                    );
-                }
+            message if self.authentication.is_some() => self.on_login_message(&message, decoded),
+            Message::CloseComplete
+            | Message::ParseComplete
+            | Message::ParameterDescription(_)
+            | Message::BindComplete => {
+                self.progress.has_begun = true;
+                self.progress.awaits_binding = false;
             }
-            (
-                Message::CloseComplete
-                | Message::ParseComplete
-                | Message::ParameterDescription(_)
-                | Message::BindComplete,
-                _,
-            ) => (self.progress.has_begun, self.progress.awaits_binding) = (true, false),
-            (Message::NoData, _) => self.on_described(Vec::new()),
-            (Message::RowDescription(body), _) => self.on_described(Column::all(&body)?),
-            (Message::DataRow(row), _) => self.results.row(&self.statement.columns, &row)?,
-            (Message::CommandComplete(body), _) => self.on_complete(body.tag()?)?,
-            (Message::EmptyQueryResponse, _) => self.on_complete("")?,
+            Message::NoData => self.on_described(Vec::new()),
+            Message::RowDescription(body) => self.on_described(Column::all(&body)?),
+            Message::DataRow(row) => self.results.row(&self.statement.columns, &row)?,
+            Message::CommandComplete(body) => self.on_complete(body.tag()?)?,
+            Message::EmptyQueryResponse => self.on_complete("")?,
             // Status `I` is idle: no transaction is open.
-            (Message::ReadyForQuery(body), _) if body.status() == b'I' => self.finish(decoded)?,
-            (Message::ReadyForQuery(_), _) if !self.progress.is_left_open => {
-                self.progress.is_left_open = true;
+            Message::ReadyForQuery(body) if body.status() == b'I' => self.finish(decoded)?,
+            Message::ReadyForQuery(_) if !self.progress.left_transaction_open => {
+                self.progress.left_transaction_open = true;
                 frontend::query("ROLLBACK", &mut self.output)?;
             }
             _ => return Err(io::ErrorKind::InvalidData.into()),
@@ -236,8 +242,17 @@ impl Postgres {
         Ok(())
     }
 
+    fn on_login_message(&mut self, message: &Message, decoded: &mut Decoded) {
+        if let Some(authentication) = &mut self.authentication
+            && let Err(why) = authentication.reply(message, &mut self.output)
+        {
+            let error = ErrorReply::new(INVALID_AUTHORIZATION, why.to_string(), true);
+            self.close_with(&error, decoded);
+        }
+    }
+
     fn on_described(&mut self, columns: Vec<Column>) {
-        let (sql, name) = std::mem::take(&mut self.preparing);
+        let Preparing { sql, name } = std::mem::take(&mut self.preparing);
         self.statement = Arc::new(Prepared { name, columns });
         if !self.statement.name.is_empty() {
             self.prepared.insert(sql, Arc::clone(&self.statement));
@@ -251,7 +266,7 @@ impl Postgres {
             "DISCARD ALL" | "DEALLOCATE ALL" => self.prepared.clear(),
             _ => {}
         }
-        if self.progress.is_synced {
+        if self.progress.has_sent_sync {
             Ok(())
         } else {
             self.send_statement()
@@ -296,7 +311,8 @@ impl Postgres {
                 .any(|class| error.code.starts_with(class));
         self.progress.error.get_or_insert(error);
         // After an error, the server discards all messages until it gets Sync.
-        if !std::mem::replace(&mut self.progress.is_synced, true) {
+        if !self.progress.has_sent_sync {
+            self.progress.has_sent_sync = true;
             frontend::sync(&mut self.output);
         }
         Ok(())
@@ -322,7 +338,7 @@ impl Postgres {
                 self.is_closing = error.code == RESULT_TYPE_CHANGED;
                 error.report(id, decoded);
             }
-            None if progress.is_left_open => decoded.event(
+            None if progress.left_transaction_open => decoded.event(
                 id,
                 Event::Invalid("a request has `BEGIN` without `COMMIT`; it was rolled back".into()),
             ),
@@ -362,7 +378,7 @@ impl Codec for Postgres {
         self.results.clear();
         self.progress = Progress::default();
         // During the login, the request is only stored. `on_message` sends it once the server is ready.
-        if self.is_closing || !self.is_starting() && self.send_statement().is_err() {
+        if self.is_closing || (!self.is_starting() && self.send_statement().is_err()) {
             self.output.clear();
             return Err("a statement or the login has a NUL character, or there are too many parameters");
         }
@@ -374,10 +390,13 @@ impl Codec for Postgres {
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.input.extend_from_slice(input);
         // A message begins with a type byte and a four-byte length, which does not count the type byte.
-        while let (Some(&[_, a, b, c, d]), false) = (self.input.first_chunk(), self.is_closing) {
+        while !self.is_closing
+            && let Some(&[_, a, b, c, d]) = self.input.first_chunk()
+        {
             // Checked first, because the parser reserves as much as a message claims.
             let length = u32::from_be_bytes([a, b, c, d]) as usize + 1;
-            if self.progress.received + length > self.limit {
+            if self.progress.received_bytes + length > self.max_response_bytes {
+                // Login messages are short, so a huge length there suggests another protocol.
                 return Err(if self.authentication.is_some() {
                     MALFORMED.into()
                 } else {
@@ -387,7 +406,9 @@ impl Codec for Postgres {
             let Some(message) = Message::parse(&mut self.input).map_err(|_| MALFORMED)? else {
                 break;
             };
-            self.progress.received += if self.is_starting() { 0 } else { length };
+            if !self.is_starting() {
+                self.progress.received_bytes += length;
+            }
             self.on_message(message, decoded).map_err(|_| MALFORMED)?;
         }
         if let Some(id) = self.progress.id
@@ -406,7 +427,8 @@ impl Codec for Postgres {
         if self.progress.id.is_none() || self.is_starting() || may_await_standby {
             return None;
         }
-        let ((process, secret), mut request) = (self.cancel_key?, BytesMut::new());
+        let (process, secret) = self.cancel_key?;
+        let mut request = BytesMut::new();
         frontend::cancel_request(process, secret, &mut request);
         Some(request.to_vec())
     }

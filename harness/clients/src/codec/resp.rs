@@ -11,9 +11,9 @@ const MALFORMED: &str = "the response is not RESP2";
 /// The deepest nesting of arrays. The replies of Redis' own commands have fewer than 10 levels.
 const MAX_DEPTH: usize = 100;
 const TOO_DEEP: &str = "the response has more than 100 levels of arrays";
-/// How the errors begin with which a server rejects a command before it changes anything. Others, such as those of a proxy, leave
+/// The prefixes of errors with which a server rejects a command before it changes anything. Others, such as those of a proxy, leave
 /// the outcome unknown.
-const REJECTIONS: [&str; 29] = [
+const REJECTION_PREFIXES: [&str; 29] = [
     "ASK ",
     "BUSY",
     "CLUSTERDOWN ",
@@ -75,7 +75,11 @@ impl CommandKind {
         };
         let mut number = || words.next().and_then(parse_integer).unwrap_or(0);
         // `MULTI` opens a transaction, which stays open until `EXEC` or `DISCARD`.
-        *in_multi = is_one_of(&["MULTI"]) || *in_multi && !is_one_of(&["EXEC", "DISCARD"]);
+        if is_one_of(&["MULTI"]) {
+            *in_multi = true;
+        } else if *in_multi && is_one_of(&["EXEC", "DISCARD"]) {
+            *in_multi = false;
+        }
         if *in_multi && is_one_of(&["WAIT", "WAITAOF"]) {
             Self::QueuedWait
         } else if *in_multi {
@@ -96,10 +100,10 @@ impl CommandKind {
 
 #[derive(Debug, Default)]
 pub(super) struct Resp {
-    limit: usize,
+    max_response_bytes: usize,
     login: Arc<Login>,
     /// The replies to `AUTH` and `SELECT` that are still to come.
-    login_replies: usize,
+    awaited_login_replies: usize,
     /// The request that waits for the login. Sent earlier, it could run as the wrong user or in the wrong database.
     held_request: Vec<u8>,
     is_connection_rejected: bool,
@@ -144,8 +148,9 @@ enum Parsed<'a> {
     Partial(Option<usize>),
 }
 
-/// Parses the first element. One that announces more than `limit` bytes is refused before they come.
-fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, DecodeError> {
+/// Parses the first element. One that announces more than `max_response_bytes` bytes is refused before they come.
+fn parse(input: &[u8], max_response_bytes: usize) -> Result<Parsed<'_>, DecodeError> {
+    // The first byte gives the type: `+` text, `-` error, `:` integer, `$` text with a length, `*` array.
     if input.first().is_some_and(|kind| !b"+-:$*".contains(kind)) {
         return Err(MALFORMED.into());
     }
@@ -160,12 +165,12 @@ fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, DecodeError> {
         (b'-', _) => Element::Error(line),
         (b':', Some(number)) => Element::Integer(number),
         (b'$' | b'*', Some(-1)) => Element::Null,
-        (b'$' | b'*', Some(length @ 0..)) if length as u64 > limit as u64 => {
+        (b'$' | b'*', Some(length @ 0..)) if length as u64 > max_response_bytes as u64 => {
             return Err(DecodeError::TooLarge);
         }
         (b'*', Some(length @ 0..)) => Element::Array(length),
         (b'$', Some(length @ 0..)) => {
-            let length = length as usize + 2;
+            let length = length as usize + b"\r\n".len();
             let Some((text, after)) = rest.split_at_checked(length) else {
                 return Ok(Parsed::Partial(Some(end + 1 + length)));
             };
@@ -201,14 +206,14 @@ fn error_reply(line: &[u8]) -> ErrorReply {
     ErrorReply::new(
         code,
         message,
-        REJECTIONS.iter().any(|start| line.starts_with(start)),
+        REJECTION_PREFIXES.iter().any(|start| line.starts_with(start)),
     )
 }
 
 impl Resp {
-    pub(super) fn new(limit: usize, login: Arc<Login>) -> Self {
+    pub(super) fn new(max_response_bytes: usize, login: Arc<Login>) -> Self {
         Self {
-            limit,
+            max_response_bytes,
             login,
             ..Self::default()
         }
@@ -220,22 +225,31 @@ impl Resp {
         decoded: &mut Decoded,
         out: &mut Vec<u8>,
     ) -> Result<(), &'static str> {
-        match (element, self.id) {
-            _ if self.is_connection_rejected => {}
-            (Element::Array(_), _) if self.open_arrays.len() == MAX_DEPTH => return Err(TOO_DEEP),
-            (_, Some(_))
-                if self.login_replies == 0 && self.kinds[self.replied_commands] == CommandKind::Asking =>
-            {
+        if self.is_connection_rejected {
+            return Ok(());
+        }
+        if matches!(element, Element::Array(_)) && self.open_arrays.len() == MAX_DEPTH {
+            return Err(TOO_DEEP);
+        }
+
+        if let Some(id) = self.id
+            && self.awaited_login_replies == 0
+        {
+            if self.kinds[self.replied_commands] == CommandKind::Asking {
                 self.kinds.remove(self.replied_commands);
-            }
-            (_, Some(id)) if self.login_replies == 0 => {
+            } else {
                 self.update_outcome(element);
-                if self.append_json(element) {
+                let is_complete = self.append_json(element);
+                if is_complete {
                     self.finish(id, decoded);
                 }
             }
+            return Ok(());
+        }
+
+        match element {
             // An error during the login, or without a request, means that the server rejects the connection.
-            (Element::Error(line), _) => {
+            Element::Error(line) => {
                 self.is_connection_rejected = true;
                 if let Some(id) = self.id.take() {
                     ErrorReply {
@@ -245,9 +259,9 @@ impl Resp {
                     .report(id, decoded);
                 }
             }
-            (Element::Text(_), _) if self.login_replies > 0 => {
-                self.login_replies -= 1;
-                if self.login_replies == 0 {
+            Element::Text(_) if self.awaited_login_replies > 0 => {
+                self.awaited_login_replies -= 1;
+                if self.awaited_login_replies == 0 {
                     out.append(&mut self.held_request);
                 }
             }
@@ -355,12 +369,12 @@ impl Codec for Resp {
                 password.as_deref().or(Some("")),
             ];
             push_command(words.into_iter().flatten().map(str::as_bytes), out);
-            self.login_replies += 1;
+            self.awaited_login_replies += 1;
         }
         // A connection begins in database 0, and a restricted user may lack `SELECT`.
         if let Some(database) = database.as_deref().filter(|database| *database != "0") {
             push_command(["SELECT", database].into_iter().map(str::as_bytes), out);
-            self.login_replies += 1;
+            self.awaited_login_replies += 1;
         }
     }
 
@@ -369,8 +383,10 @@ impl Codec for Resp {
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
-        let asked = request.strip_prefix(&ASK_MARKER);
-        let request = asked.unwrap_or(request);
+        // After an `ASK` redirect, the new node serves a command only if `ASKING` precedes it.
+        let unmarked = request.strip_prefix(&ASK_MARKER);
+        let needs_asking = unmarked.is_some();
+        let request = unmarked.unwrap_or(request);
         let mut in_multi = false;
         self.kinds.clear();
         self.kinds
@@ -394,20 +410,20 @@ impl Codec for Resp {
             return Err("a request has `WATCH` without `EXEC`");
         }
 
-        let out = if self.login_replies > 0 {
+        let out = if self.awaited_login_replies > 0 {
             &mut self.held_request
         } else {
             out
         };
-        let mut at = 0_usize;
+        let mut kind_index = 0_usize;
         for command in Commands(request) {
             // `ASKING` holds for one command, or for a whole transaction.
-            if asked.is_some() && (at == 0 || self.kinds[at - 1] != CommandKind::Preparation) {
+            if needs_asking && (kind_index == 0 || self.kinds[kind_index - 1] != CommandKind::Preparation) {
                 push_command([&b"ASKING"[..]].into_iter(), out);
-                self.kinds.insert(at, CommandKind::Asking);
-                at += 1;
+                self.kinds.insert(kind_index, CommandKind::Asking);
+                kind_index += 1;
             }
-            at += 1;
+            kind_index += 1;
             push_command(command.map(Option::unwrap_or_default), out);
         }
 
@@ -422,10 +438,10 @@ impl Codec for Resp {
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.received_bytes += input.len();
-        if self.received_bytes > self.limit {
+        if self.received_bytes > self.max_response_bytes {
             return Err(DecodeError::TooLarge);
         }
-        let is_reply = self.login_replies == 0;
+        let was_logged_in = self.awaited_login_replies == 0;
         // An incomplete element is parsed again only when it can be complete, or a long one would take quadratic time.
         let may_complete = match self.awaited_length {
             Some(length) => self.input.len() + input.len() >= length,
@@ -436,7 +452,7 @@ impl Codec for Resp {
             let mut buffer = std::mem::take(&mut self.input);
             let mut rest = &buffer[..];
             self.awaited_length = loop {
-                match parse(rest, self.limit)? {
+                match parse(rest, self.max_response_bytes)? {
                     Parsed::Complete(element, after) => {
                         self.on_element(element, decoded, out)?;
                         rest = after;
@@ -448,7 +464,7 @@ impl Codec for Resp {
             self.input = buffer;
         }
         if let Some(id) = self.id
-            && is_reply
+            && was_logged_in
         {
             decoded.event(id, Event::Partial);
         }

@@ -25,7 +25,7 @@ impl Pool {
     /// Like [`Self::choose`], among the connections of `owner`. Without an `address`, any of the endpoint's will do.
     pub(crate) fn choose_owned(&mut self, owner: u32, address: Option<usize>, now: u64) -> Option<Choice> {
         while let Some(slot) = self.owned_with_room(owner, address) {
-            if self.listed[slot as usize] == Some(List::Shared) || !self.is_stale(slot, now) {
+            if self.list_by_slot[slot as usize] == Some(List::Shared) || !self.is_stale(slot, now) {
                 self.move_to_list(slot, None);
                 return Some(Choice::Open(slot));
             }
@@ -44,10 +44,12 @@ impl Pool {
     fn owned_with_room(&self, owner: u32, address: Option<usize>) -> Option<u32> {
         self.owned.slots_of(owner).iter().copied().find(|slot| {
             let connected_to = self.slots[*slot as usize].address;
-            self.listed[*slot as usize].is_some()
-                && address.map_or(connected_to < self.endpoint_address_count, |wanted| {
-                    connected_to == wanted
-                })
+            let has_room = self.list_by_slot[*slot as usize].is_some();
+            let is_wanted_address = match address {
+                Some(wanted) => connected_to == wanted,
+                None => connected_to < self.endpoint_address_count,
+            };
+            has_room && is_wanted_address
         })
     }
 
@@ -66,14 +68,14 @@ impl Pool {
         }
         let slots = self.owned.slots.iter().flatten().copied();
         slots
-            .filter(|slot| self.listed[*slot as usize] == Some(list))
+            .filter(|slot| self.list_by_slot[*slot as usize] == Some(list))
             .min_by_key(|slot| self.slots[*slot as usize].idle_since)
     }
 
     /// Closes the connections of `owner`. One that is still being read is closed by its next [`Self::update`].
     pub(crate) fn close_owned(&mut self, owner: u32) {
         for slot in self.owned.slots_of(owner).to_vec() {
-            if self.listed[slot as usize] == Some(List::Idle) {
+            if self.list_by_slot[slot as usize] == Some(List::Idle) {
                 self.close(slot);
             } else {
                 self.slots[slot as usize].is_draining = true;

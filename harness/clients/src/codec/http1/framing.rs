@@ -7,15 +7,18 @@ use crate::codec::DecodeError;
 use crate::codec::body::Incoming;
 
 /// The longest line of a chunk's size or of a trailer.
-const MAX_LINE: usize = 64 << 10;
+const MAX_LINE_BYTES: usize = 64 << 10;
 
 /// What comes next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// So many bytes of the body or chunk.
     Data(usize),
+    /// The line that gives the size of a chunk.
     ChunkSize,
+    /// The line break after a chunk's data.
     ChunkEnd,
+    /// A trailer, or the empty line that ends the message.
     Trailer,
     Done,
 }
@@ -24,6 +27,7 @@ enum State {
 pub(super) struct Framing {
     pub(super) ending: Ending,
     state: State,
+    /// The part of the current line that has arrived.
     line: Vec<u8>,
     pub(super) incoming: Incoming,
 }
@@ -62,6 +66,7 @@ impl Framing {
         Ok(is_over)
     }
 
+    /// Returns how many bytes of `input` it used.
     fn read_data(&mut self, input: &[u8], remaining: usize, now: u64) -> Result<usize, DecodeError> {
         let used = remaining.min(input.len());
         self.incoming.push(&input[..used], now)?;
@@ -73,12 +78,13 @@ impl Framing {
         Ok(used)
     }
 
+    /// Reads up to the next line break. Returns how many bytes of `input` it used.
     fn read_line(&mut self, input: &[u8]) -> Result<usize, &'static str> {
         let end = memchr::memchr(b'\n', input);
         let used = end.map_or(input.len(), |at| at + 1);
         self.line.extend_from_slice(&input[..used]);
         if end.is_none() {
-            return if self.line.len() > MAX_LINE {
+            return if self.line.len() > MAX_LINE_BYTES {
                 Err(MALFORMED_CHUNKS)
             } else {
                 Ok(used)

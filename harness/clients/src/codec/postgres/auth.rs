@@ -84,7 +84,7 @@ pub(super) struct Authentication {
     account: Arc<Account>,
     nonce: String,
     /// The final SCRAM message that the server must send.
-    verifier: Option<String>,
+    awaited_signature: Option<String>,
 }
 
 impl Authentication {
@@ -92,7 +92,7 @@ impl Authentication {
         Self {
             account,
             nonce: String::new(),
-            verifier: None,
+            awaited_signature: None,
         }
     }
 
@@ -133,22 +133,25 @@ impl Authentication {
                     .fill(&mut nonce)
                     .map_err(|_| io::Error::other("the system has no random numbers"))?;
                 self.nonce = STANDARD.encode(nonce);
+                // `n,,` declines channel binding. The user name (`n=`) is empty, because the startup message gave it.
                 frontend::sasl_initial_response(
                     "SCRAM-SHA-256",
                     format!("n,,n=,r={}", self.nonce).as_bytes(),
                     out,
                 )
             }
-            Message::AuthenticationSaslContinue(body) => {
-                frontend::sasl_response(self.prove(&String::from_utf8_lossy(body.data()))?.as_bytes(), out)
-            }
-            // Only the right signature clears the verifier. After a wrong one, `AuthenticationOk` is refused below.
+            Message::AuthenticationSaslContinue(body) => frontend::sasl_response(
+                self.answer_challenge(&String::from_utf8_lossy(body.data()))?
+                    .as_bytes(),
+                out,
+            ),
+            // Only the right signature clears the field. After a wrong one, `AuthenticationOk` is refused below.
             Message::AuthenticationSaslFinal(body) => {
-                self.verifier
-                    .take_if(|verifier| verifier.as_bytes() == body.data());
+                self.awaited_signature
+                    .take_if(|awaited_signature| awaited_signature.as_bytes() == body.data());
                 Ok(())
             }
-            Message::AuthenticationOk if self.verifier.is_none() => Ok(()),
+            Message::AuthenticationOk if self.awaited_signature.is_none() => Ok(()),
             Message::AuthenticationOk => Err(io::Error::other("the server's SCRAM signature is wrong")),
             _ => Err(io::Error::other(
                 "the server requires an authentication method other than password, md5 and scram-sha-256",
@@ -156,8 +159,9 @@ impl Authentication {
         }
     }
 
-    /// The client's final message.
-    fn prove(&mut self, challenge: &str) -> io::Result<String> {
+    /// The client's final SCRAM message for a `challenge` of the form `r=NONCE,s=SALT,i=ITERATIONS`. Also records the
+    /// signature that the server must send back.
+    fn answer_challenge(&mut self, challenge: &str) -> io::Result<String> {
         let field = |name| challenge.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=").filter(|nonce| nonce.starts_with(&self.nonce));
         let salt = field("s=").and_then(|salt| STANDARD.decode(salt).ok());
@@ -169,23 +173,24 @@ impl Authentication {
         ) else {
             return Err(io::Error::other("the server's SCRAM challenge is invalid"));
         };
-        let salted = self.account.salted_password(salt, iterations)?;
+        let salted_password = self.account.salted_password(salt, iterations)?;
         // `biws` is base64 for `n,,`: no channel binding.
         let without_proof = format!("c=biws,r={nonce}");
         let transcript = format!("n=,r={},{challenge},{without_proof}", self.nonce);
-        let sign = |secret: &[u8]| hmac::sign(&hmac_key(secret), transcript.as_bytes());
-        let client_key = hmac::sign(&salted, b"Client Key");
-        let signature = sign(digest::digest(&digest::SHA256, client_key.as_ref()).as_ref());
+        let sign_transcript = |secret: &[u8]| hmac::sign(&hmac_key(secret), transcript.as_bytes());
+        let client_key = hmac::sign(&salted_password, b"Client Key");
+        let stored_key = digest::digest(&digest::SHA256, client_key.as_ref());
+        let signature = sign_transcript(stored_key.as_ref());
         let proof: Vec<u8> = client_key
             .as_ref()
             .iter()
             .zip(signature.as_ref())
             .map(|(a, b)| a ^ b)
             .collect();
-        self.verifier = Some(format!(
-            "v={}",
-            STANDARD.encode(sign(hmac::sign(&salted, b"Server Key").as_ref()))
-        ));
+
+        let server_key = hmac::sign(&salted_password, b"Server Key");
+        let server_signature = sign_transcript(server_key.as_ref());
+        self.awaited_signature = Some(format!("v={}", STANDARD.encode(server_signature)));
         Ok(format!("{without_proof},p={}", STANDARD.encode(proof)))
     }
 }

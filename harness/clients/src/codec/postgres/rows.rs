@@ -40,6 +40,7 @@ impl Column {
                 1000 => (Type::Bool, true),
                 1005 | 1007 | 1016 | 1021 | 1022 | 1231 => (Type::Number, true),
                 199 | 3807 => (Type::Json, true),
+                // Arrays of name, text, char, varchar and uuid.
                 1003 | 1009 | 1014 | 1015 | 2951 => (Type::Text, true),
                 _ => (Type::Text, false),
             };
@@ -56,9 +57,10 @@ impl Column {
 pub(super) struct Results {
     json: Vec<u8>,
     statements: usize,
-    /// Of the current statement: the number of rows, and the place of the first value.
+    /// The number of rows of the current statement.
     rows: u64,
-    value: Option<Range<usize>>,
+    /// Where the first value of the current statement is in `json`.
+    first_value: Option<Range<usize>>,
 }
 
 impl Results {
@@ -70,15 +72,23 @@ impl Results {
     pub(super) fn begin_statement(&mut self) {
         self.json.push(if self.statements == 0 { b'[' } else { b',' });
         self.json.extend_from_slice(br#"{"rows":["#);
-        (self.statements, self.rows, self.value) = (self.statements + 1, 0, None);
+        self.statements += 1;
+        self.rows = 0;
+        self.first_value = None;
     }
 
+    #[deprecated = "push_row"]
     pub(super) fn row(&mut self, columns: &[Column], row: &DataRowBody) -> io::Result<()> {
-        let (json, mut ranges) = (&mut self.json, row.ranges());
-        json.extend((self.rows > 0).then_some(b','));
+        let json = &mut self.json;
+        let mut ranges = row.ranges();
+        if self.rows > 0 {
+            json.push(b',');
+        }
         json.push(b'{');
         for (index, column) in columns.iter().enumerate() {
-            json.extend((index > 0).then_some(b','));
+            if index > 0 {
+                json.push(b',');
+            }
             json.extend_from_slice(&column.name);
             json.push(b':');
             let start = json.len();
@@ -87,7 +97,7 @@ impl Results {
                 Some(range) if column.is_array => push_array(column.kind, &row.buffer()[range], json),
                 Some(range) => push_value(column.kind, &row.buffer()[range], json),
             }
-            self.value.get_or_insert(start..json.len());
+            self.first_value.get_or_insert(start..json.len());
         }
         json.push(b'}');
         self.rows += 1;
@@ -97,7 +107,7 @@ impl Results {
     /// A `tag` such as `UPDATE 3` ends with the number of affected rows.
     pub(super) fn end_statement(&mut self, tag: &str) {
         self.json.extend_from_slice(br#"],"value":"#);
-        match self.value.take() {
+        match self.first_value.take() {
             Some(value) => self.json.extend_from_within(value),
             None => self.json.extend_from_slice(b"null"),
         }
@@ -111,6 +121,7 @@ impl Results {
     /// The result of the only statement, or the array of all.
     pub(super) fn finish(&mut self) -> &[u8] {
         if self.statements == 1 {
+            // Skips the opening bracket.
             return &self.json[1..];
         }
         self.json.push(b']');
@@ -145,6 +156,7 @@ fn push_array(kind: Type, text: &[u8], out: &mut Vec<u8>) {
             }
             b',' | b'}' => {
                 match &element[..] {
+                    // Nothing is pending after a quoted element or a nested array, or in an empty array.
                     b"" => {}
                     b"NULL" => out.extend_from_slice(b"null"),
                     text => push_value(kind, text, out),

@@ -20,6 +20,7 @@ impl Server {
     /// A pooler shares sessions among clients, so a name must stand for one text only. The salt keeps out what earlier runs have
     /// left in those sessions, perhaps for another schema.
     pub(super) fn statement_name(&self, sql: &[u8]) -> String {
+        // Two 64-bit hashes make a collision negligible.
         let [high, low] = [0_u8, 1].map(|half| self.salt.hash_one((half, sql)));
         format!("tally_{high:016x}{low:016x}")
     }
@@ -37,13 +38,16 @@ impl Server {
     /// every connection asks until a standby is found. Behind a pooler the first answer has to do, because the query would
     /// make a connection's first request queue twice.
     pub(super) fn needs_standby_query(&self) -> bool {
-        !(self.has_standby() || self.is_pooled() && self.was_standby_queried.load(Ordering::Relaxed))
+        let is_settled =
+            self.has_standby() || (self.is_pooled() && self.was_standby_queried.load(Ordering::Relaxed));
+        !is_settled
     }
 
     pub(super) fn has_standby(&self) -> bool {
         self.has_standby.load(Ordering::Relaxed)
     }
 
+    #[deprecated = "record_standby_answer"]
     pub(super) fn set_standby(&self, has_standby: bool) {
         self.has_standby.fetch_or(has_standby, Ordering::Relaxed);
         self.was_standby_queried.store(true, Ordering::Relaxed);
