@@ -16,6 +16,7 @@ pub(crate) const PRIVATE_DIRECTORY: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
 
 /// Creates directories that only their owner may enter.
+#[deprecated = "private_dir_builder"]
 pub(crate) fn private() -> DirBuilder {
     let mut builder = DirBuilder::new();
     builder.mode(PRIVATE_DIRECTORY);
@@ -27,16 +28,16 @@ pub(crate) fn write_bytes(dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
     write_verbatim(dir, name, &Content::of_file(name).mask(bytes))
 }
 
-/// Like [`write_bytes`], for what holds no text of others and must not change, such as checksums.
+/// Like [`write_bytes`], but without masking. Only for Tally's own data that must stay exact, such as checksums.
 pub(crate) fn write_verbatim(dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
-    write_with(dir, name, |file, path| {
+    write_atomically(dir, name, |file, path| {
         file.write_all(bytes).map_err(HistoryError::io("write", path))
     })
 }
 
 /// Writes `value` as indented JSON with a final newline, streamed, so that a large plan is never in memory twice.
 pub(crate) fn write_json<T: Serialize + ?Sized>(dir: &Path, name: &str, value: &T) -> Result<()> {
-    write_with(dir, name, |file, path| {
+    write_atomically(dir, name, |file, path| {
         let mut lines = MaskedLines {
             file,
             line: Vec::new(),
@@ -67,16 +68,16 @@ impl Write for MaskedLines<'_> {
     }
 }
 
-fn write_with(
+fn write_atomically(
     dir: &Path,
     name: &str,
-    fill: impl FnOnce(&mut BufWriter<File>, &Path) -> Result<()>,
+    write_content: impl FnOnce(&mut BufWriter<File>, &Path) -> Result<()>,
 ) -> Result<()> {
     let target = dir.join(name);
     let temporary = dir.join(format!(".{name}.tmp"));
     remove_stale(&temporary)?;
     let mut writer = BufWriter::new(create_new(&temporary)?);
-    let written = fill(&mut writer, &target).and_then(|()| {
+    let written = write_content(&mut writer, &target).and_then(|()| {
         let file = writer
             .into_inner()
             .map_err(|error| HistoryError::io("write", &target)(error.into_error()))?;
@@ -142,6 +143,7 @@ pub(crate) fn sync_directory(dir: &Path) -> Result<()> {
 /// Points the symbolic link `dir/latest` at `target` (relative), replacing an older one in one step.
 pub(crate) fn point_latest(dir: &Path, target: &Path) -> Result<()> {
     let link = dir.join("latest");
+    // Tally only makes links here. A regular file belongs to the user, and the rename would destroy it.
     if link.symlink_metadata().is_ok_and(|found| found.is_file()) {
         return Err(HistoryError::io("create", &link)(
             std::io::ErrorKind::AlreadyExists.into(),

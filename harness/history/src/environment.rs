@@ -68,13 +68,13 @@ impl Environment {
             modified: build.modified,
             rustc: build.rustc.map(str::to_owned),
             profile: profile.into(),
-            kernel: read("/proc/sys/kernel/osrelease").map(|release| format!("Linux {release}")),
-            cpu: read("/proc/cpuinfo").and_then(|text| cpu_model(&text)),
+            kernel: read_trimmed("/proc/sys/kernel/osrelease").map(|release| format!("Linux {release}")),
+            cpu: read_trimmed("/proc/cpuinfo").and_then(|text| cpu_model(&text)),
             cores: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
-            memory: field("/proc/meminfo", "MemTotal")
+            memory: field_of_file("/proc/meminfo", "MemTotal")
                 .and_then(|text| text.trim_end_matches(" kB").parse::<u64>().ok())
                 .map(|kib| kib * 1024),
-            governor: read("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
+            governor: read_trimmed("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             load_before: load_average(),
             load_after: None,
         }
@@ -83,38 +83,41 @@ impl Environment {
 
 /// The load averages over 1, 5 and 15 minutes.
 pub fn load_average() -> Option<[f64; 3]> {
-    let text = read("/proc/loadavg")?;
+    let text = read_trimmed("/proc/loadavg")?;
     let mut parts = text.split_whitespace().map(str::parse);
     let mut next = || parts.next()?.ok();
     Some([next()?, next()?, next()?])
 }
 
-fn read(path: &str) -> Option<String> {
+fn read_trimmed(path: &str) -> Option<String> {
     std::fs::read_to_string(path)
         .ok()
         .map(|text| text.trim().to_owned())
 }
 
-fn field(path: &str, name: &str) -> Option<String> {
-    value(&read(path)?, name)
+fn field_of_file(path: &str, name: &str) -> Option<String> {
+    field_of_text(&read_trimmed(path)?, name)
 }
 
 /// The first value for `name` in a text of `name : value` lines.
-fn value(text: &str, name: &str) -> Option<String> {
+fn field_of_text(text: &str, name: &str) -> Option<String> {
     let mut pairs = text.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = pairs.find(|(known, _)| known.trim() == name)?;
+    let (_, value) = pairs.find(|(key, _)| key.trim() == name)?;
     Some(value.trim().to_owned())
 }
 
 /// The CPU model from /proc/cpuinfo. Only some architectures give a name there; ARM gives implementer and part numbers,
 /// whose names are in `lscpu` and in the register reference (MIDR_EL1).
 fn cpu_model(text: &str) -> Option<String> {
-    let named = ["model name", "uarch", "cpu", "cpu model"];
-    named.iter().find_map(|name| value(text, name)).or_else(|| {
-        let maker = value(text, "CPU implementer")?;
-        let part = value(text, "CPU part")?;
-        Some(format!("ARM, implementer {maker}, part {part}"))
-    })
+    let model_keys = ["model name", "uarch", "cpu", "cpu model"];
+    model_keys
+        .iter()
+        .find_map(|name| field_of_text(text, name))
+        .or_else(|| {
+            let maker = field_of_text(text, "CPU implementer")?;
+            let part = field_of_text(text, "CPU part")?;
+            Some(format!("ARM, implementer {maker}, part {part}"))
+        })
 }
 
 #[cfg(test)]

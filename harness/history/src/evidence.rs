@@ -44,7 +44,7 @@ impl Doubt {
         }
     }
 
-    /// The same doubt, which the schedule of the trial explains.
+    /// Marks the doubt as one that hides no violation: the situation that tests the promise never occurred.
     pub fn untested(self) -> Self {
         Self {
             is_untested: true,
@@ -110,10 +110,12 @@ impl CheckResult {
         });
         Self {
             checker: checker.to_owned(),
-            validity: match (violated, &doubt) {
-                (true, _) => Validity::Violated,
-                (false, Some(_)) => Validity::CannotTell,
-                (false, None) => Validity::Valid,
+            validity: if violated {
+                Validity::Violated
+            } else if doubt.is_some() {
+                Validity::CannotTell
+            } else {
+                Validity::Valid
             },
             examined,
             doubt,
@@ -130,9 +132,14 @@ impl CheckResult {
 
     /// Turns *valid* into *cannot tell* if a required situation never occurred.
     pub fn require_coverage(&mut self) {
-        let mut situations = self.coverage.iter();
-        let missing = situations.find_map(|coverage| Some((&coverage.situation, coverage.remedy.clone()?)));
-        if let (Validity::Valid, Some((situation, remedy))) = (self.validity, missing) {
+        // Only a required situation that never occurred has a remedy.
+        let missing = self
+            .coverage
+            .iter()
+            .find_map(|coverage| Some((&coverage.situation, coverage.remedy.clone()?)));
+        if self.validity == Validity::Valid
+            && let Some((situation, remedy)) = missing
+        {
             let cause = format!(
                 "`{}` was not tested, because there were no {situation}",
                 self.checker
@@ -159,11 +166,10 @@ impl CheckResult {
             .iter()
             .map(|(name, count)| format!("{count} {name}"))
             .collect();
-        format!(
-            "{}{}",
-            if counts.is_empty() { "" } else { ": " },
-            counts.join(", ")
-        )
+        if counts.is_empty() {
+            return String::new();
+        }
+        format!(": {}", counts.join(", "))
     }
 }
 
@@ -197,11 +203,11 @@ pub struct Step {
 impl Step {
     /// `write 12`, `read-back of 12`, or `T12` for a transaction.
     pub fn name(&self) -> String {
-        if self.action == "txn" {
-            return format!("T{}", self.op);
+        match self.action.as_str() {
+            "txn" => format!("T{}", self.op),
+            "read-back" => format!("read-back of {}", self.op),
+            action => format!("{action} {}", self.op),
         }
-        let of = if self.action == "read-back" { " of" } else { "" };
-        format!("{}{of} {}", self.action, self.op)
     }
 
     /// `1.2034 s to 1.2051 s`.

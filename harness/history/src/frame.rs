@@ -35,11 +35,13 @@ pub struct FrameWriter {
     path: PathBuf,
     file: Appender,
     /// The number of lines in the open frame.
-    count: u32,
-    has_frame: bool,
+    line_count: u32,
+    has_written_frame: bool,
+    /// The text of the open frame, not yet compressed.
     lines: Vec<u8>,
     compressed: Vec<u8>,
-    opened: Option<Instant>,
+    /// When the open frame got its first line; none while it is empty.
+    frame_opened_at: Option<Instant>,
     compressor: Compressor<'static>,
 }
 
@@ -63,11 +65,11 @@ impl FrameWriter {
         Ok(Self {
             path: path.to_owned(),
             file: Appender::create(path)?,
-            count: 0,
-            has_frame: false,
+            line_count: 0,
+            has_written_frame: false,
             lines: Vec::new(),
             compressed: Vec::new(),
-            opened: None,
+            frame_opened_at: None,
             compressor,
         })
     }
@@ -110,11 +112,11 @@ impl FrameWriter {
             let error = std::io::Error::other("a line is longer than 64 MiB");
             return Err(HistoryError::io("write to", &self.path)(error));
         }
-        let opened = *self.opened.get_or_insert_with(Instant::now);
-        self.count += 1;
+        let frame_opened_at = *self.frame_opened_at.get_or_insert_with(Instant::now);
+        self.line_count += 1;
         // At high rates, reading the clock for every line would be a tenth of the line's cost.
-        let should_read_clock = self.count < 256 || self.count.is_multiple_of(256);
-        if self.lines.len() >= FRAME_BYTES || (should_read_clock && opened.elapsed() >= FRAME_AGE) {
+        let should_read_clock = self.line_count < 256 || self.line_count.is_multiple_of(256);
+        if self.lines.len() >= FRAME_BYTES || (should_read_clock && frame_opened_at.elapsed() >= FRAME_AGE) {
             self.flush()?;
         }
         Ok(())
@@ -122,8 +124,8 @@ impl FrameWriter {
 
     /// Closes the open frame if it is old enough; call it about once a second while nothing is written.
     pub fn tick(&mut self) -> Result<()> {
-        match self.opened {
-            Some(opened) if opened.elapsed() >= FRAME_AGE => self.flush(),
+        match self.frame_opened_at {
+            Some(frame_opened_at) if frame_opened_at.elapsed() >= FRAME_AGE => self.flush(),
             // Retries what a full disk has not taken yet.
             _ => self
                 .file
@@ -137,8 +139,8 @@ impl FrameWriter {
     /// # Errors
     /// If the file cannot be written; what it holds stays readable.
     pub fn flush(&mut self) -> Result<()> {
-        self.opened = None;
-        self.count = 0;
+        self.frame_opened_at = None;
+        self.line_count = 0;
         if self.lines.is_empty() {
             return Ok(());
         }
@@ -146,7 +148,7 @@ impl FrameWriter {
     }
 
     fn write_frame(&mut self) -> Result<()> {
-        self.has_frame = true;
+        self.has_written_frame = true;
         self.compressed.clear();
         self.compressed.reserve(zstd::compress_bound(self.lines.len()));
         self.compressor
@@ -160,7 +162,7 @@ impl FrameWriter {
     /// Closes the last frame and makes the file durable.
     pub fn finish(mut self) -> Result<()> {
         self.flush()?;
-        if !self.has_frame {
+        if !self.has_written_frame {
             // `zstdcat` rejects a file without a frame.
             self.write_frame()?;
         }
@@ -208,13 +210,14 @@ impl Frame {
 pub struct FrameReader {
     path: PathBuf,
     file: File,
-    /// Bytes that were read from the file. Those before `start` have been handed out as frames.
+    /// Bytes that were read from the file. Those before `consumed` have been handed out as frames.
     pending: Vec<u8>,
-    start: usize,
-    offset: u64,
-    index: u64,
+    consumed: usize,
+    /// Where the next frame begins in the file.
+    next_offset: u64,
+    next_index: u64,
     /// Whether the end of the file has been read.
-    ended: bool,
+    is_at_end_of_file: bool,
     tail: Tail,
 }
 
@@ -228,10 +231,10 @@ impl FrameReader {
             path: path.to_owned(),
             file: open(path)?,
             pending: Vec::new(),
-            start: 0,
-            offset: 0,
-            index: 0,
-            ended: false,
+            consumed: 0,
+            next_offset: 0,
+            next_index: 0,
+            is_at_end_of_file: false,
             tail: Tail::Clean,
         })
     }
@@ -247,50 +250,55 @@ impl FrameReader {
     /// If the file cannot be read or is damaged (not merely torn).
     pub fn next_frame(&mut self) -> Result<Option<Frame>> {
         loop {
-            let rest = &self.pending[self.start..];
-            if rest.is_empty() && self.ended {
+            let rest = &self.pending[self.consumed..];
+            if rest.is_empty() && self.is_at_end_of_file {
                 return Ok(None);
             }
             if let Ok(length) = zstd_safe::find_frame_compressed_size(rest) {
                 let frame = Frame {
-                    index: self.index,
-                    offset: self.offset,
+                    index: self.next_index,
+                    offset: self.next_offset,
                     bytes: rest[..length].to_vec(),
                 };
-                self.start += length;
-                self.offset += length as u64;
-                self.index += 1;
+                self.consumed += length;
+                self.next_offset += length as u64;
+                self.next_index += 1;
                 return Ok(Some(frame));
             }
-            if !rest.is_empty() && !could_begin_frame(rest) || rest.len() > FRAME_LIMIT {
+            // No whole frame is pending: the bytes are damaged, torn, or not all read yet.
+            let has_wrong_start = !rest.is_empty() && !could_begin_frame(rest);
+            if has_wrong_start || rest.len() > FRAME_LIMIT {
                 return Err(self.damaged("not the beginning of a frame"));
             }
-            if self.ended {
-                self.tail = Tail::Torn { offset: self.offset };
+            if self.is_at_end_of_file {
+                self.tail = Tail::Torn {
+                    offset: self.next_offset,
+                };
                 self.pending.clear();
-                self.start = 0;
+                self.consumed = 0;
                 return Ok(None);
             }
-            self.fill()?;
+            self.read_more()?;
         }
     }
 
-    fn fill(&mut self) -> Result<()> {
-        self.pending.drain(..self.start);
-        self.start = 0;
+    fn read_more(&mut self) -> Result<()> {
+        self.pending.drain(..self.consumed);
+        self.consumed = 0;
+        // At least doubles the buffer, so that a large frame takes only a few attempts.
         let wanted = self.pending.len().max(FRAME_BYTES / 2);
         let read = (&mut self.file)
             .take(wanted as u64)
             .read_to_end(&mut self.pending)
             .map_err(HistoryError::io("read", &self.path))?;
-        self.ended = read < wanted;
+        self.is_at_end_of_file = read < wanted;
         Ok(())
     }
 
     fn damaged(&self, what: &str) -> HistoryError {
         HistoryError::Damaged {
             path: self.path.clone(),
-            offset: self.offset,
+            offset: self.next_offset,
             what: what.into(),
         }
     }
@@ -299,8 +307,8 @@ impl FrameReader {
 /// True if `bytes` may continue to a frame: the magic number, a part of it, or zeros that a crash of the host left.
 fn could_begin_frame(bytes: &[u8]) -> bool {
     let magic = zstd_safe::MAGICNUMBER.to_le_bytes();
-    let known = bytes.len().min(4);
-    bytes[..known] == magic[..known] || bytes.iter().all(|byte| *byte == 0)
+    let length = bytes.len().min(magic.len());
+    bytes[..length] == magic[..length] || bytes.iter().all(|byte| *byte == 0)
 }
 
 /// Decodes frames; one per thread.
@@ -380,21 +388,22 @@ pub fn parse_line<'line, T: Deserialize<'line>>(line: &'line [u8], frame: &Frame
 pub fn fold_frames<State: Send>(
     path: &Path,
     threads: usize,
-    start: impl Fn() -> State + Sync,
+    new_state: impl Fn() -> State + Sync,
     fold: impl Fn(&mut State, &[u8], &Frame) -> Result<()> + Sync,
 ) -> Result<(Vec<State>, Tail)> {
     let reader = Mutex::new(FrameReader::open(path)?);
-    let next = || {
+    let next_frame = || {
         reader
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner)
             .next_frame()
     };
     // An error comes with the index of its frame, so that the earliest one can be reported.
-    let work = || -> std::result::Result<State, (u64, HistoryError)> {
+    let fold_on_thread = || -> std::result::Result<State, (u64, HistoryError)> {
         let mut decoder = FrameDecoder::new().map_err(|error| (0, error))?;
-        let mut state = start();
-        while let Some(frame) = next().map_err(|error| (u64::MAX, error))? {
+        let mut state = new_state();
+        // A failure to read lies behind every frame that was handed out, so it sorts last.
+        while let Some(frame) = next_frame().map_err(|error| (u64::MAX, error))? {
             let text = decoder.text(&frame, path).map_err(|error| (frame.index, error))?;
             for line in split_lines(text) {
                 fold(&mut state, line, &frame).map_err(|error| (frame.index, error))?;
@@ -404,23 +413,20 @@ pub fn fold_frames<State: Send>(
     };
 
     let results: Vec<_> = std::thread::scope(|scope| {
-        let handles: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
+        let handles: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(fold_on_thread)).collect();
         handles.into_iter().map(|handle| handle.join()).collect()
     });
 
     let mut states = Vec::new();
-    let mut first_error: Option<(u64, HistoryError)> = None;
+    let mut errors = Vec::new();
     for result in results {
         match result {
             Ok(Ok(state)) => states.push(state),
-            Ok(Err(error)) if first_error.as_ref().is_none_or(|known| error.0 < known.0) => {
-                first_error = Some(error);
-            }
-            Ok(Err(_)) => {}
+            Ok(Err(error)) => errors.push(error),
             Err(panic) => std::panic::resume_unwind(panic),
         }
     }
-    if let Some((_, error)) = first_error {
+    if let Some((_, error)) = errors.into_iter().min_by_key(|(frame_index, _)| *frame_index) {
         return Err(error);
     }
 

@@ -24,9 +24,12 @@ use self::timeline::{Lane, Slot};
 use crate::record::{Effect, FaultRecord};
 use crate::window::{Window, merged};
 
+/// The time of something that does not happen, such as the end of a fault that is still in effect.
+const NEVER: u64 = u64::MAX;
 /// Shorter waits, and shorter runs of errors, happen on any busy machine.
 const MAX_NOISE_DURATION: u64 = 250_000_000;
 /// How long a service has to be watched before its state counts as lasting.
+#[deprecated = "SETTLING_TIME"]
 pub const SETTLING: u64 = 2_000_000_000;
 /// The time to recover lasts until both of these have stopped. Only failures can keep a trial from passing.
 const SYMPTOMS: &[Symptom] = &[Symptom::Failed, Symptom::FailedOrSlow];
@@ -35,15 +38,15 @@ const SYMPTOMS: &[Symptom] = &[Symptom::Failed, Symptom::FailedOrSlow];
 #[derive(Clone, Copy, Debug)]
 struct Episode {
     /// The index in the fault log.
-    fault: usize,
+    fault_index: usize,
     begin: u64,
     /// When it had ended, and so had all faults that overlap it.
     end: u64,
     /// When this fault and those that overlap it were planned to end. A restart makes the real end later.
     planned_end: u64,
-    /// When the service must have recovered; `u64::MAX` if there is no limit.
+    /// When the service must have recovered; `NEVER` if there is no limit.
     deadline: u64,
-    /// When the first fault after this one's end begins; `u64::MAX` if none does.
+    /// When the first fault after this one's end begins; `NEVER` if none does.
     next_fault_at: u64,
     /// Whether it restarted a process.
     is_restart: bool,
@@ -127,6 +130,8 @@ impl Course {
         if self.recovered.is_some() {
             return self;
         }
+        // An election or a start-up ends by itself. The restart gets the credit only if this outage had already
+        // lasted clearly longer than the one that followed the restart.
         let settling_allowance = if episode.needs_settling {
             next.lasted + SETTLING
         } else {
@@ -149,11 +154,11 @@ impl Course {
                 .proven_by_load
                 .insert(name.clone(), outage.proven.unwrap_or(0));
         }
-        match (self.recovered, self.outage) {
-            (Some(at), _) => fault.recovered_by_load.insert(name, at),
-            (None, Some(outage)) => fault.failing_by_load.insert(name, outage.last),
-            (None, None) => None,
-        };
+        if let Some(at) = self.recovered {
+            fault.recovered_by_load.insert(name, at);
+        } else if let Some(outage) = self.outage {
+            fault.failing_by_load.insert(name, outage.last);
+        }
     }
 }
 
@@ -179,7 +184,7 @@ impl JudgedLane<'_> {
                 .reduce(Course::merge);
             let next = episodes.partition_point(|other| other.begin < episode.next_fault_at);
             let is_restarted =
-                episode.deadline != u64::MAX && episodes.get(next).is_some_and(|next| next.is_restart);
+                episode.deadline != NEVER && episodes.get(next).is_some_and(|next| next.is_restart);
             let later = courses.get(next).copied().unwrap_or_default();
             courses[index] = lane_course
                 .unwrap_or_default()
@@ -251,29 +256,29 @@ impl JudgedLane<'_> {
 
     /// The course of a step, whose recovery is dated by the step's own successes. A step that sent nothing in the second
     /// half of its load's outage was not being reached, and so shares that outage.
-    fn as_step(&self, lane_course: Course, load: Course, episode: &Episode) -> Course {
+    fn step_course(&self, lane_course: Course, load: Course, episode: &Episode) -> Course {
         let until_trial_end = Episode {
-            next_fault_at: u64::MAX,
+            next_fault_at: NEVER,
             ..*episode
         };
         let stretch = Stretch::new(self.slots, self.standard, &until_trial_end);
-        let unreached = load.outage.filter(|outage| {
+        let shared_outage = load.outage.filter(|outage| {
             let second_half = episode.begin.midpoint(outage.last)..=outage.last;
             !stretch
                 .slots
                 .iter()
                 .any(|slot| second_half.contains(&slot.first_sent))
         });
-        let Some(last) = [lane_course.outage, unreached]
+        let last_bad_sent = [lane_course.outage, shared_outage]
             .into_iter()
             .flatten()
             .map(|outage| outage.last)
-            .max()
-        else {
+            .max();
+        let Some(last) = last_bad_sent else {
             return lane_course;
         };
         Course {
-            outage: lane_course.outage.or(unreached),
+            outage: lane_course.outage.or(shared_outage),
             recovered: lane_course
                 .recovered
                 .and(stretch.first_success(last.saturating_add(1))),
@@ -284,56 +289,60 @@ impl JudgedLane<'_> {
 
 impl Timeline {
     /// Completes the record of each fault with its deadline, and with when each load and step had recovered.
+    #[deprecated = "record_recoveries"]
     pub fn explain(&self, faults: &mut [FaultRecord]) {
         let episodes = self.episodes(faults);
-        let mut by_episode = vec![Vec::new(); episodes.len()];
+        let mut load_courses_by_episode = vec![Vec::new(); episodes.len()];
 
         for (load, lanes) in self.lanes(faults) {
+            let whole_load = &lanes[0];
             let courses: Vec<_> = lanes
                 .iter()
-                .map(|lane| lane.courses(&lanes[0], &episodes, SYMPTOMS))
+                .map(|lane| lane.courses(whole_load, &episodes, SYMPTOMS))
                 .collect();
             for (index, episode) in episodes.iter().enumerate() {
-                let fault = &mut faults[episode.fault];
+                let fault = &mut faults[episode.fault_index];
+                // A load has recovered only when all of its lanes have.
                 let whole = courses
                     .iter()
-                    .map(|lane| lane[index])
+                    .map(|lane_courses| lane_courses[index])
                     .fold(courses[0][index], Course::merge);
                 whole.record(self.name(load, Lane::Whole), fault);
-                by_episode[index].push((load, whole));
+                load_courses_by_episode[index].push((load, whole));
 
                 for (step, lane_course) in lanes.iter().zip(&courses) {
                     if matches!(step.lane, Lane::Step(_)) {
-                        step.as_step(lane_course[index], whole, episode)
+                        step.step_course(lane_course[index], whole, episode)
                             .record(self.name(load, step.lane), fault);
                     }
                 }
             }
         }
 
-        for (episode, loads) in episodes.iter().zip(by_episode) {
-            let fault = &mut faults[episode.fault];
-            fault.aftermath.deadline = Some(episode.deadline).filter(|at| *at != u64::MAX);
+        for (episode, loads) in episodes.iter().zip(load_courses_by_episode) {
+            let fault = &mut faults[episode.fault_index];
+            fault.aftermath.deadline = Some(episode.deadline).filter(|at| *at != NEVER);
             fault.recovered = self.recovery(&loads);
         }
     }
 
     /// Like [`Timeline::explain`], for a system that has reported its own repairs in `recovered`.
     /// A repair is the recovery, unless the outage certainly went on after it.
+    #[deprecated = "record_recoveries_with_repairs"]
     pub fn explain_repairs(&self, faults: &mut [FaultRecord]) {
         let mut by_clients = faults.to_vec();
         self.explain(&mut by_clients);
 
-        for (fault, seen) in faults.iter_mut().zip(by_clients) {
-            let outage_end = seen.aftermath.proven_by_load.values().max();
+        for (fault, seen_by_clients) in faults.iter_mut().zip(by_clients) {
+            let outage_end = seen_by_clients.aftermath.proven_by_load.values().max();
             if fault
                 .recovered
                 .as_ref()
                 .is_some_and(|repair| outage_end > Some(&repair.at))
             {
-                *fault = seen;
+                *fault = seen_by_clients;
             } else {
-                fault.aftermath.deadline = seen.aftermath.deadline;
+                fault.aftermath.deadline = seen_by_clients.aftermath.deadline;
             }
         }
     }
@@ -341,8 +350,7 @@ impl Timeline {
     /// The end of the last outage of any load; without one, the first success.
     fn recovery(&self, loads: &[(u16, Course)]) -> Option<Effect> {
         let outages = loads.iter().filter(|(_, course)| course.outage.is_some());
-        let Some((load, course)) = outages.max_by_key(|(_, course)| course.recovered.unwrap_or(u64::MAX))
-        else {
+        let Some((load, course)) = outages.max_by_key(|(_, course)| course.recovered.unwrap_or(NEVER)) else {
             let first_success = loads.iter().filter_map(|(_, course)| course.recovered).min()?;
             return Some(Effect::no_outage(first_success));
         };
@@ -361,6 +369,7 @@ impl Timeline {
         let mut found = Vec::new();
 
         for (load, mut lanes) in self.lanes(faults) {
+            // Errors that the file allows cannot fail the trial.
             for JudgedLane { standard, .. } in &mut lanes {
                 standard.budget = standard.budget.map(|share| share.max(standard.stated_budget));
             }
@@ -384,13 +393,14 @@ impl Timeline {
                         lapse,
                         load,
                         lane: self.describe(load, lane.lane),
-                        fault: faults[episode.fault].name.clone(),
+                        fault: faults[episode.fault_index].name.clone(),
                         lasted: course.lasted,
                         has_ended: course.recovered.is_some() || lane.serves_at_end(),
                     });
                 }
             }
         }
+        // Unlike `max_by_key`, this picks the first of equals, and so prefers a whole load to its parts.
         found
             .into_iter()
             .min_by_key(|unrecovered| Reverse((unrecovered.lapse, unrecovered.lasted)))
@@ -399,19 +409,20 @@ impl Timeline {
     /// Why the outage in `course` keeps the trial from passing; none if it does not.
     fn lapse(&self, lane: &JudgedLane<'_>, episode: &Episode, course: Course) -> Option<Lapse> {
         let outage = course.outage?;
-        if episode.end == u64::MAX || Stretch::new(lane.slots, lane.standard, episode).keeps_stated_budget() {
+        if episode.end == NEVER || Stretch::new(lane.slots, lane.standard, episode).keeps_stated_budget() {
             return None;
         }
-        if episode.end.saturating_add(course.lasted) <= episode.deadline {
+        let is_within_deadline = episode.end.saturating_add(course.lasted) <= episode.deadline;
+        if is_within_deadline {
             if course.needed_restart {
                 return Some(Lapse::EndedByRestart);
             }
             let load_end = self.promises.measure.to;
             // A recovery can be demanded only if requests followed the fault: in the load itself, or in its overtime.
             let must_show_recovery =
-                episode.planned_end < load_end || (self.has_overtime() && episode.deadline != u64::MAX);
+                episode.planned_end < load_end || (self.has_overtime() && episode.deadline != NEVER);
             // The overtime begins when the last request has ended, which a long timeout can delay beyond the deadline.
-            let is_seen_late = episode.next_fault_at == u64::MAX
+            let is_seen_late = episode.next_fault_at == NEVER
                 && course.lasted > 0
                 && course.recovered > Some(episode.deadline.max(load_end));
             let is_unobserved = must_show_recovery && (course.recovered.is_none() || is_seen_late);
@@ -458,12 +469,12 @@ impl Timeline {
             .filter_map(|(index, fault)| Some((fault.active()?, index)))
             .collect();
         active.sort_unstable();
-        let real = merged(active.iter().map(|(span, _)| *span));
+        let actual_spans = merged(active.iter().map(|(span, _)| *span));
         let planned = merged(active.iter().map(|(span, index)| Window {
             from: span.from,
             to: span.to.min(span.from.saturating_add(faults[*index].duration)),
         }));
-        let end_of = |spans: &[Window], at: u64| {
+        let end_of_span_at = |spans: &[Window], at: u64| {
             spans
                 .iter()
                 .map(|span| span.to)
@@ -471,26 +482,26 @@ impl Timeline {
                 .unwrap_or(at)
         };
 
-        let episodes = active.iter().map(|&(span, fault)| {
-            let end = end_of(&real, span.from);
+        let episodes = active.iter().map(|&(span, fault_index)| {
+            let end = end_of_span_at(&actual_spans, span.from);
             let mut begins = active.iter().map(|(other, _)| other.from);
-            let record = &faults[fault];
+            let record = &faults[fault_index];
             let kind = record.recorded_kind();
             // A plug-in's system replaces its own members, so a later kill repairs nothing.
-            let is_restart =
-                self.has_overtime() && (kind.ends_process() || !record.aftermath.restarted.is_empty());
+            let is_service = self.has_overtime();
+            let is_restart = is_service && (kind.ends_process() || !record.aftermath.restarted.is_empty());
             let is_cluster = self.contract.nodes.len() > 1;
             Episode {
                 is_restart,
                 needs_settling: is_restart || (is_cluster && !kind.is_disk_fault()),
-                fault,
+                fault_index,
                 begin: span.from,
                 end,
-                planned_end: end_of(&planned, span.from),
-                deadline: end.saturating_add(self.promises.recovery.unwrap_or(u64::MAX)),
+                planned_end: end_of_span_at(&planned, span.from),
+                deadline: end.saturating_add(self.promises.recovery.unwrap_or(NEVER)),
                 next_fault_at: begins
                     .find(|at| *at > span.from && *at >= span.to)
-                    .unwrap_or(u64::MAX),
+                    .unwrap_or(NEVER),
             }
         });
         episodes.collect()
@@ -523,6 +534,7 @@ impl Timeline {
                 && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
         });
 
+        // `Lane::Whole` sorts first, so `judged[0]` is the whole load by the time that a node is judged.
         let mut judged: Vec<JudgedLane<'_>> = Vec::new();
         for (&lane, slots) in lanes
             .iter()
@@ -568,6 +580,7 @@ impl Timeline {
         }
     }
 
+    /// The lane as messages name it.
     fn describe(&self, load: u16, lane: Lane) -> String {
         let name = self.name(load, lane);
         match lane {

@@ -31,6 +31,7 @@ pub enum Line<'a> {
 impl<'a> Line<'a> {
     /// Turns a request of the overtime, which is sent after the load to see an outage end, into an ordinary request,
     /// since it changes the service's data like any other. Other lines stay as they are.
+    #[deprecated = "overtime_as_request"]
     pub const fn with_overtime(self) -> Self {
         match self {
             Self::Extra(ExtraRequest {
@@ -50,6 +51,7 @@ impl<'a> Line<'a> {
     }
 }
 
+/// The harness's own kinds of line, under their stored keys.
 #[derive(Deserialize)]
 enum Tagged {
     #[serde(rename = "asked")]
@@ -67,10 +69,10 @@ enum Tagged {
 pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(Line<'_>)) -> Result<Tail> {
     let mut frames = FrameReader::open(path)?;
     let mut decoder = FrameDecoder::new()?;
-    let mut plain = PlainReader::default();
+    let mut fast_path = PlainReader::default();
     while let Some(frame) = frames.next_frame()? {
         for text in split_lines(decoder.text(&frame, path)?) {
-            if let Some(record) = plain.read(text) {
+            if let Some(record) = fast_path.read(text) {
                 each(Line::Request(record));
                 continue;
             }
@@ -90,6 +92,7 @@ pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(L
             let owner = plugins.iter().find(|plugin| plugin.line_kinds().contains(&kind));
             let owner = owner.ok_or_else(|| HistoryError::UnknownLine {
                 path: path.to_owned(),
+                // In a damaged file, the kind can be of any length.
                 kind: kind.chars().take(40).collect(),
             })?;
             let line = owner.parse(text).map_err(|error| frame.damaged(path, error))?;

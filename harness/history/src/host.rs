@@ -23,13 +23,13 @@ pub struct HostLoad {
 
 impl HostLoad {
     /// For how long the machine was short of CPU for a reason that was certainly not the service.
+    #[deprecated = "disturbed_time"]
     pub const fn disturbed(&self) -> u64 {
-        self.throttled
-            + if self.may_include_service {
-                0
-            } else {
-                self.contended
-            }
+        if self.may_include_service {
+            self.throttled
+        } else {
+            self.throttled + self.contended
+        }
     }
 
     /// `other processes used 85 % of this machine's CPU time, and the hypervisor took 2 %`.

@@ -71,14 +71,14 @@ pub(crate) fn for_each_line<T: DeserializeOwned>(path: &Path, mut each: impl FnM
     let mut is_too_long = false;
     loop {
         line.clear();
-        let read = std::io::Read::take(&mut reader, LINE_LIMIT)
+        let bytes_read = std::io::Read::take(&mut reader, LINE_LIMIT)
             .read_until(b'\n', &mut line)
             .map_err(HistoryError::io("read", path))? as u64;
-        if read == 0 && !is_too_long {
+        if bytes_read == 0 && !is_too_long {
             return Ok(Tail::Clean);
         }
         if line.last() != Some(&b'\n') {
-            if read < LINE_LIMIT {
+            if bytes_read < LINE_LIMIT {
                 return Ok(Tail::Torn { offset });
             }
             // Only the rest of the line shows whether it is a torn tail, such as the zeros that a crash can leave.
@@ -92,13 +92,12 @@ pub(crate) fn for_each_line<T: DeserializeOwned>(path: &Path, mut each: impl FnM
                 what: format!("a line is longer than {} MiB", LINE_LIMIT >> 20),
             });
         }
-        each(
-            serde_json::from_slice(&line).map_err(|error| HistoryError::Damaged {
-                path: path.to_owned(),
-                offset,
-                what: error.to_string(),
-            })?,
-        );
-        offset += read;
+        let value = serde_json::from_slice(&line).map_err(|error| HistoryError::Damaged {
+            path: path.to_owned(),
+            offset,
+            what: error.to_string(),
+        })?;
+        each(value);
+        offset += bytes_read;
     }
 }

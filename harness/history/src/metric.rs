@@ -68,8 +68,8 @@ pub enum Subject {
     Workload,
 }
 
-const ALL: &[Subject] = &[Subject::Plugin, Subject::Service, Subject::Workload];
-const SCALED: &[Subject] = &[Subject::Plugin, Subject::Workload];
+const ALL_SUBJECTS: &[Subject] = &[Subject::Plugin, Subject::Service, Subject::Workload];
+const AUTOSCALED_SUBJECTS: &[Subject] = &[Subject::Plugin, Subject::Workload];
 
 /// When a metric is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,13 +140,14 @@ pub struct MetricDef {
     pub other_names: &'static [(&'static str, &'static str)],
 }
 
+/// Declares [`Metric`]. Each entry is `Variant = name, subjects, when it is known, source, help;`.
 macro_rules! metrics {
     ($($variant:ident = $name:literal, $subjects:expr, $known:expr, $source:expr, $help:literal;)+) => {
         /// Something that is measured. Metrics are compared and stored by name.
         #[derive(Clone, Copy, Debug)]
         pub enum Metric {
             $(#[doc = $help] $variant,)+
-            /// A metric of a plug-in.
+            /// A metric that is defined elsewhere: by a plug-in, or as a custom metric by the experiment.
             Plugin(&'static MetricDef),
         }
 
@@ -166,33 +167,33 @@ macro_rules! metrics {
 }
 
 metrics! {
-    Latency = "latency", ALL, DuringTrial, Source::Requests(Row::latency, |window| &window.latency),
+    Latency = "latency", ALL_SUBJECTS, DuringTrial, Source::Requests(Row::latency, |window| &window.latency),
         "The time from when a request was due to the last byte of its response, over successful requests and those that failed only a check of their `duration`. It includes any time that the request waited to be sent.";
-    FirstByte = "first_byte", ALL, DuringTrial, Source::Requests(Row::first_byte, |window| &window.first_byte),
+    FirstByte = "first_byte", ALL_SUBJECTS, DuringTrial, Source::Requests(Row::first_byte, |window| &window.first_byte),
         "The time from sending a request to the first byte of its response.";
-    SendLag = "send_lag", ALL, DuringTrial, Source::Requests(Row::lag, |window| &window.lag),
+    SendLag = "send_lag", ALL_SUBJECTS, DuringTrial, Source::Requests(Row::lag, |window| &window.lag),
         "How long after it was due a request was sent: the load generator's own error.";
-    TimeToRecover = "time_to_recover", ALL, DuringTrial, Source::Faults(|fault| fault.time_to_recover),
+    TimeToRecover = "time_to_recover", ALL_SUBJECTS, DuringTrial, Source::Faults(|fault| fault.time_to_recover),
         "The time from a fault taking effect to the end of the last outage that it caused, in the load that took longest. Without a function, the slowest fault in the window. No data if the outage was not seen to end.";
-    AnswerGap = "answer_gap", ALL, DuringTrial, Source::Faults(|fault| fault.answer_gap),
+    AnswerGap = "answer_gap", ALL_SUBJECTS, DuringTrial, Source::Faults(|fault| fault.answer_gap),
         "The longest time without a successful response during a fault's impact window. Without a function, the worst fault in the window.";
     TimeToNewLeader = "time_to_new_leader", &[Subject::Service], AtTheEnd, Source::Failovers(|failover| failover.time_to_new_leader),
         "The time from a fault on the leader of a cluster until another node claims that role. Without a function, the slowest failover in the window. No data if no other node took over.";
     TimeToFirstWrite = "time_to_first_write", &[Subject::Service], AtTheEnd, Source::Failovers(|failover| failover.time_to_first_write),
         "The time from a fault on the leader of a cluster until writes are acknowledged again. Without a function, the slowest failover in the window.";
-    ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.served),
+    ScaleUpDelay = "scale_up_delay", AUTOSCALED_SUBJECTS, AtTheEnd, Source::Reactions(|reaction| reaction.served),
         "The time from a rise in load until new capacity serves requests, for example until a new pod is ready. Without a function, the slowest rise in the window. No data if nothing was added.";
-    ScaleDecisionDelay = "scale_decision_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.decided),
+    ScaleDecisionDelay = "scale_decision_delay", AUTOSCALED_SUBJECTS, AtTheEnd, Source::Reactions(|reaction| reaction.decided),
         "The time from a rise in load until the autoscaler decides to scale up. Without a function, the slowest rise in the window.";
-    PodSeconds = "pod_seconds", SCALED, AtTheEnd, Source::Scaling(Scaling::pod_seconds),
+    PodSeconds = "pod_seconds", AUTOSCALED_SUBJECTS, AtTheEnd, Source::Scaling(Scaling::pod_seconds),
         "The number of pods, integrated over time.";
-    ScaleFlaps = "scale_flaps", SCALED, AtTheEnd, Source::Scaling(Scaling::flaps),
+    ScaleFlaps = "scale_flaps", AUTOSCALED_SUBJECTS, AtTheEnd, Source::Scaling(Scaling::flaps),
         "How often the autoscaler changed direction, from scaling up to scaling down or back.";
-    SuccessRate = "success_rate", ALL, DuringTrial, Source::Share(Counts::success_rate),
+    SuccessRate = "success_rate", ALL_SUBJECTS, DuringTrial, Source::Share(Counts::success_rate),
         "Successful requests divided by sent requests, 0 to 1.";
-    ErrorRate = "error_rate", ALL, DuringTrial, Source::Share(Counts::error_rate),
+    ErrorRate = "error_rate", ALL_SUBJECTS, DuringTrial, Source::Share(Counts::error_rate),
         "Requests that ended in any error (`refused`, `failed` or `timeout`) divided by sent requests, 0 to 1.";
-    Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
+    Goodput = "goodput", ALL_SUBJECTS, DuringTrial, Source::Pace(WindowSummary::goodput),
         "Successful responses that arrived in the window, per second. A service that falls behind has less goodput than it is offered.";
     Iterations = "iterations", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Iterations(Form::Counter),
         "Iterations that began in the window and ended, with or without a failed step.";
@@ -204,37 +205,37 @@ metrics! {
         "The time from when a request was due to the first server-sent event of its response.";
     EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
-    Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest_rss),
+    Rss = "rss", ALL_SUBJECTS, DuringTrial, Source::Bytes(Sample::largest_rss),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
-    Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
+    Offered = "offered", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.offered),
         "Requests that were due.";
-    Late = "late", ALL, DuringTrial, Source::Requested(|counts| counts.late),
+    Late = "late", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.late),
         "Requests sent more than 5 ms after they were due.";
-    Dropped = "dropped", ALL, DuringTrial, Source::Requested(|counts| counts.dropped),
+    Dropped = "dropped", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.dropped),
         "Requests that the load generator could not send at all.";
     Responses = "responses", &[Subject::Service, Subject::Workload], DuringTrial, Source::Requested(|counts| counts.responses),
         "Requests that got a response. With `status` in the expectation, those that got this status.";
-    DroppedInFlight = "dropped_in_flight", ALL, AtTheEnd, Source::Shutdowns(|shutdown| shutdown.dropped),
+    DroppedInFlight = "dropped_in_flight", ALL_SUBJECTS, AtTheEnd, Source::Shutdowns(|shutdown| shutdown.dropped),
         "Requests that were in flight while a `stop` fault shut a node down, and ended in a reset, a timeout or a server error. No data if none was in flight.";
-    Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
+    Refused = "refused", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.refused),
         "Requests that were definitely rejected, for example with status 429.";
-    Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
+    Accepted = "accepted", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.accepted),
         "Requests that the service acknowledged, or accepted with status 202 to complete them later.";
-    Answered = "answered", ALL, DuringTrial, Source::Requested(|counts| counts.answered),
+    Answered = "answered", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.answered),
         "Successful requests: the response passed its checks. An error that is the correct result, such as a division by zero, counts as a success.";
-    Failed = "failed", ALL, DuringTrial, Source::Requested(|counts| counts.failed),
+    Failed = "failed", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.failed),
         "Requests whose response reports a failure of the service, such as status 500 or `internal`, or fails a check. Rejections such as 404, and timeouts, do not count: `error_rate` covers them all.";
-    Timeout = "timeout", ALL, AtTheEnd, Source::Requested(|counts| counts.timeout),
+    Timeout = "timeout", ALL_SUBJECTS, AtTheEnd, Source::Requested(|counts| counts.timeout),
         "Requests without a response when the client stopped waiting, or when their connection was lost.";
-    Lost = "lost", ALL, AtTheEnd, Source::Checked,
+    Lost = "lost", ALL_SUBJECTS, AtTheEnd, Source::Checked,
         "Acknowledged requests whose result is gone or never arrived. Must be 0.";
-    Duplicated = "duplicated", ALL, DuringTrial, Source::Checked,
+    Duplicated = "duplicated", ALL_SUBJECTS, DuringTrial, Source::Checked,
         "Requests that took effect more than once. Must be 0.";
-    Conflicting = "conflicting", ALL, DuringTrial, Source::Checked,
+    Conflicting = "conflicting", ALL_SUBJECTS, DuringTrial, Source::Checked,
         "Requests with two different results, and stale reads. Must be 0.";
-    Wrong = "wrong", ALL, DuringTrial, Source::Checked,
+    Wrong = "wrong", ALL_SUBJECTS, DuringTrial, Source::Checked,
         "Results that differ from what the service had acknowledged, or from what Tally computes itself. Must be 0.";
-    Recovered = "recovered", ALL, DuringTrial, Source::Requested(|counts| counts.recovered),
+    Recovered = "recovered", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.recovered),
         "Requests that succeeded after more than one attempt.";
 }
 
@@ -297,13 +298,16 @@ static PLUGIN_METRICS: Mutex<Vec<Metric>> = Mutex::new(Vec::new());
 impl Metric {
     /// The harness's metrics and those of plug-ins, in the order of the manual. From now on all of them can be deserialized.
     pub fn all(from_plugins: &[Self]) -> Vec<Self> {
-        let mut known = PLUGIN_METRICS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut registered = PLUGIN_METRICS.lock().unwrap_or_else(PoisonError::into_inner);
         let mut all = Self::BUILT_IN.to_vec();
         for metric in from_plugins {
-            let before = all.iter().position(|other| other.name() == metric.def().after);
-            all.insert(before.map_or(all.len(), |before| before + 1), *metric);
-            if !known.contains(metric) {
-                known.push(*metric);
+            let predecessor = all.iter().position(|other| other.name() == metric.def().after);
+            all.insert(
+                predecessor.map_or(all.len(), |predecessor| predecessor + 1),
+                *metric,
+            );
+            if !registered.contains(metric) {
+                registered.push(*metric);
             }
         }
         all
@@ -349,6 +353,7 @@ impl Metric {
     }
 
     /// True for request counts, which are meaningless if no request was due.
+    #[deprecated = "is_request_count"]
     pub fn is_of_requests(self) -> bool {
         matches!(self.source(), Source::Requested(_))
     }

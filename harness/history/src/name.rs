@@ -14,12 +14,12 @@ const NAME_LIMIT: usize = 40;
 /// Fails unless `name` is 1 to 40 of `A-Z`, `a-z`, `0-9` and `-`, begins with a letter or digit and is neither `latest` nor
 /// the folder of comparisons.
 pub(crate) fn check_name(name: &str) -> Result<()> {
-    let ok = (1..=NAME_LIMIT).contains(&name.len())
+    let is_valid = (1..=NAME_LIMIT).contains(&name.len())
         && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
         && !name.starts_with('-')
         && name != "latest"
         && name != COMPARISONS;
-    if ok {
+    if is_valid {
         Ok(())
     } else {
         Err(HistoryError::Name {
@@ -30,24 +30,26 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
 
 /// True if `text` has the form of a stamp, `20260101T101500Z-4f2a`.
 pub(crate) fn is_stamp(text: &str) -> bool {
+    // `d` stands for a decimal digit, and `x` for a hexadecimal one.
+    const PATTERN: [u8; 21] = *b"ddddddddTddddddZ-xxxx";
     let fits = |(byte, pattern): (u8, u8)| match pattern {
         b'd' => byte.is_ascii_digit(),
         b'x' => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
         literal => byte == literal,
     };
-    text.len() == 21 && text.bytes().zip(*b"ddddddddTddddddZ-xxxx").all(fits)
+    text.len() == PATTERN.len() && text.bytes().zip(PATTERN).all(fits)
 }
 
 /// A new stamp: the UTC second and four hexadecimal digits. If it exists already, `create_dir` fails and another one is
 /// made.
 pub(crate) fn fresh_stamp(now: SystemTime, attempt: u32) -> String {
-    let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut hasher = blake3::Hasher::new();
-    hasher.update(&since.as_nanos().to_le_bytes());
+    hasher.update(&since_epoch.as_nanos().to_le_bytes());
     hasher.update(&std::process::id().to_le_bytes());
     hasher.update(&attempt.to_le_bytes());
     let hex = hasher.finalize().to_hex();
-    format!("{}-{}", utc_compact(since.as_secs()), &hex.as_str()[..4])
+    format!("{}-{}", utc_compact(since_epoch.as_secs()), &hex.as_str()[..4])
 }
 
 /// `2026-01-01 10:15:00 UTC` for nanoseconds since the Unix epoch.

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::status::{Meaning, Status};
 
 /// The [samples](Completion::samples) of a stream of server-sent events, each with whether it is a duration. The name of a custom
-/// metric cannot have a dot.
+/// metric cannot have a dot, so these names cannot clash with one.
 pub const STREAM_SAMPLES: [(&str, bool); 3] = [
     ("stream.events", false),
     ("stream.first_event", true),
@@ -104,16 +104,14 @@ pub struct Op {
 impl Op {
     /// An operation that is not a read or write of a key.
     pub fn new(id: u64, load: u16, function: impl Into<String>, intended: u64) -> Self {
-        let function = function.into();
-        let register = None;
         Self {
             id,
             load,
             step: None,
             node: None,
-            function,
+            function: function.into(),
             intended,
-            register,
+            register: None,
             input: None,
         }
     }
@@ -188,7 +186,7 @@ pub struct Completion {
     pub bytes_sent: u32,
     /// The size of the response, likewise.
     pub bytes_received: u32,
-    /// How many of these attempts repeated one that had raced with the close of an idle connection.
+    /// How many of the `attempts` repeated one that had raced with the close of an idle connection.
     pub resent: u32,
     /// How many redirects led to the response.
     pub redirects: u8,
@@ -255,10 +253,13 @@ impl Completion {
 
     /// The cause, if it is a sign of an outage: no response, a server error, or an error of a protocol that names its errors. A
     /// service that rejects a login, a path or a rate is working.
+    #[deprecated = "outage_cause"]
     pub fn outage(&self) -> Option<Cause> {
+        // With an output, the error is a regular result of the model's operation, such as a compare-and-set that did not apply.
+        if self.output.is_some() {
+            return None;
+        }
         self.cause.filter(|cause| match cause {
-            // The error is a regular result of the model's operation, such as a compare-and-set that did not apply.
-            _ if self.output.is_some() => false,
             Cause::Timeout | Cause::Reset | Cause::Refused => true,
             Cause::Status => self.status.is_some_and(Status::suggests_outage),
             _ => false,
@@ -266,6 +267,7 @@ impl Completion {
     }
 
     /// The time from due to its first server-sent event, if it had one.
+    #[deprecated = "time_to_first_event"]
     pub(crate) fn first_event(&self) -> Option<u64> {
         let [(event_count, _), (first_event, _), _] = STREAM_SAMPLES;
         let sample = |wanted: &str| {

@@ -29,7 +29,7 @@ pub struct LoadPromises {
 }
 
 impl Promises {
-    /// For a trial that is older than this file.
+    /// For a trial that was recorded before `promises.json` existed.
     pub const UNSTATED: Self = Self {
         measure: Window::ALWAYS,
         recovery: None,

@@ -157,43 +157,51 @@ pub(crate) fn resolve(root: &Path, wanted: &str) -> Result<Option<PathBuf>> {
         return follow_latest(&root.join(wanted));
     }
 
-    match wanted.split_once('/') {
-        Some((name, "latest")) if check_name(name).is_ok() => follow_latest(&root.join(name)),
-        Some((name, stamp)) if check_name(name).is_ok() && is_stamp(stamp) && root.join(wanted).is_dir() => {
-            Ok(Some(root.join(wanted)))
+    if let Some((name, run)) = wanted.split_once('/')
+        && check_name(name).is_ok()
+    {
+        if run == "latest" {
+            return follow_latest(&root.join(name));
         }
-        Some((name, stamp))
-            if check_name(name).is_ok() && is_stamp(stamp) && root.join(HUNTS).join(wanted).is_dir() =>
-        {
-            Ok(Some(root.join(HUNTS).join(wanted)))
-        }
-        _ => {
-            let path = Path::new(wanted.trim_end_matches('/'));
-            match (path.file_name(), path.parent()) {
-                (Some(last), Some(parent)) if last == "latest" => follow_latest(parent),
-                _ if path.join("latest").is_symlink() => follow_latest(path),
-                _ => Ok(path.is_dir().then(|| path.to_owned())),
+        if is_stamp(run) {
+            let candidates = [root.join(wanted), root.join(HUNTS).join(wanted)];
+            if let Some(directory) = candidates.into_iter().find(|path| path.is_dir()) {
+                return Ok(Some(directory));
             }
         }
     }
+    resolve_path(Path::new(wanted.trim_end_matches('/')))
+}
+
+/// The run at `path`, which is a `latest` link, a directory with such a link, or the run directory itself.
+fn resolve_path(path: &Path) -> Result<Option<PathBuf>> {
+    if path.file_name().is_some_and(|name| name == "latest")
+        && let Some(parent) = path.parent()
+    {
+        return follow_latest(parent);
+    }
+    if path.join("latest").is_symlink() {
+        return follow_latest(path);
+    }
+    Ok(path.is_dir().then(|| path.to_owned()))
 }
 
 /// The target of `dir/latest`, if Tally made the link: it must be relative and stay below `dir`.
 fn follow_latest(dir: &Path) -> Result<Option<PathBuf>> {
     let link = dir.join("latest");
-    match std::fs::read_link(&link) {
-        Ok(target)
-            if target
-                .components()
-                .all(|part| matches!(part, Component::Normal(_))) =>
-        {
-            Ok(Some(dir.join(target)))
-        }
-        Ok(_) => Err(HistoryError::Link { path: link }),
-        Err(_) => Ok(None),
+    let Ok(target) = std::fs::read_link(&link) else {
+        return Ok(None);
+    };
+    let stays_below = target
+        .components()
+        .all(|part| matches!(part, Component::Normal(_)));
+    if !stays_below {
+        return Err(HistoryError::Link { path: link });
     }
+    Ok(Some(dir.join(target)))
 }
 
+/// The run with this stamp, of whichever experiment.
 fn find_stamp(root: &Path, stamp: &str) -> Result<Option<PathBuf>> {
     let Ok(entries) = std::fs::read_dir(root) else {
         return Ok(None);

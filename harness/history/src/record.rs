@@ -94,6 +94,7 @@ impl FaultRecord {
     }
 
     /// Whether it is an operator's action, which need not harm the node that it runs on.
+    #[deprecated = "is_operator_action"]
     pub const fn is_step(&self) -> bool {
         self.aftermath.one_way && self.aftermath.retired.is_empty()
     }

@@ -31,12 +31,13 @@ const UNKNOWN: u64 = u64::MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The time that decides its windows: when it was due, unless it was [moved](Row::move_to).
+    #[deprecated = "window_time"]
     pub(crate) intended: u64,
-    /// How much later `intended` is than the real due time.
-    moved: u64,
+    /// How much later that time is than the real due time.
+    moved_by: u64,
     lag: u64,
     first_byte: u64,
-    /// Until the response, or until the client gave up.
+    /// Until the response, or until the client gave up. In a [sample](Self::sample), the bits of its value.
     duration: u64,
     has_response: bool,
     pub(crate) end: End,
@@ -61,7 +62,7 @@ impl Row {
         };
         Self {
             intended,
-            moved: 0,
+            moved_by: 0,
             lag: since(timing.sent, Some(intended)),
             first_byte: since(timing.first_byte, timing.sent),
             duration: since(timing.done.or(timing.gave_up), Some(intended)),
@@ -75,19 +76,27 @@ impl Row {
         }
     }
 
+    #[deprecated = "from_request"]
     pub(crate) fn of(RequestRecord { op, done }: &RequestRecord, class: u32) -> Self {
-        let end = match done.outcome {
-            _ if done.timing.sent.is_none() => End::Dropped,
-            _ if done.cause == Some(Cause::Undecided) => End::Undecided,
-            _ if done.cause == Some(Cause::Stopped) => End::Stopped,
-            _ if done.too_slow => End::TooSlow,
-            Outcome::Ok => End::Answered,
-            Outcome::Fail => End::Refused,
-            Outcome::Unknown if done.status.is_none() => End::Unanswered,
-            Outcome::Unknown => End::Failed,
+        let end = if done.timing.sent.is_none() {
+            End::Dropped
+        } else if done.cause == Some(Cause::Undecided) {
+            End::Undecided
+        } else if done.cause == Some(Cause::Stopped) {
+            End::Stopped
+        } else if done.too_slow {
+            End::TooSlow
+        } else {
+            match done.outcome {
+                Outcome::Ok => End::Answered,
+                Outcome::Fail => End::Refused,
+                Outcome::Unknown if done.status.is_none() => End::Unanswered,
+                Outcome::Unknown => End::Failed,
+            }
         };
         Self {
             accepted: done.outcome == Outcome::Ok,
+            // Sending again after a race with the close of an idle connection is no retry.
             retried: done.attempts > done.resent.saturating_add(1),
             class,
             bytes: [done.bytes_sent, done.bytes_received],
@@ -118,51 +127,60 @@ impl Row {
             u8::from(self.retried) | u8::from(self.has_response) << 1,
             self.tag,
         ]);
-        let pair = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
+        let pack = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
         [
             self.intended,
             self.lag,
             self.first_byte,
             self.duration,
-            pair([flags, self.class]),
-            pair(self.bytes),
-            self.moved,
+            pack([flags, self.class]),
+            pack(self.bytes),
+            self.moved_by,
         ]
         .map(u64::to_le_bytes)
     }
 
     pub(crate) fn decode(words: &[[u8; 8]; 7]) -> Self {
         use End::{Answered, Dropped, Failed, Refused, Stopped, TooSlow, Unanswered, Undecided};
-        let [intended, lag, first_byte, duration, class, bytes, moved] = words.map(u64::from_le_bytes);
-        let [end, accepted, bits, tag, ..] = words[4];
-        Self {
+        let [
             intended,
-            moved,
             lag,
             first_byte,
             duration,
+            flags_and_class,
+            bytes,
+            moved_by,
+        ] = words.map(u64::from_le_bytes);
+        let [end, accepted, flag_bits, tag, ..] = flags_and_class.to_le_bytes();
+        Self {
+            intended,
+            moved_by,
+            lag,
+            first_byte,
+            duration,
+            // In the order of their declaration, because `encode` stores the discriminant.
             end: [
                 Dropped, Refused, Answered, Failed, Unanswered, Undecided, Stopped, TooSlow,
             ][usize::from(end)],
             accepted: accepted != 0,
-            retried: bits & 1 != 0,
-            has_response: bits & 2 != 0,
+            retried: flag_bits & 1 != 0,
+            has_response: flag_bits & 2 != 0,
             tag,
-            class: (class >> 32) as u32,
+            class: (flags_and_class >> 32) as u32,
             bytes: [bytes as u32, (bytes >> 32) as u32],
         }
     }
 
     /// Counts the request in the windows of the later time `at`, when a fault caught it. Its durations do not change.
     pub(crate) const fn move_to(mut self, at: u64) -> Self {
-        self.moved = at - self.intended;
+        self.moved_by = at - self.intended;
         self.intended = at;
         self
     }
 
     /// When it was due.
     pub(crate) const fn due(&self) -> u64 {
-        self.intended - self.moved
+        self.intended - self.moved_by
     }
 
     /// When its successful response arrived.
@@ -224,12 +242,13 @@ pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
     let recent = || {
         due_in(rows, before)
             .iter()
-            .filter(|row| row.lag().is_some() && row.moved == 0)
+            .filter(|row| row.lag().is_some() && row.moved_by == 0)
     };
-    let ended = recent().filter(|row| row.has_response && row.duration < impact.from - row.intended);
+    let age_at_fault = |row: &Row| impact.from - row.intended;
+    let ended = recent().filter(|row| row.has_response && row.duration < age_at_fault(row));
     let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
     let time_in_flight = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));
-    let oldest = recent().find(|row| time_in_flight(row) >= impact.from - row.intended);
+    let oldest = recent().find(|row| time_in_flight(row) >= age_at_fault(row));
     Window {
         from: oldest.map_or(impact.from, |row| row.intended),
         ..impact

@@ -20,7 +20,7 @@ use crate::record::SCHEMA_VERSION;
 use crate::seal::seal;
 use crate::trial::TrialWriter;
 
-/// Empty files that say why a run was not finished. A full disk has no room for a new `run.json`, but still takes a name.
+/// Empty files that say why a run was not finished. A full disk has no room for a new `run.json`, but still for an empty file.
 pub(crate) const DISK_FULL_MARK: &str = "disk-full";
 pub(crate) const WRITE_FAILED_MARK: &str = "write-failed";
 
@@ -230,15 +230,16 @@ impl RunWriter {
     ///
     /// # Errors
     /// If one cannot be copied. A missing file is skipped; the code that needs it reports that.
+    #[deprecated = "copy_files"]
     pub fn keep(&self, folder: &str, files: impl Iterator<Item = PathBuf>) -> Result<()> {
-        let place = self.directory.join(folder);
+        let destination = self.directory.join(folder);
         for file in files.filter(|file| file.is_file()) {
             let Some(name) = file.file_name() else { continue };
             private()
                 .recursive(true)
-                .create(&place)
-                .map_err(HistoryError::io("create", &place))?;
-            let copy = place.join(name);
+                .create(&destination)
+                .map_err(HistoryError::io("create", &destination))?;
+            let copy = destination.join(name);
             std::fs::copy(&file, &copy).map_err(HistoryError::io("write", &copy))?;
         }
         Ok(())
@@ -279,7 +280,7 @@ impl RunWriter {
     }
 }
 
-/// A new directory under `parent`; `create_dir` fails on anything that is there, links included.
+/// A new directory under `parent`, and its stamp; `create_dir` fails on anything that is there, links included.
 pub(crate) fn fresh_directory(parent: &Path) -> Result<(PathBuf, String)> {
     let mut attempt = 0;
     loop {
@@ -305,18 +306,23 @@ pub(crate) fn unix_nanos() -> u64 {
 /// The status of the record at `path`: the stored one, or `Crashed` if its writer is gone. Refuses a newer schema.
 pub(crate) fn current_status(
     path: PathBuf,
-    found: u32,
+    schema_version: u32,
     stored: RunStatus,
-    (id, start): (u32, Option<u64>),
+    (writer_id, writer_start): (u32, Option<u64>),
 ) -> Result<RunStatus> {
-    if found > SCHEMA_VERSION {
-        let known = SCHEMA_VERSION;
-        return Err(HistoryError::Schema { path, found, known });
+    if schema_version > SCHEMA_VERSION {
+        return Err(HistoryError::Schema {
+            path,
+            found: schema_version,
+            known: SCHEMA_VERSION,
+        });
     }
-    let has_crashed = stored == RunStatus::Running && (start.is_none() || process_start(id) != start);
+    let is_writer_alive = || writer_start.is_some() && process_start(writer_id) == writer_start;
+    let has_crashed = stored == RunStatus::Running && !is_writer_alive();
     Ok(if has_crashed { RunStatus::Crashed } else { stored })
 }
 
+/// The id and start time of this process, for [`RunRecord::writer`].
 pub(crate) fn this_process() -> (u32, Option<u64>) {
     (std::process::id(), process_start(std::process::id()))
 }
@@ -324,6 +330,7 @@ pub(crate) fn this_process() -> (u32, Option<u64>) {
 /// When process `id` was started, in clock ticks since boot (field 22 of `/proc/ID/stat`, proc_pid_stat(5)).
 fn process_start(id: u32) -> Option<u64> {
     let text = std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+    // Field 2 is the program's name in parentheses, which may contain spaces. `rest` begins with field 3.
     let (_, rest) = text.rsplit_once(')')?;
     rest.split_whitespace().nth(19)?.parse().ok()
 }

@@ -32,6 +32,7 @@ pub struct Scaling {
 
 impl Scaling {
     /// For each reaction that began in `spans`, the time from the rise in load to `event`.
+    /// An unknown delay is none; a reaction in which nothing had to happen is left out.
     pub(crate) fn delays(&self, spans: &[Window], event: fn(&Reaction) -> Option<u64>) -> Vec<Option<u64>> {
         let inside = self
             .reactions
@@ -61,14 +62,14 @@ impl Scaling {
         end.filter(|end| *end < u64::MAX).unwrap_or(self.end)
     }
 
-    /// The area below a step curve within `spans`, in seconds.
-    pub fn area(&self, sizes: &[(u64, f64)], spans: &[Window]) -> f64 {
-        let ends = sizes
+    /// The area below a step curve within `spans`, with time in seconds. Each point is a time and the value from then on.
+    pub fn area(&self, curve: &[(u64, f64)], spans: &[Window]) -> f64 {
+        let ends = curve
             .iter()
             .skip(1)
             .map(|(at, _)| *at)
             .chain([self.end_of(spans)]);
-        let areas = sizes.iter().zip(ends).map(|(&(from, size), to)| {
+        let areas = curve.iter().zip(ends).map(|(&(from, size), to)| {
             let held = Window {
                 from,
                 to: to.max(from),
@@ -76,6 +77,7 @@ impl Scaling {
             let length: u64 = spans.iter().map(|span| span.intersect(held).length()).sum();
             size * length as f64 / 1e9
         });
+        // `sum` would give -0.0 for an empty curve.
         areas.fold(0.0, |sum, area| sum + area)
     }
 }
@@ -83,19 +85,22 @@ impl Scaling {
 /// The times at which a series changed direction.
 pub fn reversals(series: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
     let mut times = Vec::new();
-    let mut last = None;
-    let mut grew = None;
+    let mut previous = None;
+    let mut was_growing = None;
     for (at, value) in series {
-        let Some(before) = last.replace(value).filter(|before| *before != value) else {
+        let Some(before) = previous.replace(value) else {
             continue;
         };
+        if before == value {
+            continue;
+        }
         let grows = value > before;
         let shrinks = value < before;
         // The direction has changed if the series grew last time and shrinks now, or the reverse.
-        if grew == Some(shrinks) {
+        if was_growing == Some(shrinks) {
             times.push(at);
         }
-        grew = Some(grows);
+        was_growing = Some(grows);
     }
     times
 }

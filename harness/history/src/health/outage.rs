@@ -35,6 +35,13 @@ struct Mark {
     length: u64,
 }
 
+impl Mark {
+    /// How many more of its requests are bad than `budget` allows; negative if it is within the budget.
+    fn excess_over(&self, budget: f64) -> f64 {
+        self.bad - budget * (self.good + self.bad)
+    }
+}
+
 /// Requests that an outage explains better than the budget does.
 #[derive(Clone, Copy, Debug, Default)]
 struct Run {
@@ -57,8 +64,10 @@ fn outage_shares(budget: f64) -> [f64; 2] {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     /// Until when it certainly lasted.
+    #[deprecated = "proven_until"]
     pub(super) proven: Option<u64>,
     /// When the last bad request that may belong to it was sent.
+    #[deprecated = "last_bad_sent"]
     pub(super) last: u64,
     pub(super) quiet: Quiet,
 }
@@ -85,12 +94,18 @@ pub(super) struct Stretch<'a> {
 impl<'a> Stretch<'a> {
     pub(super) fn new(lane: &'a [Slot], standard: Standard, episode: &'a Episode) -> Self {
         // A request that a fault catches in flight belongs to that fault.
-        let first_hit = |fault: u64| {
-            let recent = lane
-                .partition_point(|slot| slot.first_sent.saturating_add(standard.max_ordinary_wait) < fault);
-            recent + lane[recent..].iter().take_while(|slot| slot.end < fault).count()
+        let first_slot_hit = |fault_at: u64| {
+            // Skips the slots that were sent more than an ordinary wait before, then those that were already over.
+            let recent = lane.partition_point(|slot| {
+                slot.first_sent.saturating_add(standard.max_ordinary_wait) < fault_at
+            });
+            recent
+                + lane[recent..]
+                    .iter()
+                    .take_while(|slot| slot.end < fault_at)
+                    .count()
         };
-        let slots = &lane[first_hit(episode.begin)..first_hit(episode.next_fault_at)];
+        let slots = &lane[first_slot_hit(episode.begin)..first_slot_hit(episode.next_fault_at)];
         Self {
             slots,
             standard,
@@ -105,6 +120,7 @@ impl<'a> Stretch<'a> {
             .iter()
             .filter(|slot| slot.served > 0 && slot.last_served >= sent);
         later
+            // A slot may also hold earlier requests, whose responses must not count.
             .map(|slot| slot.first_arrival.max(sent.saturating_add(slot.fastest)))
             .min()
     }
@@ -117,14 +133,15 @@ impl<'a> Stretch<'a> {
     }
 
     /// The outage of a lane that has declined writes since the end of the fault, and acknowledged none.
+    #[deprecated = "declined_writes_outage"]
     pub(super) fn without_acknowledgement(&self, failures: Option<Outage>) -> Option<Outage> {
-        let declined = self.slots.iter().map(|slot| slot.last_declined).max()?;
-        if declined <= self.episode.end || self.first_success(self.episode.end).is_some() {
+        let last_declined = self.slots.iter().map(|slot| slot.last_declined).max()?;
+        if last_declined <= self.episode.end || self.first_success(self.episode.end).is_some() {
             return None;
         }
         Some(Outage {
             proven: failures.and_then(|outage| outage.proven),
-            last: failures.map_or(declined, |outage| outage.last.max(declined)),
+            last: failures.map_or(last_declined, |outage| outage.last.max(last_declined)),
             quiet: Quiet::Lull,
         })
     }
@@ -132,7 +149,7 @@ impl<'a> Stretch<'a> {
     /// The last outage. `observed_until` is when the last request of the lane's load was sent.
     pub(super) fn outage(&self, symptom: Symptom, observed_until: u64) -> Option<Outage> {
         let marks = self.marks(symptom);
-        let (budget, horizon) = match symptom {
+        let (budget, latest_start) = match symptom {
             Symptom::Failed => (self.standard.budget, self.over_budget_until(&marks)),
             // Slowness that sets in only later may come from the load, and is left to the limits on latency.
             Symptom::FailedOrSlow => (self.standard.budget.with_slow(), self.episode.deadline),
@@ -140,7 +157,7 @@ impl<'a> Stretch<'a> {
 
         // A few scattered errors may be routine. They count only near the fault, and only if they then stop.
         let [partial_share, total_share] = outage_shares(budget.strict);
-        let scan = |marks, share| self.scan(marks, budget.strict, share, horizon);
+        let scan = |marks, share| self.scan(marks, budget.strict, share, latest_start);
         let marks_until = |at: u64| marks.partition_point(|mark| mark.at <= at);
         let marks_near_fault = &marks[..marks_until(self.episode.end.saturating_add(SETTLING))];
         let scattered = scan(marks_near_fault, partial_share).filter(|run| {
@@ -158,7 +175,7 @@ impl<'a> Stretch<'a> {
 
         // The strict budget finds an outage, but only the lenient one can prove it.
         let [partial_proof, total_proof] = outage_shares(budget.lenient)
-            .map(|share| self.scan(&marks, budget.lenient, share, horizon)?.proven);
+            .map(|share| self.scan(&marks, budget.lenient, share, latest_start)?.proven);
         Some(Outage {
             proven: partial_proof.max(total_proof).min(Some(last)),
             last,
@@ -171,7 +188,7 @@ impl<'a> Stretch<'a> {
         let marks = self.marks(Symptom::Failed);
         let later = marks.iter().filter(|mark| mark.at > self.episode.end);
         later
-            .map(|mark| mark.bad - self.standard.stated_budget * (mark.good + mark.bad))
+            .map(|mark| mark.excess_over(self.standard.stated_budget))
             .sum::<f64>()
             < 0.0
     }
@@ -180,8 +197,9 @@ impl<'a> Stretch<'a> {
     fn marks(&self, symptom: Symptom) -> Vec<Mark> {
         let mut marks = Vec::new();
         for (index, slot) in self.slots.iter().enumerate() {
-            let has_waited = slot.end.saturating_sub(slot.first_sent) > self.standard.max_ordinary_wait;
-            let failed = slot.failed + if has_waited { slot.cut_off } else { 0 };
+            let has_waited_long = slot.end.saturating_sub(slot.first_sent) > self.standard.max_ordinary_wait;
+            // A request that Tally cut off counts as failed only after an unusually long wait.
+            let failed = slot.failed + if has_waited_long { slot.cut_off } else { 0 };
             let (good, bad, at) =
                 if symptom == Symptom::FailedOrSlow && slot.fastest > self.standard.slow_threshold {
                     (0, failed + slot.served, slot.last_failed.max(slot.last_served))
@@ -189,13 +207,15 @@ impl<'a> Stretch<'a> {
                     (slot.served, failed, slot.last_failed.max(slot.first_sent))
                 };
             let next_slot_start = self.slots.get(index + 1).map_or(slot.end, |next| next.first_sent);
-            // A pause in the load lies on only one side of a slot, and is no time of failure.
-            let previous = self.slots[..index]
+            // A mark lasts until the next slot, but a pause in the load must not count as a time of failure. So it lasts at
+            // most until its requests have ended, or as long as the gap before it, whichever is longer.
+            let previous_slot_start = self.slots[..index]
                 .last()
                 .map_or(0, |previous| previous.first_sent);
-            let latest_end = slot
-                .end
-                .max(slot.first_sent.saturating_add(slot.first_sent - previous));
+            let latest_end = slot.end.max(
+                slot.first_sent
+                    .saturating_add(slot.first_sent - previous_slot_start),
+            );
             let length = next_slot_start.min(latest_end).saturating_sub(slot.first_sent);
             marks.push(Mark {
                 at,
@@ -238,7 +258,7 @@ impl<'a> Stretch<'a> {
         let mut until = self.episode.deadline;
         let mut excess = 0.0;
         for mark in marks.iter().filter(|mark| mark.at > self.episode.deadline) {
-            excess += mark.bad - budget * (mark.good + mark.bad);
+            excess += mark.excess_over(budget);
             if excess > 0.0 {
                 until = mark.at;
             }
@@ -247,12 +267,15 @@ impl<'a> Stretch<'a> {
     }
 
     /// A CUSUM test (Page, 1954) of `budget` against an outage in which `share` is bad, from the end backwards.
+    /// It stops at the first run that has enough evidence and begins by `latest_start`. Otherwise it returns the run
+    /// that reaches back to the first mark, if there is one.
     /// More bad requests can only move the result later.
-    fn scan(&self, marks: &[Mark], budget: f64, share: f64, horizon: u64) -> Option<Run> {
+    fn scan(&self, marks: &[Mark], budget: f64, share: f64, latest_start: u64) -> Option<Run> {
         // Each request adds its log-likelihood ratio: positive if it is bad, negative if it is good.
-        let per_bad = (share / budget).ln();
-        let per_good = ((1.0 - share) / (1.0 - budget)).ln();
-        // An outage that does not begin with the fault could begin at any request, so it needs that much more evidence.
+        let evidence_per_bad = (share / budget).ln();
+        let evidence_per_good = ((1.0 - share) / (1.0 - budget)).ln();
+        // An outage that does not begin with the fault could begin at any request, so the required odds
+        // are multiplied by the number of requests.
         let requests: f64 = marks.iter().map(|mark| mark.good + mark.bad).sum();
         let required_evidence = (PROOF_ODDS * requests).ln();
 
@@ -262,18 +285,20 @@ impl<'a> Stretch<'a> {
                 last: mark.at,
                 ..Run::default()
             });
-            run.evidence += mark.bad * per_bad + mark.good * per_good;
-            run.bad_time += mark.length as f64 * (mark.bad / (mark.good + mark.bad).max(1.0) - budget);
-            let is_unusual = run.bad_time.max(0.0) >= 2.0 * self.standard.longest_baseline_burst as f64;
-            if run.evidence >= PROOF_ODDS.ln() && is_unusual {
+            run.evidence += mark.bad * evidence_per_bad + mark.good * evidence_per_good;
+            let bad_share = mark.bad / (mark.good + mark.bad).max(1.0);
+            run.bad_time += mark.length as f64 * (bad_share - budget);
+            let exceeds_baseline_bursts =
+                run.bad_time.max(0.0) >= 2.0 * self.standard.longest_baseline_burst as f64;
+            if run.evidence >= PROOF_ODDS.ln() && exceeds_baseline_bursts {
                 run.proven.get_or_insert(mark.at);
             }
 
-            let is_long =
-                mark.at <= self.episode.end || (is_unusual && run.bad_time >= MAX_NOISE_DURATION as f64);
+            let is_more_than_noise = mark.at <= self.episode.end
+                || (exceeds_baseline_bursts && run.bad_time >= MAX_NOISE_DURATION as f64);
             if run.evidence <= 0.0 {
                 suspected = None;
-            } else if run.evidence >= required_evidence && is_long && mark.at <= horizon {
+            } else if run.evidence >= required_evidence && is_more_than_noise && mark.at <= latest_start {
                 break;
             }
         }
@@ -292,9 +317,11 @@ impl<'a> Stretch<'a> {
         let from = episode.planned_end.min(last.saturating_sub(SETTLING));
         let longest_lull = longest_lull_between(marks, from, last);
 
+        // If the load ends soon after the fault, the last quarter of that time has to suffice.
+        let required_quiet_time = SETTLING.min(observed_until.saturating_sub(episode.end) / 4);
         if quiet_time < 2 * longest_lull {
             Quiet::Lull
-        } else if quiet_time < SETTLING.min(observed_until.saturating_sub(episode.end) / 4) {
+        } else if quiet_time < required_quiet_time {
             Quiet::Brief
         } else {
             Quiet::Lasting

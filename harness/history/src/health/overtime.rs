@@ -8,7 +8,7 @@
 
 use super::outage::{Stretch, Symptom};
 use super::timeline::{Lane, Timeline};
-use super::{Episode, JudgedLane, MAX_NOISE_DURATION, SETTLING, SYMPTOMS};
+use super::{Episode, JudgedLane, MAX_NOISE_DURATION, NEVER, SETTLING, SYMPTOMS};
 use crate::record::FaultRecord;
 use crate::window::Window;
 
@@ -22,57 +22,61 @@ const PROOF_REQUESTS: u64 = 150;
 /// The shortest time in which a service shows that it has recovered, or that it has missed its deadline.
 const SHORTEST_STREAK: u64 = 1_000_000_000;
 /// How many requests have to succeed after an outage that ended with its fault.
-const FEW_SUCCESSES: u64 = 5;
+const SUCCESSES_AFTER_PROMPT_RECOVERY: u64 = 5;
 /// How many requests have to succeed after an outage that outlasted its fault. A service that fails half of its
 /// requests has such a streak once in a million times.
-const MANY_SUCCESSES: u64 = 20;
+const SUCCESSES_AFTER_LATE_RECOVERY: u64 = 20;
 
 impl Timeline {
     /// Whether its loads can go on. Those of a plug-in, which has no contract, cannot.
+    #[deprecated = "supports_overtime"]
     pub(super) const fn has_overtime(&self) -> bool {
         !self.contract.loads.is_empty()
     }
 
     /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline. All `faults` are over, and the
     /// overtime has lasted for `overdue` nanoseconds beyond the deadline.
+    #[deprecated = "undecided_loads"]
     pub fn open_loads(&self, faults: &[FaultRecord], overdue: u64) -> Vec<u16> {
         let mut episodes = self.episodes(faults);
         // Later requests say nothing about a fault that another has followed, or about one that is still in effect.
-        episodes.retain(|episode| episode.next_fault_at == u64::MAX && episode.end != u64::MAX);
+        episodes.retain(|episode| episode.next_fault_at == NEVER && episode.end != NEVER);
         // Without a deadline, a change at the very end of the load asks for no recovery.
         episodes
-            .retain(|episode| episode.deadline != u64::MAX || episode.planned_end < self.promises.measure.to);
+            .retain(|episode| episode.deadline != NEVER || episode.planned_end < self.promises.measure.to);
 
         let load_end = self.promises.measure.to;
-        let mut open = Vec::new();
+        let mut undecided = Vec::new();
         for (load, lanes) in self.lanes(faults) {
-            let is_open = |episode| {
+            let whole_load = &lanes[0];
+            let is_undecided = |episode| {
                 lanes
                     .iter()
                     .filter(|lane| overdue < PROOF_TIME || lane.needs_more_requests(episode))
                     .any(|lane| {
                         SYMPTOMS
                             .iter()
-                            .any(|symptom| lane.is_open(&lanes[0], episode, *symptom, load_end))
+                            .any(|symptom| lane.is_undecided(whole_load, episode, *symptom, load_end))
                     })
             };
-            if episodes.iter().any(is_open) {
-                open.push(load);
+            if episodes.iter().any(is_undecided) {
+                undecided.push(load);
             }
         }
-        open
+        undecided
     }
 }
 
 impl JudgedLane<'_> {
     /// Whether the lane's outage is still undecided. This asks for more evidence of a recovery than the verdict does,
     /// because a few successes at the end of a short load may be only a pause in the outage.
-    fn is_open(&self, load: &Self, episode: &Episode, symptom: Symptom, load_end: u64) -> bool {
+    fn is_undecided(&self, load: &Self, episode: &Episode, symptom: Symptom, load_end: u64) -> bool {
         let course = self.course(load, episode, symptom);
         let Some(outage) = course.outage else {
             return false;
         };
-        if outage.proven > Some(episode.deadline.saturating_add(SHORTEST_STREAK)) {
+        let has_missed_deadline = outage.proven > Some(episode.deadline.saturating_add(SHORTEST_STREAK));
+        if has_missed_deadline {
             return false;
         }
         let Some(recovered) = course.recovered else {
@@ -98,9 +102,9 @@ impl JudgedLane<'_> {
             to: u64::MAX,
         });
         let required_successes = if course.lasted == 0 {
-            FEW_SUCCESSES
+            SUCCESSES_AFTER_PROMPT_RECOVERY
         } else {
-            MANY_SUCCESSES
+            SUCCESSES_AFTER_LATE_RECOVERY
         };
         successes < required_successes || observed_until < streak_end
     }
@@ -139,14 +143,14 @@ impl JudgedLane<'_> {
 
     /// Whether it has failed since the deadline, among too few requests to decide.
     fn needs_more_requests(&self, episode: &Episode) -> bool {
-        let late = Window {
+        let after_deadline = Window {
             from: episode.deadline,
             to: u64::MAX,
         };
-        let (failed, served) = self.failed_and_served(late);
+        let (failed, served) = self.failed_and_served(after_deadline);
         let mut slots = self.slots.iter();
         failed + served < PROOF_REQUESTS
-            && slots.any(|slot| slot.has_service_failure && late.contains(slot.first_sent))
+            && slots.any(|slot| slot.has_service_failure && after_deadline.contains(slot.first_sent))
     }
 
     fn is_over_budget_after(&self, sent: u64) -> bool {

@@ -42,6 +42,7 @@ impl Budget {
 
     /// Applies `change` to both shares. They are capped at 90 %, so that a lane that serves nothing is always over
     /// budget.
+    /// They also stay above zero, because the test for an outage divides by them.
     pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Self {
         let [strict, lenient] = [self.strict, self.lenient].map(|share| change(share).clamp(1e-6, 0.9));
         Self { strict, lenient }
@@ -73,25 +74,27 @@ pub(super) struct Standard {
 
 impl Standard {
     pub(super) fn from_baseline(slots: &[Slot], before_faults: Window, promises: LoadPromises) -> Self {
+        // The baseline begins with the first success: until then, the service may still have been starting.
         let baseline_slots: Vec<&Slot> = baseline(slots, before_faults)
             .skip_while(|slot| slot.served == 0)
             .collect();
         let failed: f64 = baseline_slots.iter().map(|slot| f64::from(slot.failed)).sum();
         let served: f64 = baseline_slots.iter().map(|slot| f64::from(slot.served)).sum();
 
-        // A cold start may last into the first half.
+        // A cold start may last into the first half, so latencies come from the second.
         let successes = baseline_slots[baseline_slots.len() / 2..]
             .iter()
             .filter(|slot| slot.served > 0);
         let mut latencies: Vec<u64> = successes.map(|slot| slot.fastest).collect();
         latencies.sort_unstable();
-        let latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
+        let p90_latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
         let max_ordinary_wait =
-            latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
+            p90_latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
 
+        // A burst is a series of slots in which most requests failed.
         let bursts = baseline_slots.split(|slot| slot.failed <= slot.served);
         let bursts = bursts.filter_map(|burst| Some(burst.last()?.last_failed - burst.first()?.first_sent));
-        let pauses = baseline_slots
+        let send_gaps = baseline_slots
             .windows(2)
             .map(|pair| pair[1].first_sent - pair[0].first_sent);
         Self {
@@ -105,15 +108,19 @@ impl Standard {
                 .max(promises.latency.unwrap_or(0)),
             max_send_gap: promises
                 .is_closed
-                .then(|| pauses.fold(MAX_NOISE_DURATION, u64::max)),
+                .then(|| send_gaps.fold(MAX_NOISE_DURATION, u64::max)),
         }
     }
 }
 
-/// The slots that were over `before` the first fault. The warm-up counts only if the measure phase has none.
-pub(super) fn baseline(slots: &[Slot], before: Window) -> impl Iterator<Item = &Slot> + Clone {
-    let earlier = slots.iter().take_while(move |slot| slot.first_sent < before.to);
-    let over = earlier.filter(move |slot| slot.end < before.to);
-    let has_measured = over.clone().any(|slot| slot.first_sent >= before.from);
-    over.filter(move |slot| slot.first_sent >= before.from || !has_measured)
+/// The slots that were over before the first fault. The warm-up counts only if the measure phase has none.
+pub(super) fn baseline(slots: &[Slot], before_faults: Window) -> impl Iterator<Item = &Slot> + Clone {
+    let earlier = slots
+        .iter()
+        .take_while(move |slot| slot.first_sent < before_faults.to);
+    let completed = earlier.filter(move |slot| slot.end < before_faults.to);
+    let has_measure_phase_slots = completed
+        .clone()
+        .any(|slot| slot.first_sent >= before_faults.from);
+    completed.filter(move |slot| slot.first_sent >= before_faults.from || !has_measure_phase_slots)
 }

@@ -49,22 +49,25 @@ struct Request {
 impl Request {
     /// Splits a stream of events into a success at its first event and, if it was reset, a failure at that moment. The
     /// time for which it stayed open does not count as waiting. Any other request stays whole.
-    fn parts(self, RequestRecord { op, done }: &RequestRecord) -> [Option<Self>; 2] {
-        let opened = done.first_event().map(|wait| Self {
+    fn split_stream(self, RequestRecord { op, done }: &RequestRecord) -> [Option<Self>; 2] {
+        let Some(wait) = done.first_event() else {
+            return [Some(self), None];
+        };
+        let opening = Self {
             end: op.intended.saturating_add(wait),
             fate: Fate::Served,
             ..self
-        });
-        match opened {
-            Some(_) if self.fate == Fate::Served => [opened, None],
-            Some(_) if done.cause == Some(Cause::Reset) => [
-                opened,
-                Some(Self {
-                    sent: self.end,
-                    ..self
-                }),
-            ],
-            _ => [Some(self), None],
+        };
+        if self.fate == Fate::Served {
+            [Some(opening), None]
+        } else if done.cause == Some(Cause::Reset) {
+            let reset = Self {
+                sent: self.end,
+                ..self
+            };
+            [Some(opening), Some(reset)]
+        } else {
+            [Some(self), None]
         }
     }
 }
@@ -85,6 +88,7 @@ pub(super) struct Slot {
     /// When the last declined write was sent.
     pub(super) last_declined: u64,
     /// The shortest time from sending to a success.
+    #[deprecated = "shortest_latency"]
     pub(super) fastest: u64,
     /// When the first successful response arrived.
     pub(super) first_arrival: u64,
@@ -99,20 +103,21 @@ impl Slot {
         self.has_service_failure |= fate == Fate::Failed;
 
         match fate {
-            Fate::Served => self.served += 1,
-            Fate::Failed | Fate::Rejected => self.failed += 1,
-            Fate::CutOff => self.cut_off += 1,
-            Fate::Declined => {
-                self.last_declined = self.last_declined.max(sent);
-                return;
+            Fate::Served => {
+                self.served += 1;
+                self.last_served = self.last_served.max(sent);
+                self.fastest = self.fastest.min(end.saturating_sub(sent));
+                self.first_arrival = self.first_arrival.min(end);
             }
-        }
-        if fate == Fate::Served {
-            self.last_served = self.last_served.max(sent);
-            self.fastest = self.fastest.min(end.saturating_sub(sent));
-            self.first_arrival = self.first_arrival.min(end);
-        } else {
-            self.last_failed = self.last_failed.max(sent);
+            Fate::Failed | Fate::Rejected => {
+                self.failed += 1;
+                self.last_failed = self.last_failed.max(sent);
+            }
+            Fate::CutOff => {
+                self.cut_off += 1;
+                self.last_failed = self.last_failed.max(sent);
+            }
+            Fate::Declined => self.last_declined = self.last_declined.max(sent),
         }
     }
 }
@@ -125,20 +130,20 @@ pub struct Timeline {
     /// By load and lane, in the order of time.
     pub(super) loads: BTreeMap<u16, BTreeMap<Lane, Vec<Slot>>>,
     /// The loads and steps that have had a write acknowledged on which a checker relies.
-    writers: BTreeSet<(u16, Option<u16>)>,
+    acknowledged_writers: BTreeSet<(u16, Option<u16>)>,
     slot_length: u64,
 }
 
 impl Timeline {
     /// A timeline without requests.
     pub fn new(contract: Contract, promises: Promises) -> Self {
-        let length = Some(promises.measure.to).filter(|end| *end != u64::MAX);
+        let planned_end = Some(promises.measure.to).filter(|end| *end != u64::MAX);
         Self {
-            slot_length: SHORTEST_SLOT.max(length.unwrap_or(0) / MAX_SLOTS),
+            slot_length: SHORTEST_SLOT.max(planned_end.unwrap_or(0) / MAX_SLOTS),
             contract,
             promises,
             loads: BTreeMap::new(),
-            writers: BTreeSet::new(),
+            acknowledged_writers: BTreeSet::new(),
         }
     }
 
@@ -150,12 +155,11 @@ impl Timeline {
                     return;
                 };
                 let op = &record.op;
-                let parts = request.parts(record);
+                let parts = request.split_stream(record);
+                // A node has a lane of its own only if its clients stay with it.
                 let node = if self.promises.is_pinned { op.node } else { None };
-                for lane in [Some(Lane::Whole), op.step.map(Lane::Step), node.map(Lane::Node)]
-                    .into_iter()
-                    .flatten()
-                {
+                let lanes = [Some(Lane::Whole), op.step.map(Lane::Step), node.map(Lane::Node)];
+                for lane in lanes.into_iter().flatten() {
                     for part in parts.into_iter().flatten() {
                         self.slot(op.load, lane, part.sent).add(part);
                     }
@@ -174,33 +178,42 @@ impl Timeline {
     }
 
     /// What a request shows about the availability of the service; none if it shows nothing.
+    /// Also notes its step in `acknowledged_writers` if it is an acknowledged write.
     fn classify(&mut self, RequestRecord { op, done }: &RequestRecord) -> Option<Request> {
         let is_unsent = done.timing.sent.is_none() && done.cause == Some(Cause::Stopped);
         if done.elsewhere || done.session_expired || is_unsent || done.cause == Some(Cause::Undecided) {
             return None;
         }
 
-        let is_checked = done.needs_read_back
+        let is_used_by_checker = done.needs_read_back
             || op.input.is_some()
             || matches!(op.register, Some(RegisterOp::Write { .. }));
-        if is_checked && done.is_acknowledged() {
-            self.writers.insert((op.load, op.step));
+        if is_used_by_checker && done.is_acknowledged() {
+            self.acknowledged_writers.insert((op.load, op.step));
         }
-        let lacks_acknowledgement = done.unconfirmed && self.writers.contains(&(op.load, op.step));
+        let lacks_acknowledgement =
+            done.unconfirmed && self.acknowledged_writers.contains(&(op.load, op.step));
+        // An unconfirmed success has either an error status or a redirect.
         let is_redirect = done.status.is_some_and(|status| !status.is_error());
         // SQLSTATE class 40: the database has rolled back a transaction that conflicted with another.
         let is_abort = op.input.is_some() && matches!(done.code.as_deref(), Some("40001" | "40P01"));
 
-        let fate = match (done.cause, done.outage()) {
+        let fate = if done.observed.is_some() || done.too_slow || is_abort {
             // These may count as failed requests, but the service did process them.
-            _ if done.observed.is_some() || done.too_slow || is_abort => Fate::Served,
-            _ if lacks_acknowledgement && is_redirect => Fate::Rejected,
-            // An error status may be the result of a model's operation, as for a compare-and-set that did not apply.
-            _ if lacks_acknowledgement && done.output.is_none() => Fate::Declined,
-            _ if done.outcome == Outcome::Ok => Fate::Served,
-            (Some(Cause::Stopped), _) => Fate::CutOff,
-            (_, None | Some(Cause::Refused)) => Fate::Rejected,
-            _ => Fate::Failed,
+            Fate::Served
+        } else if lacks_acknowledgement && is_redirect {
+            Fate::Rejected
+        } else if lacks_acknowledgement && done.output.is_none() {
+            // With an output, the error status would be a regular result, as for a compare-and-set that did not apply.
+            Fate::Declined
+        } else if done.outcome == Outcome::Ok {
+            Fate::Served
+        } else if done.cause == Some(Cause::Stopped) {
+            Fate::CutOff
+        } else if matches!(done.outage(), None | Some(Cause::Refused)) {
+            Fate::Rejected
+        } else {
+            Fate::Failed
         };
         Some(Request {
             sent: done.timing.sent.unwrap_or(op.intended),

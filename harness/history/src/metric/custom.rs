@@ -31,6 +31,7 @@ impl Metric {
         {
             return *known;
         }
+        // `Plugin` is the variant for every metric that is not built in.
         let metric = Self::Plugin(Box::leak(Box::new(MetricDef {
             name: format!("{PREFIX}{name}").leak(),
             subjects: &[Subject::Service, Subject::Workload],

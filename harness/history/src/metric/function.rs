@@ -92,11 +92,12 @@ impl Function {
         if self == Self::Count {
             return Some(count as f64);
         }
-        let (first, last) = (*values.first()?, *values.last()?);
+        let smallest = *values.first()?;
+        let largest = *values.last()?;
         Some(match self {
             Self::Avg => values.iter().map(|value| *value as f64).sum::<f64>() / count as f64,
-            Self::Min => first as f64,
-            Self::Max => last as f64,
+            Self::Min => smallest as f64,
+            Self::Max => largest as f64,
             _ => {
                 let rank = (self.share()? * count as f64).ceil() as usize;
                 *values.get(rank.saturating_sub(1))? as f64

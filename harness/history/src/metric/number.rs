@@ -9,6 +9,11 @@ use crate::summary::{FaultTimes, Summary, WindowSummary};
 use crate::validity::is_decided;
 use crate::window::{Window, without_occurrence};
 
+/// As the name of a window, selects `always`.
+const DEFAULT_WINDOW: &str = "";
+/// As the name of a fault, selects all faults.
+const ALL_FAULTS: &str = "";
+
 impl Summary {
     /// The window of that name; an empty name is `always`.
     pub fn window(&self, name: &str) -> Option<&WindowSummary> {
@@ -23,7 +28,7 @@ impl Summary {
         match metric.source() {
             Source::Requests(_, stored) => function.of_quantiles(stored(window)),
             Source::PluginTimes => function.of_quantiles(&window.extra.get(metric.name())),
-            Source::Faults(_) | Source::Failovers(_) => self.of_fault(function, metric, ""),
+            Source::Faults(_) | Source::Failovers(_) => self.of_fault(function, metric, ALL_FAULTS),
             _ => of_single_value(window.value(metric)?, function, window),
         }
     }
@@ -40,9 +45,10 @@ impl Summary {
     }
 
     /// Like [`Summary::decided`], for one load or step.
+    #[deprecated = "reliable_number_of_load"]
     pub fn decided_of(&self, load: &str, function: Function, metric: Metric) -> Option<f64> {
         let breakdown = self.breakdown.as_ref()?;
-        let always = self.window("")?;
+        let always = self.window(DEFAULT_WINDOW)?;
         let group = breakdown
             .loads
             .iter()
@@ -55,18 +61,19 @@ impl Summary {
             latency: group.latency,
             ..WindowSummary::default()
         };
-        Self {
+        let group_summary = Self {
             windows: vec![window],
             ..Self::default()
-        }
-        .decided(function, metric)
+        };
+        group_summary.decided(function, metric)
     }
 
     /// A function of a metric over the whole measure phase, for headlines and comparisons; none for a percentile of too few
     /// values.
+    #[deprecated = "reliable_number"]
     pub fn decided(&self, function: Function, metric: Metric) -> Option<f64> {
-        let value = self.number(function, metric, "")?;
-        let count = self.number(Function::Count, metric, "");
+        let value = self.number(function, metric, DEFAULT_WINDOW)?;
+        let count = self.number(Function::Count, metric, DEFAULT_WINDOW);
         let has_enough_values = function
             .share()
             .zip(count)
@@ -119,6 +126,11 @@ pub(crate) fn of_single_value(value: f64, function: Function, window: &WindowSum
     }
 }
 
+/// Whether `name` selects this occurrence of a fault. An empty name selects all.
+fn selects_fault(name: &str, occurrence: &str) -> bool {
+    name.is_empty() || without_occurrence(occurrence) == name
+}
+
 /// A function of one time over the faults called `name`, or over all faults if `name` is empty. None if any of them lacks that
 /// time: the maximum is then unknown, and so is every other function.
 pub(crate) fn of_faults(
@@ -127,9 +139,7 @@ pub(crate) fn of_faults(
     function: Function,
     name: &str,
 ) -> Option<f64> {
-    let chosen = faults
-        .iter()
-        .filter(|fault| name.is_empty() || without_occurrence(&fault.name) == name);
+    let chosen = faults.iter().filter(|fault| selects_fault(name, &fault.name));
     let times: Option<Vec<u64>> = chosen.map(time).collect();
     function.of_values(times?)
 }
@@ -143,18 +153,17 @@ pub(crate) fn of_failovers(
 ) -> Option<f64> {
     let chosen = failovers
         .iter()
-        .filter(|failover| name.is_empty() || without_occurrence(&failover.fault) == name);
+        .filter(|failover| selects_fault(name, &failover.fault));
     function.of_values(chosen.map(time).collect::<Option<_>>()?)
 }
 
 /// A sum over the shutdowns of the faults called `name`, or of all. None if no request was in flight, so that nothing was tested.
 pub(crate) fn of_shutdowns(faults: &[FaultRecord], count: fn(&Shutdown) -> u64, name: &str) -> Option<f64> {
-    let chosen = faults
-        .iter()
-        .filter(|fault| name.is_empty() || without_occurrence(&fault.name) == name);
-    let all = chosen
+    let chosen = faults.iter().filter(|fault| selects_fault(name, &fault.name));
+    let tested = chosen
         .flat_map(|fault| &fault.aftermath.shutdowns)
         .filter(|shutdown| shutdown.in_flight > 0);
-    all.map(|shutdown| count(shutdown) as f64)
+    tested
+        .map(|shutdown| count(shutdown) as f64)
         .reduce(|sum, next| sum + next)
 }

@@ -4,11 +4,13 @@
 //! and any line that is spelled differently, takes the general path.
 
 use super::{Completion, Op, Outcome, RequestRecord, Timing};
+use crate::iteration::{Ending, Iteration};
 use crate::status::{Code, Status};
 
+/// The stored outcome and status of a successful gRPC call.
 const GRPC_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
+/// The same for the other protocols whose statuses are names.
 const COMMAND_OK: &[u8] = br#","fate":"ok","status":"OK""#;
-use crate::iteration::{Ending, Iteration};
 
 /// Whether JSON stores this byte of a string as it is.
 fn is_literal(byte: u8) -> bool {
@@ -79,48 +81,48 @@ impl RequestRecord {
 
     /// Appends the history line of a plain request, without its newline.
     pub(crate) fn write_plain(&self, line: &mut Vec<u8>) {
-        fn field<const N: usize>(line: &mut Vec<u8>, prefix: &[u8; N], number: u64) {
+        fn write_field<const N: usize>(line: &mut Vec<u8>, prefix: &[u8; N], number: u64) {
             line.extend_from_slice(prefix);
             line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
         }
 
         let Self { op, done } = self;
-        field(line, br#"{"asked":{"n":"#, op.id);
-        field(line, br#","load":"#, op.load.into());
+        write_field(line, br#"{"asked":{"n":"#, op.id);
+        write_field(line, br#","load":"#, op.load.into());
         if let Some(step) = op.step {
-            field(line, br#","step":"#, step.into());
+            write_field(line, br#","step":"#, step.into());
         }
         if let Some(node) = op.node {
-            field(line, br#","node":"#, node.into());
+            write_field(line, br#","node":"#, node.into());
         }
         line.extend_from_slice(br#","request":""#);
         line.extend_from_slice(op.function.as_bytes());
-        field(line, br#"","intended":"#, op.intended);
-        field(line, br#","sent":"#, done.timing.sent.unwrap_or_default());
-        field(
+        write_field(line, br#"","intended":"#, op.intended);
+        write_field(line, br#","sent":"#, done.timing.sent.unwrap_or_default());
+        write_field(
             line,
             br#","first_byte":"#,
             done.timing.first_byte.unwrap_or_default(),
         );
-        field(line, br#","done":"#, done.timing.done.unwrap_or_default());
+        write_field(line, br#","done":"#, done.timing.done.unwrap_or_default());
 
         match done.status {
-            Some(Status::Http(status)) => field(line, br#","fate":"ok","status":"#, status.into()),
+            Some(Status::Http(status)) => write_field(line, br#","fate":"ok","status":"#, status.into()),
             Some(Status::Grpc(_)) => line.extend_from_slice(GRPC_OK),
             _ => line.extend_from_slice(COMMAND_OK),
         }
-        field(line, br#","attempts":"#, done.attempts.into());
+        write_field(line, br#","attempts":"#, done.attempts.into());
         if done.bytes_sent > 0 {
-            field(line, br#","tx":"#, done.bytes_sent.into());
+            write_field(line, br#","tx":"#, done.bytes_sent.into());
         }
         if done.bytes_received > 0 {
-            field(line, br#","rx":"#, done.bytes_received.into());
+            write_field(line, br#","rx":"#, done.bytes_received.into());
         }
 
         if let Some(iteration) = &done.iteration {
-            field(line, br#","iteration":{"user":"#, iteration.user.into());
-            field(line, br#","began":"#, iteration.began);
-            field(line, br#","took":"#, iteration.took);
+            write_field(line, br#","iteration":{"user":"#, iteration.user.into());
+            write_field(line, br#","began":"#, iteration.began);
+            write_field(line, br#","took":"#, iteration.took);
             line.push(b'}');
         }
         if done.needs_read_back {
@@ -148,15 +150,17 @@ impl PlainReader {
     pub(crate) fn read(&mut self, mut line: &[u8]) -> Option<&RequestRecord> {
         let RequestRecord { op, done } = &mut self.0;
         let rest = &mut line;
-        op.id = field(rest, br#"{"asked":{"n":"#)?;
-        op.load = field(rest, br#","load":"#)?.try_into().ok()?;
-        op.step = optional(rest, br#","step":"#);
-        op.node = optional(rest, br#","node":"#);
+        op.id = take_field(rest, br#"{"asked":{"n":"#)?;
+        op.load = take_field(rest, br#","load":"#)?.try_into().ok()?;
+        op.step = take_optional(rest, br#","step":"#);
+        op.node = take_optional(rest, br#","node":"#);
 
         *rest = rest.strip_prefix(br#","request":""#)?;
         // Most lines repeat the function of the one before, which needs no second validation.
-        let same = rest.strip_prefix(op.function.as_bytes());
-        if same.is_none_or(|after| !after.starts_with(b"\"")) {
+        let is_same_function = rest
+            .strip_prefix(op.function.as_bytes())
+            .is_some_and(|after| after.starts_with(b"\""));
+        if !is_same_function {
             let length = rest.iter().position(|byte| !is_literal(*byte))?;
             std::str::from_utf8(&rest[..length])
                 .ok()?
@@ -164,53 +168,55 @@ impl PlainReader {
         }
         *rest = &rest[op.function.len()..];
 
-        op.intended = field(rest, br#"","intended":"#)?;
-        done.timing.sent = Some(field(rest, br#","sent":"#)?);
-        done.timing.first_byte = Some(field(rest, br#","first_byte":"#)?);
-        done.timing.done = Some(field(rest, br#","done":"#)?);
-        done.status = Some(status(rest)?);
-        done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
-        done.bytes_sent = optional(rest, br#","tx":"#).unwrap_or(0);
-        done.bytes_received = optional(rest, br#","rx":"#).unwrap_or(0);
+        op.intended = take_field(rest, br#"","intended":"#)?;
+        done.timing.sent = Some(take_field(rest, br#","sent":"#)?);
+        done.timing.first_byte = Some(take_field(rest, br#","first_byte":"#)?);
+        done.timing.done = Some(take_field(rest, br#","done":"#)?);
+        done.status = Some(take_status(rest)?);
+        done.attempts = take_field(rest, br#","attempts":"#)?.try_into().ok()?;
+        done.bytes_sent = take_optional(rest, br#","tx":"#).unwrap_or(0);
+        done.bytes_received = take_optional(rest, br#","rx":"#).unwrap_or(0);
 
         done.iteration = None;
-        if let Some(user) = optional(rest, br#","iteration":{"user":"#) {
+        if let Some(user) = take_optional(rest, br#","iteration":{"user":"#) {
             done.iteration = Some(Iteration {
                 user,
-                began: field(rest, br#","began":"#)?,
-                took: field(rest, br#","took":"#)?,
+                began: take_field(rest, br#","began":"#)?,
+                took: take_field(rest, br#","took":"#)?,
                 ending: Ending::Completed,
             });
             *rest = rest.strip_prefix(b"}")?;
         }
         done.needs_read_back = *rest == br#","owed":true}}"#;
-        (done.needs_read_back || *rest == b"}}").then_some(&self.0)
+        let is_whole_line = done.needs_read_back || *rest == b"}}";
+        is_whole_line.then_some(&self.0)
     }
 }
 
 /// Consumes the outcome and the status. An error status is left to the general path, which marks such a success as unconfirmed.
-fn status(rest: &mut &[u8]) -> Option<Status> {
-    if let Some(status) = optional(rest, br#","fate":"ok","status":"#) {
+fn take_status(rest: &mut &[u8]) -> Option<Status> {
+    if let Some(status) = take_optional(rest, br#","fate":"ok","status":"#) {
         return (1..400).contains(&status).then_some(Status::Http(status));
     }
-    let status;
-    (status, *rest) = match rest.strip_prefix(GRPC_OK) {
-        Some(after) => (Status::Grpc(Code::OK), after),
-        None => (Status::OK, rest.strip_prefix(COMMAND_OK)?),
-    };
-    Some(status)
+    // `COMMAND_OK` is a prefix of `GRPC_OK`, so the longer one is tried first.
+    if let Some(after) = rest.strip_prefix(GRPC_OK) {
+        *rest = after;
+        return Some(Status::Grpc(Code::OK));
+    }
+    *rest = rest.strip_prefix(COMMAND_OK)?;
+    Some(Status::OK)
 }
 
-/// Like [`field`], but consumes nothing if it fails, so that a malformed field makes the next one fail.
-fn optional<T: TryFrom<u64>, const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<T> {
+/// Like [`take_field`], but consumes nothing if it fails, so that a malformed field makes the next one fail.
+fn take_optional<T: TryFrom<u64>, const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<T> {
     let mut after = *rest;
-    let number = field(&mut after, prefix)?.try_into().ok()?;
+    let number = take_field(&mut after, prefix)?.try_into().ok()?;
     *rest = after;
     Some(number)
 }
 
 /// Consumes `prefix` and the number that follows it.
-fn field<const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<u64> {
+fn take_field<const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<u64> {
     let (found, digits) = rest.split_first_chunk::<N>()?;
     if found != prefix {
         return None;

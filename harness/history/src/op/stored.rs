@@ -103,14 +103,14 @@ struct Stored<'a> {
     /// With a model: the operation.
     #[serde(
         default,
-        deserialize_with = "present",
+        deserialize_with = "keep_null",
         skip_serializing_if = "Option::is_none"
     )]
     input: Option<Cow<'a, Value>>,
     /// With a model: its result.
     #[serde(
         default,
-        deserialize_with = "present",
+        deserialize_with = "keep_null",
         skip_serializing_if = "Option::is_none"
     )]
     output: Option<Cow<'a, Value>>,
@@ -132,37 +132,38 @@ enum StoredStatus {
 
 impl Stored<'_> {
     fn status(&self) -> Option<Status> {
-        let error = |name, is_definite| {
-            Status::named(
-                name,
-                if is_definite {
-                    Meaning::Refused
-                } else {
-                    Meaning::Unknown
-                },
-            )
-        };
-        Some(match (&self.status, self.grpc, self.code.as_deref()) {
-            (StoredStatus::Number(0), ..) => return None,
-            (_, Some(code), _) => Status::Grpc(Code::numbered(code.into())),
-            (StoredStatus::Name(name), _, None) if name == "OK" => Status::OK,
-            (StoredStatus::Name(name), ..) => error(name, self.definite),
-            // Older histories store an error of any protocol as its nearest HTTP status, with its name in `code`.
-            // For commands, 400 stands for a definite refusal and 500 for an unknown outcome.
-            (StoredStatus::Number(number @ 400..), _, Some(name)) => {
-                match Code::named(name).map(Status::Grpc) {
-                    Some(call) if call.http() == *number => call,
-                    _ if matches!(number, 400 | 500) => error(name, *number == 400),
-                    _ => Status::Http(*number),
-                }
-            }
-            (StoredStatus::Number(number), ..) => Status::Http(*number),
+        if matches!(self.status, StoredStatus::Number(0)) {
+            return None;
+        }
+        if let Some(code) = self.grpc {
+            return Some(Status::Grpc(Code::numbered(code.into())));
+        }
+        Some(match (&self.status, self.code.as_deref()) {
+            (StoredStatus::Name(name), None) if name == "OK" => Status::OK,
+            (StoredStatus::Name(name), _) if self.definite => Status::named(name, Meaning::Refused),
+            (StoredStatus::Name(name), _) => Status::named(name, Meaning::Unknown),
+            (StoredStatus::Number(number @ 400..), Some(name)) => legacy_error_status(*number, name),
+            (StoredStatus::Number(number), _) => Status::Http(*number),
         })
     }
 }
 
+/// Older histories store an error of any protocol as its nearest HTTP status, with its `name` in `code`.
+fn legacy_error_status(http_status: u16, name: &str) -> Status {
+    if let Some(grpc) = Code::named(name).map(Status::Grpc)
+        && grpc.http() == http_status
+    {
+        return grpc;
+    }
+    match http_status {
+        400 => Status::named(name, Meaning::Refused),
+        500 => Status::named(name, Meaning::Unknown),
+        _ => Status::Http(http_status),
+    }
+}
+
 /// Keeps a `null` that is stored apart from a field that is absent: a read may well return `null`.
-fn present<'de, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Cow<'a, Value>>, D::Error> {
+fn keep_null<'de, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Cow<'a, Value>>, D::Error> {
     Value::deserialize(deserializer).map(|value| Some(Cow::Owned(value)))
 }
 
@@ -180,9 +181,21 @@ impl Serialize for RequestRecord {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { op, done } = self;
         let access = match (&op.register, &done.observed) {
-            (Some(RegisterOp::Write { key, value }), _) => Some((key, Some(value), true)),
-            (Some(RegisterOp::Read { key }), Some(Observed::Value(value))) => Some((key, Some(value), false)),
-            (Some(RegisterOp::Read { key }), Some(Observed::Absent)) => Some((key, None, false)),
+            (Some(RegisterOp::Write { key, value }), _) => Some(Access {
+                key: Cow::from(key),
+                value: Some(Cow::from(value)),
+                write: true,
+            }),
+            (Some(RegisterOp::Read { key }), Some(Observed::Value(value))) => Some(Access {
+                key: Cow::from(key),
+                value: Some(Cow::from(value)),
+                write: false,
+            }),
+            (Some(RegisterOp::Read { key }), Some(Observed::Absent)) => Some(Access {
+                key: Cow::from(key),
+                value: None,
+                write: false,
+            }),
             (Some(RegisterOp::Read { .. }), None) | (None, _) => None,
         };
 
@@ -227,11 +240,7 @@ impl Serialize for RequestRecord {
             checks: done.checks.clone(),
             too_slow: done.too_slow,
             session_expired: done.session_expired,
-            access: access.map(|(key, value, write)| Access {
-                key: Cow::from(key),
-                value: value.map(Cow::from),
-                write,
-            }),
+            access,
             reason: done.reason.as_ref().map(Cow::from),
             transcript: done.transcript.as_ref().map(Cow::Borrowed),
         };
