@@ -13,13 +13,15 @@ const MAX_PENDING: u32 = 4;
 /// The writes to one key.
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
+    /// How many have been sent and have not completed.
     pending: u32,
+    /// Whether one had an unknown outcome or was repeated, so that it is unclear how often it was applied.
     has_unknown: bool,
     /// The [`epoch`] of the first acknowledgement.
     acknowledged_in: Option<usize>,
 }
 
-/// Grows shortly before each fault, and at its start.
+/// Numbers the periods of a trial. A new one begins when a fault is announced, and another when it starts.
 fn epoch(at: Moment<'_>) -> usize {
     at.timeline.announced(at.now) + at.timeline.started(at.now)
 }
@@ -39,7 +41,11 @@ impl Writes {
 
     /// Whether further writes should go to a new key.
     pub(crate) fn must_stop(&self, at: Moment<'_>) -> bool {
-        self.acknowledged_in
-            .is_some_and(|first| self.has_unknown || (self.pending >= MAX_PENDING && first < epoch(at)))
+        let Some(first_acknowledged_in) = self.acknowledged_in else {
+            // There is no acknowledged write whose loss could be hidden.
+            return false;
+        };
+        let hangs_around_fault = || self.pending >= MAX_PENDING && first_acknowledged_in < epoch(at);
+        self.has_unknown || hangs_around_fault()
     }
 }

@@ -26,15 +26,20 @@ pub struct Symbols {
 
 impl Symbols {
     pub(crate) fn intern(&mut self, value: &Value) -> Symbol {
-        match (value, value.as_u64()) {
-            (_, Some(number)) if number < FIRST_TEXT.into() => Symbol(number as u32),
-            (Value::Null, _) => Symbol::NIL,
-            (Value::String(text), _) => self.intern_text(text),
-            (other, _) => self.intern_text(&other.to_string()),
+        if let Some(number) = value.as_u64()
+            && number < u64::from(FIRST_TEXT)
+        {
+            return Symbol(number as u32);
+        }
+        match value {
+            Value::Null => Symbol::NIL,
+            Value::String(text) => self.intern_text(text),
+            other => self.intern_text(&other.to_string()),
         }
     }
 
     fn intern_text(&mut self, text: &str) -> Symbol {
+        // `007` and `+7` parse as 7 too, but must stay distinct from it.
         let is_canonical = text == "0" || !text.starts_with(['0', '+']);
         match text.parse() {
             Ok(number) if number < FIRST_TEXT && is_canonical => Symbol(number),
@@ -68,11 +73,13 @@ impl Symbols {
     pub(crate) fn show(&self, symbol: Symbol) -> String {
         const LONGEST: usize = 40;
         let text = self.text(symbol);
-        match (symbol, text.char_indices().nth_back(LONGEST)) {
-            (Symbol::NIL, _) => "nothing".to_owned(),
-            (Symbol(..FIRST_TEXT), _) => text.into_owned(),
-            (_, Some((at @ 1.., _))) => format!("`...{}`", &text[at..]),
-            _ => format!("`{text}`"),
+        match symbol {
+            Symbol::NIL => "nothing".to_owned(),
+            Symbol(..FIRST_TEXT) => text.into_owned(),
+            _ => match text.char_indices().nth_back(LONGEST) {
+                Some((tail_start, _)) if tail_start > 0 => format!("`...{}`", &text[tail_start..]),
+                _ => format!("`{text}`"),
+            },
         }
     }
 

@@ -3,7 +3,7 @@
 
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 
-/// A fault is imminent from this long before its start: several requests even at a low rate.
+/// A fault is imminent from this long before its start, which leaves time for several requests even at a low rate.
 const FAULT_LEAD_TIME: u64 = 2_000 * MILLISECOND;
 
 /// A fault of the plan. Times are nanoseconds since the start of the trial.
@@ -31,21 +31,25 @@ pub struct Timeline {
 
 impl Timeline {
     /// How many faults have been announced by `now`.
+    #[deprecated = "announced_count"]
     pub(crate) fn announced(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.announced <= now)
     }
 
     /// How many faults have reached their planned start by `now`.
+    #[deprecated = "started_count"]
     pub(crate) fn started(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.start <= now)
     }
 
     /// Whether a fault is about to start.
+    #[deprecated = "is_fault_imminent"]
     pub(crate) fn is_imminent(&self, now: u64) -> bool {
         self.started(now + FAULT_LEAD_TIME) > self.started(now)
     }
 
     /// Whether a fault is about to start, or has not ended.
+    #[deprecated = "is_fault_imminent_or_active"]
     pub(crate) fn is_near(&self, now: u64) -> bool {
         self.started(now + FAULT_LEAD_TIME) > self.ended
     }

@@ -16,28 +16,29 @@ impl History {
         }
     }
 
-    /// For registers that did not start empty: takes the first value read from each key that no write explains for
-    /// its initial value, and adds a write of that value at time 0.
+    /// Supports registers that did not start empty. The first value read from a key that no write explains is taken
+    /// to be its initial value, and a write of it is added at time 0.
     pub fn infer_initial_values(&mut self) {
         let written = self.operations.iter().filter_map(|op| match op.action {
             Action::Write(value) if op.outcome != Outcome::Fail => Some((op.key, value)),
             _ => None,
         });
-        let (written, mut keys) = (written.collect::<FxHashSet<_>>(), FxHashSet::default());
-        let initial = self.operations.iter().filter_map(|op| match op.action {
-            Action::Read(value)
-                if value != Symbol::NIL && !written.contains(&(op.key, value)) && keys.insert(op.key) =>
-            {
-                Some(Operation {
+        let written: FxHashSet<_> = written.collect();
+
+        let mut initialized_keys = FxHashSet::default();
+        let mut initial_writes = Vec::new();
+        for op in &self.operations {
+            let Action::Read(value) = op.action else { continue };
+            let is_unexplained = value != Symbol::NIL && !written.contains(&(op.key, value));
+            if is_unexplained && initialized_keys.insert(op.key) {
+                initial_writes.push(Operation {
                     start: 0,
                     end: 0,
                     action: Action::Write(value),
                     ..op.clone()
-                })
+                });
             }
-            _ => None,
-        });
-        let initial: Vec<_> = initial.collect();
-        self.operations.extend(initial);
+        }
+        self.operations.extend(initial_writes);
     }
 }

@@ -74,10 +74,13 @@ pub struct Capabilities<'a> {
     /// The faults of the plug-in that the deployment belongs to, which it downcasts.
     pub plugin: Option<Arc<dyn Injector<dyn Any> + 'a>>,
     /// The roles of its nodes.
+    #[deprecated = "role_source"]
     pub nodes: Option<Arc<dyn RoleSource + 'a>>,
     /// Whether the deployment shares this host's CPUs.
+    #[deprecated = "shares_host_cpus"]
     pub host: bool,
     /// What the fault log calls the victims of a selector that a plug-in resolves.
+    #[deprecated = "role_name_of"]
     pub role: Option<fn(&Selector) -> String>,
 }
 
@@ -92,6 +95,7 @@ impl Capabilities<'_> {
     ///
     /// # Errors
     /// If the deployment cannot inject it.
+    #[deprecated = "build_primitive"]
     pub fn primitive<'a>(&'a self, primitive: &Primitive, injection: Injection<'a>) -> Built<'a> {
         match primitive {
             Primitive::Process(fault) => build(self.processes.as_deref(), fault, injection),
@@ -106,6 +110,7 @@ impl Capabilities<'_> {
     ///
     /// # Errors
     /// If the deployment cannot inject it.
+    #[deprecated = "build_plugin_fault"]
     pub fn of_plugin<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
         build(self.plugin.as_deref(), fault, injection)
     }

@@ -25,7 +25,8 @@ pub struct CrashState {
     /// How many of the latest unsynced directory operations are undone; none if the seed decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_names: Option<u32>,
-    /// The number, from 1, of the place at which the file of the trigger's call is damaged; none if the seed decides.
+    /// Selects the damage to the file of the trigger's call, counting from 1: which written page is lost if the data
+    /// is reordered, and otherwise at which boundary the last write is cut. `None` if the seed decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tear: Option<u32>,
 }
@@ -80,7 +81,7 @@ pub struct Trigger {
 pub struct CallError {
     /// Which calls fail.
     pub call: DiskCall,
-    /// As in a [`Trigger`].
+    /// Only calls for paths that match this pattern fail; see [`Trigger::file`].
     pub file: Option<String>,
     /// The number of the only call that fails, from 1; none if all matching calls fail.
     pub nth: Option<u32>,
@@ -170,7 +171,7 @@ impl PowerLoss {
 }
 
 impl fmt::Display for Trigger {
-    /// ``write 3 of `wal/*` during recovery``.
+    /// For example, ``write 3 of `wal/*` during recovery``.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.call.name(), self.nth)?;
         if let Some(file) = &self.file {
@@ -181,7 +182,7 @@ impl fmt::Display for Trigger {
 }
 
 impl fmt::Display for CallError {
-    /// ``each sync of `db` during shutdown``.
+    /// For example, ``each sync of `db` during shutdown``.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.nth {
             Some(nth) => write!(f, "{} {nth}", self.call.name())?,

@@ -58,15 +58,15 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// As many of the candidates as `pick` says, starting at one that is drawn from the seed.
+    /// Chooses as many consecutive candidates as the selector's `pick` asks for. The seed decides which is the first.
     pub fn victims(&self) -> Vec<&'a str> {
-        let among = &self.selector.among;
-        let first = (self.seed % among.len().max(1) as u64) as usize;
-        let victims = among
+        let candidates = &self.selector.among;
+        let first = (self.seed % candidates.len().max(1) as u64) as usize;
+        let victims = candidates
             .iter()
             .cycle()
             .skip(first)
-            .take(self.selector.pick.of(among.len()));
+            .take(self.selector.pick.of(candidates.len()));
         victims.map(String::as_str).collect()
     }
 
@@ -82,6 +82,7 @@ impl<'a> Injection<'a> {
     }
 
     /// Counts the duration from now: for a fault whose timer only starts once the target has received the request.
+    #[deprecated = "restart_duration"]
     pub fn extend(&mut self) {
         self.end = Instant::now() + self.duration;
     }
@@ -121,7 +122,10 @@ impl<'a> Injection<'a> {
         let deadline = Instant::now() + limit;
         loop {
             let last_error = match observe() {
-                Ok(Some(evidence)) => return Ok(self.recovery(evidence)),
+                Ok(Some(evidence)) => {
+                    let at = self.cx.now();
+                    return Ok(Effect { at, evidence });
+                }
                 Ok(None) => FaultError::from("nothing was seen"),
                 Err(error) => error,
             };
@@ -135,6 +139,7 @@ impl<'a> Injection<'a> {
     }
 
     /// The fault's record before anything is done.
+    #[deprecated = "planned_record"]
     pub fn record(&self) -> FaultRecord {
         let duration = self.duration.as_nanos() as u64;
         FaultRecord::planned(self.name, self.kind, self.selector.name(), self.planned, duration)
@@ -145,13 +150,13 @@ impl<'a> Injection<'a> {
         self.run_after(fault, || ())
     }
 
-    /// Like [`run`](Self::run), and calls `wait` between setting up and injecting.
-    pub(crate) fn run_after(&self, fault: &mut dyn Fault, wait: impl FnOnce()) -> FaultRecord {
+    /// Like [`run`](Self::run), and calls `before_injecting` between setting up and injecting.
+    pub(crate) fn run_after(&self, fault: &mut dyn Fault, before_injecting: impl FnOnce()) -> FaultRecord {
         let mut record = self.record();
         // A closure, so that a failed step skips the later ones but not the clean-up.
         let steps = || {
             record.target = fault.set_up()?;
-            wait();
+            before_injecting();
             record.requested = Some(self.cx.now());
             tracing::info!(
                 "fault `{}`: injecting {} into {}",

@@ -67,9 +67,9 @@ pub trait FaultAction: Any + Send + Sync {
     ///
     /// # Errors
     /// If the deployment cannot inject it.
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
         let primitive = self.primitive().ok_or_else(|| injection.unsupported())?;
-        on.primitive(&primitive, injection)
+        capabilities.primitive(&primitive, injection)
     }
 
     /// The values of its keys, for `tally explain`; may be empty.

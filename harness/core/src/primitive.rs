@@ -13,13 +13,13 @@ use self::links::LinkFilter;
 /// A basic fault. A target prepares for those of a plan before it starts: with proxies, FUSE disks or permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Primitive {
-    /// Of processes.
+    /// A fault of processes.
     Process(ProcessFault),
-    /// Of the network.
+    /// A fault of the network.
     Network(NetworkFault),
-    /// Of a disk.
+    /// A fault of a disk.
     Disk(DiskFault),
-    /// Of Kubernetes pods.
+    /// A fault of Kubernetes pods.
     Pod(PodFault),
     /// Made of the user's commands.
     Command(CommandFault),
@@ -43,7 +43,7 @@ pub enum ProcessFault {
 pub struct Stop {
     /// What asks a victim to shut down.
     pub signal: StopSignal,
-    /// Whether the file leaves it to a container how it is stopped, and `signal` is only the fallback.
+    /// Whether a container's own stop signal takes precedence, with `signal` as the fallback.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefers_own_signal: bool,
     /// How long it may take; then it gets SIGKILL.
@@ -65,7 +65,7 @@ pub enum StopSignal {
 }
 
 impl StopSignal {
-    /// `SIGTERM`.
+    /// The signal's name, such as `SIGTERM`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Term => "SIGTERM",
@@ -137,7 +137,7 @@ pub struct HttpFault {
     pub delay: Duration,
     /// Affected requests per million of those that match.
     pub share: u32,
-    /// In upper case; empty for all.
+    /// The HTTP methods that match, in upper case; empty for all.
     pub methods: Vec<String>,
     /// Their path without the query, in which `*` stands for any text; none for all.
     pub path: Option<String>,
@@ -221,7 +221,7 @@ pub struct CommandFault {
     /// Confirms the fault's effect; may be empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proof: Vec<Template>,
-    /// The commands for each node whose values make them differ from these.
+    /// Overrides by node name, for the nodes whose own values result in different commands.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_node: BTreeMap<String, Self>,
 }

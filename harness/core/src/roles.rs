@@ -49,6 +49,7 @@ pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Resul
         )));
     }
     let count = match selector.pick {
+        // With a role, "all" means all of its holders.
         Pick::All => holders.len(),
         pick => pick.of(selector.among.len()),
     };

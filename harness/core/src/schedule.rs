@@ -54,6 +54,7 @@ pub struct FaultSpec {
 
 impl FaultSpec {
     /// Whether this is an occurrence of the fault `name` of the experiment file, as `crash#2` is of `crash`.
+    #[deprecated = "is_occurrence_of"]
     pub fn is_of(&self, name: &str) -> bool {
         self.name.split('#').next() == Some(name)
     }
@@ -63,7 +64,8 @@ impl FaultSpec {
         let duration = Duration::from_nanos(self.end - self.start);
         let mut injection = Injection::new(&self.name, &self.selector, duration, cx);
         injection.kind = self.kind.info().stored_name;
-        (injection.planned, injection.seed) = (self.start, self.seed);
+        injection.planned = self.start;
+        injection.seed = self.seed;
         injection
     }
 
@@ -109,7 +111,9 @@ pub fn run_faults(
     std::thread::scope(|scope| {
         let mut threads: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
         for simultaneous in by_time.chunk_by(|(_, one), (_, other)| one.start == other.start) {
-            let due = start + Duration::from_nanos(simultaneous[0].1.start);
+            let (_, first) = simultaneous[0];
+            let due = start + Duration::from_nanos(first.start);
+            // `sleep_until` does not check for cancellation if the fault is already due.
             if !sleep_until(due, &|| cx.is_cancelled()) || cx.is_cancelled() {
                 break;
             }
@@ -168,11 +172,12 @@ fn run_one(
     }
 
     let victims = roles::resolve(&spec.selector, &nodes, spec.seed);
-    let allowed = allowed.and_then(|()| {
+    let built = allowed.and_then(|()| {
         injection.selector = victims.as_ref().map_err(Clone::clone)?;
-        Ok(())
+        spec.kind.build(capabilities, injection)
     });
-    let mut record = match allowed.and_then(|()| spec.kind.build(capabilities, injection)) {
+    let mut record = match built {
+        // Dropping the rendezvous waits until the simultaneous faults have chosen their victims too.
         Ok(mut fault) => injection.run_after(&mut *fault, || drop(rendezvous)),
         Err(FaultError(why)) => FaultRecord {
             problem: Some(why),

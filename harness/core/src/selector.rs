@@ -32,6 +32,7 @@ impl Pick {
     }
 
     /// How many of `candidates` are hit.
+    #[deprecated = "victim_count"]
     pub const fn of(self, candidates: usize) -> usize {
         match self {
             Self::One => 1,
@@ -47,7 +48,7 @@ impl Pick {
 pub struct Selector {
     /// How many of the candidates are hit.
     pub pick: Pick,
-    /// The candidates as one name; none if a plug-in selects them.
+    /// The candidates' names, joined with commas; none if a plug-in selects them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
     /// The candidates: programs of a service, or the labels of a workload's pods (its name for any of them).
@@ -67,7 +68,7 @@ pub struct Selector {
 impl Selector {
     /// Selects `pick` of the candidates `among`.
     pub fn among(among: Vec<String>, pick: Pick) -> Self {
-        // The stored format has these two fields for every target.
+        // The stored format has these two plug-in fields for every target, so they get fixed values here.
         let stored = [("role", Value::from("control-plane")), ("operation", Value::Null)];
         Self {
             pick,
@@ -82,7 +83,7 @@ impl Selector {
         }
     }
 
-    /// The candidates as one name; empty if a plug-in selects them.
+    /// The candidates' names, joined with commas; empty if a plug-in selects them.
     pub fn name(&self) -> &str {
         self.program.as_deref().unwrap_or_default()
     }

@@ -65,6 +65,7 @@ pub(crate) fn wait(
         return Err("the trial ended while it waited for a successor".into());
     }
 
+    // The evidence that ended the polling is the successor's name.
     let successor = found?.evidence;
     for node in nodes.iter_mut().filter(|node| node.node != successor) {
         node.roles.retain(|other| other != role);

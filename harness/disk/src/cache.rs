@@ -16,10 +16,11 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(5);
 /// Drops every cached page, after those that were changed through a mapping have been written back.
 pub(crate) fn flush(kernel: &Notifier, volume: &Volume) -> io::Result<()> {
     // The tree is not locked meanwhile, because the kernel may call back.
-    let numbers = volume.tree().numbers();
-    numbers
+    // An offset and a length of 0 invalidate the whole file.
+    let inodes = volume.tree().numbers();
+    inodes
         .into_iter()
-        .try_for_each(|number| kernel.inval_inode(number, 0, 0))
+        .try_for_each(|inode| kernel.inval_inode(inode, 0, 0))
 }
 
 /// Drops the cached pages of the byte range `refused` of a file, and calls `reply`.
@@ -43,7 +44,7 @@ pub(crate) fn evict(
             drop(eviction_running);
         });
 
-        // Nobody can read beyond the end of the file yet.
+        // Bytes beyond the end of the file cannot be read yet, so the reply need not wait for their eviction.
         if start < file_length {
             let _still_locked = evicted.recv_timeout(EVICTION_TIMEOUT);
         }

@@ -219,6 +219,7 @@ impl Filesystem for Calls {
             .add(parent, name, |tree| Ok(tree.make(kind, mode, owner)))
         {
             Ok(attributes) => {
+                // Handles only serve to track sync errors. Without that tracking, any handle will do.
                 let handle = self.volume.tree().sync_errors.open().unwrap_or(FileHandle(0));
                 reply.created(
                     &REPLY_TTL,
@@ -315,9 +316,10 @@ impl Filesystem for Calls {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        // A write-back comes from the kernel, for pages that the program changed through a memory mapping.
         let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let written = self.volume.write(number, offset, bytes, is_write_back);
-        let stored = written.as_ref().map_or(0, |length| *length);
+        let stored_bytes = written.as_ref().map_or(0, |length| *length);
         if let Ok(inode) = self.volume.tree().inode(number) {
             // `O_SYNC` includes this bit, and the kernel sets it for `RWF_DSYNC` and `RWF_SYNC` too.
             let is_synchronous = open_flags.0 & nix::libc::O_DSYNC != 0;
@@ -328,29 +330,30 @@ impl Filesystem for Calls {
                 }
             } else if !is_synchronous {
                 inode.unsynced.has_plain_writes = true;
-            } else if stored > 0 {
+            } else if stored_bytes > 0 {
+                // The kernel follows this write with a sync, which must cover only these bytes.
                 inode
                     .announced
-                    .write(request.pid(), offset..offset + stored as u64);
+                    .write(request.pid(), offset..offset + stored_bytes as u64);
             }
         }
-        let answer = move || match written {
+        let send_reply = move || match written {
             Ok(length) => reply.written(length as u32),
             Err(error) => reply.error(error.into()),
         };
 
         // Bytes that were not stored must not stay readable in the page cache.
         match self.notifier.get() {
-            Some(kernel) if stored < bytes.len() && !is_write_back => {
+            Some(kernel) if stored_bytes < bytes.len() && !is_write_back => {
                 let length = self
                     .volume
                     .tree()
                     .inode(number)
                     .map_or(0, |inode| inode.content.length());
-                let refused = offset + stored as u64..offset + bytes.len() as u64;
-                evict(kernel, number, refused, length, answer);
+                let refused = offset + stored_bytes as u64..offset + bytes.len() as u64;
+                evict(kernel, number, refused, length, send_reply);
             }
-            _ => answer(),
+            _ => send_reply(),
         }
     }
 
@@ -450,7 +453,8 @@ impl Filesystem for Calls {
     }
 
     fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply_with_status(reply, self.volume.sync(number, request.pid(), false));
+        let is_data_only = false;
+        reply_with_status(reply, self.volume.sync(number, request.pid(), is_data_only));
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -470,7 +474,8 @@ impl Filesystem for Calls {
             Err(error) => return reply.error(error.into()),
         };
         for (index, (name, number, kind)) in listing.iter().enumerate().skip(offset as usize) {
-            let is_full = reply.add(*number, index as u64 + 1, *kind, name);
+            let next_offset = index as u64 + 1;
+            let is_full = reply.add(*number, next_offset, *kind, name);
             if is_full {
                 break;
             }
@@ -487,21 +492,21 @@ impl Filesystem for Calls {
         let Ok(real) = rustix::fs::fstatvfs(&self.volume.backing) else {
             return reply.error(Errno::EIO);
         };
-        let free = if self.volume.health.is_full() {
+        let free_blocks = if self.volume.health.is_full() {
             0
         } else {
             real.f_bavail
         };
-        let (block, longest_name) = (real.f_frsize as u32, real.f_namemax as u32);
+        let (block_size, longest_name) = (real.f_frsize as u32, real.f_namemax as u32);
         reply.statfs(
             real.f_blocks,
-            free,
-            free,
+            free_blocks,
+            free_blocks,
             real.f_files,
             real.f_ffree,
-            block,
+            block_size,
             longest_name,
-            block,
+            block_size,
         );
     }
 }

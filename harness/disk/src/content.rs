@@ -30,25 +30,30 @@ const MAX_COPIED_PAGES: u64 = 32;
 #[derive(Debug)]
 pub(crate) struct Content {
     directory: Arc<File>,
+    /// The backing file's name in `directory`.
     name: String,
     length: u64,
     synced_length: u64,
     /// The synced length, less what has been truncated since.
     intact_length: u64,
     /// The last length that was set, rather than reached by writing, since the last sync.
+    #[deprecated = "explicit_length"]
     set_length: Option<u64>,
     /// The bytes beyond the intact length that have been written.
+    #[deprecated = "appended_bytes"]
     extension: RangeSet,
     /// Pages that have a block with data on the disk, as of the last sync.
     allocated: RangeSet,
     /// Pages that have been truncated or punched out whole since the last sync.
     discarded: RangeSet,
     /// Pages whose synced bytes are in the undo file.
+    #[deprecated = "undo_pages"]
     saved: BTreeSet<u64>,
     /// Pages that the next sync writes, with the number of bytes written to each.
     dirty: BTreeMap<u64, u64>,
     /// Pages that a failed sync marked clean without writing them, with the number of bytes written to each.
     dropped: BTreeMap<u64, u64>,
+    /// Whether a hole was ever punched, so that the length no longer tells the allocated size.
     has_holes: bool,
 }
 
@@ -96,6 +101,7 @@ impl Content {
     }
 
     /// How many pages the next sync writes.
+    #[deprecated = "dirty_page_count"]
     pub(crate) fn dirty_pages(&self) -> usize {
         self.dirty.len()
     }
@@ -106,6 +112,7 @@ impl Content {
     }
 
     /// Whether writing it back changes its metadata: its length, or which of its pages have blocks.
+    #[deprecated = "sync_changes_metadata"]
     pub(crate) fn needs_metadata(&self) -> bool {
         let is_hole = |page: &u64| !self.allocated.contains(*page) || self.discarded.contains(*page);
         self.length != self.synced_length || self.dirty.keys().any(is_hole)
@@ -131,7 +138,7 @@ impl Content {
         }
         self.length = length;
         self.allocated.insert(0..length.div_ceil(PAGE));
-        self.settle_metadata(length);
+        self.make_metadata_durable(length);
         Ok(())
     }
 
@@ -159,8 +166,9 @@ impl Content {
         file.write_all_at(bytes, offset)?;
         self.length = self.length.max(end);
         self.extension.insert(offset.max(self.intact_length)..end);
-        for page in offset / PAGE..end.div_ceil(PAGE) {
-            self.make_dirty(page, end.min((page + 1) * PAGE) - offset.max(page * PAGE));
+        for page in pages_touched(&(offset..end)) {
+            let bytes_in_page = end.min((page + 1) * PAGE) - offset.max(page * PAGE);
+            self.make_dirty(page, bytes_in_page);
         }
         Ok(())
     }
@@ -172,8 +180,8 @@ impl Content {
             return Ok(());
         }
         let file = self.open(&self.name)?;
-        let parts = without_large_holes(&file, offset..end)?;
-        for part in &parts {
+        let data_ranges = without_large_holes(&file, offset..end)?;
+        for part in &data_ranges {
             self.save_for_undo(&file, part.clone())?;
         }
         fallocate(
@@ -185,19 +193,22 @@ impl Content {
         self.has_holes = true;
         let dropped = self.dropped.range(pages_touched(&(offset..end)));
         let dropped: Vec<u64> = dropped.map(|(page, _)| *page).collect();
-        for page in parts.iter().flat_map(pages_touched).chain(dropped) {
+        for page in data_ranges.iter().flat_map(pages_touched).chain(dropped) {
             self.make_dirty(page, 0);
         }
 
         // A hole that reaches beyond the end of the file can fill its last page.
-        let whole = pages_filled(&(offset..offset.saturating_add(length).min(end.next_multiple_of(PAGE))));
-        for (_, written) in self.dirty.range_mut(whole.clone()) {
+        let hole_end = offset.saturating_add(length).min(end.next_multiple_of(PAGE));
+        let freed_pages = pages_filled(&(offset..hole_end));
+        for (_, written) in self.dirty.range_mut(freed_pages.clone()) {
             *written = 0;
         }
-        self.discarded.insert(whole);
+        self.discarded.insert(freed_pages);
         Ok(())
     }
 
+    /// Marks a page for the next sync, even if a failed sync dropped it. `written` is the number of bytes just written
+    /// to it, which is 0 if it was only zeroed.
     fn make_dirty(&mut self, page: u64, written: u64) {
         *self.dirty.entry(page).or_default() += written + self.dropped.remove(&page).unwrap_or(0);
     }
@@ -217,9 +228,10 @@ impl Content {
         file.set_len(length)?;
         if length < self.length {
             self.extension.remove(length..u64::MAX);
-            self.dirty.split_off(&length.div_ceil(PAGE));
-            self.dropped.split_off(&length.div_ceil(PAGE));
-            self.discarded.insert(length.div_ceil(PAGE)..u64::MAX);
+            let first_removed_page = length.div_ceil(PAGE);
+            self.dirty.split_off(&first_removed_page);
+            self.dropped.split_off(&first_removed_page);
+            self.discarded.insert(first_removed_page..u64::MAX);
             // The kernel zeroes the rest of the last page.
             if !length.is_multiple_of(PAGE) {
                 self.make_dirty(length / PAGE, 0);
@@ -239,6 +251,7 @@ impl Content {
         }
         let undo = self.open(&self.undo_name())?;
         let mut unsaved = pages_touched(&(from..to));
+        // Each round copies one run of consecutive pages that have no copy yet.
         while let Some(first) = unsaved.find(|page| !self.saved.contains(page)) {
             let limit = unsaved.end.min(first + MAX_COPIED_PAGES);
             let end = self.saved.range(first..limit).next().copied().unwrap_or(limit);
@@ -268,7 +281,7 @@ impl Content {
             self.save_intact_prefix(page, self.synced_length)?;
         }
         self.saved = self.dropped.keys().copied().collect();
-        self.settle_metadata(self.length);
+        self.make_metadata_durable(self.length);
         for (page, written) in std::mem::take(&mut self.dirty) {
             self.note_allocation(page, written);
         }
@@ -288,22 +301,22 @@ impl Content {
             .extension
             .end_within(pages.start * PAGE..written_back_end)
             .unwrap_or(0);
-        let length = self.set_length.unwrap_or(self.synced_length).max(needed_length);
-        if length == self.length && self.dirty.keys().all(|page| pages.contains(page)) {
+        let durable_length = self.set_length.unwrap_or(self.synced_length).max(needed_length);
+        if durable_length == self.length && self.dirty.keys().all(|page| pages.contains(page)) {
             return self.sync().map(|()| None);
         }
 
-        self.zero_undo_pages(length)?;
-        self.settle_metadata(length);
+        self.zero_undo_pages(durable_length)?;
+        self.make_metadata_durable(durable_length);
         for (page, written) in self.take_dirty(pages.clone()) {
             self.saved.remove(&page);
             self.note_allocation(page, written);
             // What it holds beyond the durable length can still be lost.
-            if self.length.min((page + 1) * PAGE) > length {
+            if self.length.min((page + 1) * PAGE) > durable_length {
                 self.dirty.insert(page, 0);
             }
         }
-        Ok(Some(pages.start * PAGE..length.min(pages.end * PAGE)))
+        Ok(Some(pages.start * PAGE..durable_length.min(pages.end * PAGE)))
     }
 
     /// Updates the undo file for a range sync that makes `length` durable. The disk then has zeros wherever the file was
@@ -347,12 +360,14 @@ impl Content {
     }
 
     /// Makes `length` durable, and the truncations and holes so far.
-    fn settle_metadata(&mut self, length: u64) {
+    fn make_metadata_durable(&mut self, length: u64) {
         for hole in std::mem::take(&mut self.discarded).iter() {
             self.allocated.remove(hole);
         }
         self.extension.remove(0..length);
-        (self.synced_length, self.intact_length, self.set_length) = (length, length, None);
+        self.synced_length = length;
+        self.intact_length = length;
+        self.set_length = None;
     }
 
     /// Notes that a page has been written back. One that was only zeroed stays a hole if it was one.
@@ -362,6 +377,7 @@ impl Content {
         }
     }
 
+    /// Marks `pages` clean. Returns those that were dirty, each with the number of bytes written to it.
     fn take_dirty(&mut self, pages: Range<u64>) -> Vec<(u64, u64)> {
         self.dirty.extract_if(pages, |_, _| true).collect()
     }
@@ -374,10 +390,11 @@ impl Content {
 
     /// Restores what is on the disk. Returns how many written bytes that loses.
     pub(crate) fn roll_back(&mut self) -> io::Result<u64> {
+        // Moves all dirty pages to `dropped`, where the lost bytes are then counted.
         self.fail_sync(None);
         self.discarded = RangeSet::default();
         self.extension = RangeSet::default();
-        self.settle_metadata(self.synced_length);
+        self.make_metadata_durable(self.synced_length);
         let lost = std::mem::take(&mut self.dropped).into_values().sum();
         if self.saved.is_empty() && self.length == self.synced_length {
             return Ok(lost);

@@ -86,11 +86,13 @@ pub(crate) fn crash(
     let (undone_numbers, undone): (Vec<_>, Vec<_>) = tree.names.crash(state, &mut random).into_iter().unzip();
     loss.names = undone.len() as u64;
 
-    // A journal keeps all operations up to one number, and none after it.
+    // A journal keeps all operations up to one number, and none after it. The undone ones are listed newest first.
     let last_kept = undone_numbers
         .last()
         .map_or(tree.names.latest, |oldest| oldest - 1);
-    let is_journal_order = last_kept >= names_before.committed && last_kept + loss.names == tree.names.latest;
+    let keeps_all_committed = last_kept >= names_before.committed;
+    let loses_all_later = last_kept + loss.names == tree.names.latest;
+    let is_journal_order = keeps_all_committed && loses_all_later;
 
     let mut name_damage = Vec::new();
     for operation in &undone {
@@ -158,13 +160,13 @@ fn crash_file(
     let unsynced_bytes = content.roll_back()?.max(journaled_bytes);
     let synced_length = content.length();
 
-    let call = struck
+    let struck_call = struck
         .filter(|struck| struck.inode == number)
         .map(|struck| struck.call);
     let kept = match state.tear {
         // A numbered tear applies only to the file whose call triggered the power loss.
-        Some(tear) if call.is_some() => redo_with_tear(&changes, content, state.data, tear)?,
-        _ => redo(&changes, content, state.data, call, random)?,
+        Some(tear) if struck_call.is_some() => redo_with_tear(&changes, content, state.data, tear)?,
+        _ => redo(&changes, content, state.data, struck_call, random)?,
     };
     content.sync()?;
 
@@ -183,6 +185,7 @@ fn crash_file(
 
 /// What a power loss made of one file.
 struct FileOutcome {
+    /// What had happened to the file since its last sync.
     history: Unsynced,
     kept: Kept,
     /// Whether a failed sync had left pages unwritten.
@@ -214,25 +217,26 @@ impl FileOutcome {
         details.join("; ")
     }
 
-    /// Whether ext4 has been seen to leave such a file. `last_kept` is the last directory operation that survived, and `running`
-    /// the journal transaction that was open.
-    fn is_observed_on_ext4(&self, last_kept: u64, running: u64) -> bool {
+    /// Whether ext4 has been seen to leave such a file. `last_kept` is the last directory operation that survived, and
+    /// `running_transaction` the journal transaction that was open.
+    fn is_observed_on_ext4(&self, last_kept: u64, running_transaction: u64) -> bool {
         let Self { history, kept, .. } = self;
         let has_new_length = self.length_after != self.synced_length;
         // The new length survived although an earlier directory operation was lost.
-        let has_overtaken_a_name = has_new_length && history.resized.is_some_and(|at| at > last_kept);
+        let has_overtaken_a_name =
+            has_new_length && history.resized.is_some_and(|operation| operation > last_kept);
 
         // ext4 journals a truncation, preallocation or hole in order with the directory operations.
-        let is_reshaped_in_order = history.reshaped.is_none_or(|(at, transaction)| {
+        let is_reshaped_in_order = history.reshaped.is_none_or(|(operation, transaction)| {
             if kept.is_all {
-                return at <= last_kept;
+                return operation <= last_kept;
             }
             let is_untouched = kept.bytes == 0 && kept.detail.is_none() && !has_new_length;
-            is_untouched && at >= last_kept && transaction == running
+            is_untouched && operation >= last_kept && transaction == running_transaction
         });
 
         // A rename over another file allocates the blocks (`auto_da_alloc`). They can read as zeros, but the length is there.
-        let has_replaced = history.replaced.is_some_and(|at| at <= last_kept);
+        let has_replaced = history.replaced.is_some_and(|operation| operation <= last_kept);
         let is_short_replacement =
             has_replaced && self.lost_bytes > 0 && self.length_after != self.length_before;
 

@@ -25,17 +25,19 @@ pub fn clear_dead_mounts() -> Vec<PathBuf> {
             }
         });
     }
+    // Lets the receiver stop as soon as every probe has finished.
     drop(dead_sender);
     let deadline = Instant::now() + PROBE_TIMEOUT;
-    let next = || {
+    let next_dead_mount = || {
         dead_receiver
             .recv_timeout(deadline.saturating_duration_since(Instant::now()))
             .ok()
     };
-    let mut cleared: Vec<PathBuf> = std::iter::from_fn(next).collect();
+    let mut cleared: Vec<PathBuf> = std::iter::from_fn(next_dead_mount).collect();
     for mount in &cleared {
         detach(mount);
     }
+    // `detach` reports no errors, so check which mounts are really gone.
     cleared.retain(|mount| !own_mounts().contains(mount));
     cleared
 }
@@ -61,7 +63,7 @@ fn disks_in(table: &[u8], user: u32) -> Vec<PathBuf> {
     table.split(|byte| *byte == b'\n').filter_map(disk).collect()
 }
 
-/// The kernel writes white space and backslashes as three octal digits.
+/// Decodes the octal escapes that the kernel writes for white space and backslashes: `a\040b` is `a b`.
 fn unescape(path: &[u8]) -> PathBuf {
     let mut parts = path.split(|byte| *byte == b'\\');
     let mut bytes = parts.next().unwrap_or_default().to_vec();

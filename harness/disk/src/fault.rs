@@ -66,6 +66,7 @@ impl Health {
     }
 
     /// Sets or clears the fault. Returns how many calls the previous fault affected.
+    #[deprecated = "replace_fault"]
     pub(crate) fn set(&self, fault: Option<DiskFault>) -> u64 {
         let mut state = self.state();
         state.fault = fault;
@@ -79,7 +80,7 @@ impl Health {
         self.changed.notify_all();
     }
 
-    /// Must be called before a sync makes anything durable.
+    /// Blocks while the power is failing, and fails if it is off. Call it before a sync makes anything durable.
     pub(crate) fn require_power(&self) -> io::Result<()> {
         let state = self
             .changed
@@ -95,6 +96,7 @@ impl Health {
     }
 
     /// Counts a call, and says how it fails if the fault is aimed at it.
+    #[deprecated = "count_and_refuse"]
     pub(crate) fn refusal(&self, call: DiskCall, path: &str, moment: Option<Moment>) -> Option<Refusal> {
         let state = &mut *self.state();
         let Some(DiskFault::Calls(selector)) = &state.fault else {
@@ -118,7 +120,7 @@ impl Health {
         })
     }
 
-    /// Must be called before every operation that needs space.
+    /// Fails if the disk is full. Must be called before every operation that needs space.
     pub(crate) fn before_write(&self) -> io::Result<()> {
         let mut state = self.state();
         if state.fault != Some(DiskFault::Full) {

@@ -36,7 +36,7 @@ pub(crate) enum HeldCall {
     Sync,
     Syncfs,
     Msync,
-    /// Only where the filter keeps programs from gaining privileges.
+    /// Held only where the filter keeps programs from gaining privileges, to notice those that would have gained some.
     Execve,
     /// A filter of the program's own with a listener. The kernel refuses it, because a process can have only one.
     NewListener,
@@ -105,12 +105,14 @@ pub(crate) fn install() -> io::Result<OwnedFd> {
     };
     let mut has_dropped_privileges = false;
     loop {
-        let code = compile(has_dropped_privileges).ok_or(io::ErrorKind::InvalidInput)?;
+        let holds_execve = has_dropped_privileges;
+        let code = compile(holds_execve).ok_or(io::ErrorKind::InvalidInput)?;
         match seccompy::set_filter_with_listener(flags, &code) {
-            // That flag is from Linux 5.19.
+            // Kernels before Linux 5.19 reject this flag, so retry without it.
             Err(SetFilterError::InvalidArguments) if flags.ignore_non_fatal_signals => {
                 flags.ignore_non_fatal_signals = false;
             }
+            // Without `CAP_SYS_ADMIN`, a thread may install a filter only after it has given up gaining privileges.
             Err(SetFilterError::PermissionError) if !has_dropped_privileges => {
                 rustix::thread::set_no_new_privs(true)?;
                 has_dropped_privileges = true;

@@ -23,20 +23,26 @@ fn owner(metadata: &Metadata) -> Owner {
 
 /// Moves everything in `directory` into a new tree. Only [`BACKING`] is left there.
 pub(crate) fn import(directory: &Path) -> io::Result<Tree> {
-    let (backing, root) = (directory.join(BACKING), directory.metadata()?);
+    let backing = directory.join(BACKING);
+    let root = directory.metadata()?;
     fs::create_dir(&backing)?;
     let mut tree = Tree::new(File::open(&backing)?, root.mode(), owner(&root));
-    let (mut unvisited, mut emptied) = (vec![(INodeNo::ROOT, directory.to_owned())], Vec::new());
+    let mut unvisited = vec![(INodeNo::ROOT, directory.to_owned())];
+    let mut emptied = Vec::new();
     // Maps inode numbers of the real disk to those of the tree, so that hard links stay one file.
     let mut imported = BTreeMap::new();
     while let Some((parent, path)) = unvisited.pop() {
+        // Listed in full first, because the loop removes entries.
         for entry in fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()? {
             let (path, metadata) = (entry.path(), entry.metadata()?);
             if path == backing {
                 continue;
             }
             let number = match imported.get(&metadata.ino()) {
-                Some(number) => fs::remove_file(&path).map(|()| *number)?,
+                Some(number) => {
+                    fs::remove_file(&path)?;
+                    *number
+                }
                 None => adopt(&mut tree, &path, &metadata)?,
             };
             imported.insert(metadata.ino(), number);
@@ -47,6 +53,7 @@ pub(crate) fn import(directory: &Path) -> io::Result<Tree> {
             }
         }
     }
+    // In reverse, so that children are removed before their parents.
     emptied.iter().rev().try_for_each(fs::remove_dir)?;
     Ok(tree)
 }

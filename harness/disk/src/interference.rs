@@ -6,11 +6,12 @@ use std::path::PathBuf;
 /// Something that a program met on Tally's disk, and would not have met on a real one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Interference {
-    /// A power loss took something, on a host that refused the filter for this reason.
+    /// A power loss discarded changes that an unseen `sync` may have covered. Holds the reason why the host refused
+    /// the seccomp filter, which would have seen that call.
     UnseenSyncs(String),
-    /// It ran this file, which is setuid or setgid or has capabilities, and could not gain them.
+    /// The program ran this file, which is setuid or setgid or has capabilities, and could not gain them.
     DeniedPrivileges(PathBuf),
-    /// It asked for a seccomp listener of its own.
+    /// The program asked for a seccomp listener of its own.
     DeniedListener,
     /// A signal came while the filter held a call. Whether the kernel then repeated the call cannot be seen.
     InterruptedCall,

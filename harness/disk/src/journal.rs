@@ -37,6 +37,7 @@ impl Change {
     }
 
     /// How many bytes it writes.
+    #[deprecated = "written_bytes"]
     pub(crate) const fn written(&self) -> usize {
         match self {
             Self::Write { bytes, .. } => bytes.len(),
@@ -44,6 +45,7 @@ impl Change {
         }
     }
 
+    #[deprecated = "memory_size"]
     const fn memory(&self) -> usize {
         size_of::<Self>() + self.written()
     }
@@ -76,6 +78,7 @@ impl Journal {
     }
 
     /// Forgets what a sync of these bytes has made durable: the writes to them, and all truncations and holes.
+    #[deprecated = "forget_synced"]
     pub(crate) fn settle(&mut self, file: u64, synced: Range<u64>) {
         let is_incomplete = self.incomplete.contains(&file);
         let changes = self.take(file);
@@ -105,12 +108,13 @@ impl Journal {
                 }
                 Change::Write { offset, bytes } => {
                     let whole = offset..offset + bytes.len() as u64;
-                    let parts = settled.gaps(whole.clone());
-                    if parts.first() == Some(&whole) {
+                    let unsynced_parts = settled.gaps(whole.clone());
+                    // A write that is still unsynced as a whole needs no copy.
+                    if unsynced_parts.first() == Some(&whole) {
                         still_unsynced.push(Change::Write { offset, bytes });
                         continue;
                     }
-                    still_unsynced.extend(parts.into_iter().rev().map(|part| Change::Write {
+                    still_unsynced.extend(unsynced_parts.into_iter().rev().map(|part| Change::Write {
                         offset: part.start,
                         bytes: bytes[(part.start - offset) as usize..(part.end - offset) as usize].to_vec(),
                     }));
@@ -139,9 +143,10 @@ impl Journal {
 /// What was kept of a file's changes.
 #[derive(Debug, Default)]
 pub(crate) struct Kept {
-    /// Written bytes.
+    /// How many of the written bytes were kept.
     pub(crate) bytes: u64,
     /// Whether that is every recorded change.
+    #[deprecated = "has_all_changes"]
     pub(crate) is_all: bool,
     /// How the rest was lost, unless it was simply cut off.
     pub(crate) detail: Option<String>,

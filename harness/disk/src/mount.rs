@@ -68,16 +68,16 @@ impl Disk {
             config.acl = SessionACL::All;
         }
 
-        let kernel = Arc::new(OnceLock::new());
+        let notifier = Arc::new(OnceLock::new());
         let session = fuser::spawn_mount(
             Calls {
                 volume: Arc::clone(&volume),
-                notifier: Arc::clone(&kernel),
+                notifier: Arc::clone(&notifier),
             },
             directory,
             &config,
         )?;
-        kernel.get_or_init(|| session.notifier());
+        notifier.get_or_init(|| session.notifier());
         let watch = Watch::start(Arc::clone(&volume), session.notifier(), &real_path);
         volume.tree().sees_msync = watch.is_ok();
         Ok(Self {
@@ -114,6 +114,7 @@ impl Disk {
         let mut staging = self.directory.clone().into_os_string();
         staging.push(".kept");
         export(&mut self.volume.tree(), Path::new(&staging))?;
+        // Dropping the session unmounts the disk.
         drop((self.watch, self.session));
         self.volume.tree().clear();
         std::fs::remove_dir(self.directory.join(BACKING))?;
@@ -197,12 +198,13 @@ impl Disk {
         self.set_power(Power::Off);
         // Wait for a `sync` or `syncfs` that is still running.
         drop(self.volume.whole_sync());
+        // Errors are held back until the power is on again.
         let flushed = flush(&kernel, &self.volume);
         let struck = self.volume.strike().struck.take();
         let crashed = crash(&mut self.volume.tree(), state, seed, struck.as_ref());
         self.set_power(Power::On);
-        let (mut loss, entries) = flushed.and(crashed)?;
-        for (parent, name) in entries {
+        let (mut loss, changed_entries) = flushed.and(crashed)?;
+        for (parent, name) in changed_entries {
             kernel.inval_entry(INodeNo(parent), &name)?;
         }
         let link = self
@@ -217,6 +219,7 @@ impl Disk {
             let unseen = Interference::UnseenSyncs(refusal.to_string());
             self.volume.tree().note_interference(unseen);
         }
+        // The kernel may still cache content from before the crash.
         flush(&kernel, &self.volume).map(|()| loss)
     }
 }

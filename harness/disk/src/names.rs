@@ -47,11 +47,14 @@ pub(crate) struct Names {
     /// Oldest first, each with its sequence number.
     pending: VecDeque<(u64, Operation)>,
     /// The sequence number of the latest operation.
+    #[deprecated = "latest_operation"]
     pub(crate) latest: u64,
     /// A journaling file system has committed the operations up to this number.
+    #[deprecated = "last_committed"]
     pub(crate) committed: u64,
     /// The number of the journal transaction that is open.
     pub(crate) transaction: u64,
+    /// The most pending operations. With the default of 0, each is durable at once.
     pub(crate) capacity: usize,
 }
 
@@ -76,28 +79,27 @@ impl Names {
     /// none for an entry whose directory is gone.
     pub(crate) fn matches_some_prefix(&self, is_present: impl Fn(&Entry) -> Option<bool>) -> bool {
         // Going backwards leaves each entry as it was before its first pending operation.
-        let mut before: BTreeMap<&Entry, bool> = BTreeMap::new();
+        let mut initial_presence: BTreeMap<&Entry, bool> = BTreeMap::new();
         for (_, operation) in self.pending.iter().rev() {
-            before.extend(
-                operation
-                    .to
-                    .iter()
-                    .map(|entry| (entry, operation.replaced.is_some())),
-            );
-            before.extend(operation.from.iter().map(|entry| (entry, true)));
+            if let Some(to) = &operation.to {
+                initial_presence.insert(to, operation.replaced.is_some());
+            }
+            if let Some(from) = &operation.from {
+                initial_presence.insert(from, true);
+            }
         }
         // Keep the entries whose presence now differs from that initial state.
-        before.retain(|entry, was_present| is_present(entry) == Some(!*was_present));
+        initial_presence.retain(|entry, was_present| is_present(entry) == Some(!*was_present));
 
         // Replay the operations until no entry differs.
-        let mut differing: BTreeSet<&Entry> = before.into_keys().collect();
+        let mut differing: BTreeSet<&Entry> = initial_presence.into_keys().collect();
         for (_, operation) in &self.pending {
             if differing.is_empty() {
                 return true;
             }
             for entry in operation.entries() {
-                let is_named = operation.to.as_ref() == Some(entry);
-                if is_present(entry) == Some(!is_named) {
+                let is_present_afterwards = operation.to.as_ref() == Some(entry);
+                if is_present(entry) == Some(!is_present_afterwards) {
                     differing.insert(entry);
                 } else {
                     differing.remove(entry);
@@ -130,7 +132,8 @@ impl Names {
         // Half of the draws lose as much as possible.
         let keeps_some = dice.chance(0.5);
         let drawn_last_kept = if keeps_some {
-            self.committed + dice.below((self.latest - self.committed) as usize + 1) as u64
+            let uncommitted = (self.latest - self.committed) as usize;
+            self.committed + dice.below(uncommitted + 1) as u64
         } else {
             self.committed
         };
@@ -155,7 +158,10 @@ impl Names {
 
     /// Removes and returns the chosen operations, and those that they depend on.
     fn persist(&mut self, mut is_chosen: impl FnMut(u64, &Operation) -> bool) -> Vec<Operation> {
-        let (mut entries, mut inodes, mut has_barrier) = (BTreeSet::new(), BTreeSet::new(), false);
+        // What the durable operations touch. An earlier operation that touches the same must be durable too.
+        let mut entries = BTreeSet::new();
+        let mut inodes = BTreeSet::new();
+        let mut has_barrier = false;
         let mut durable = Vec::new();
         // Newest first, because an operation depends only on earlier ones.
         for (number, operation) in std::mem::take(&mut self.pending).into_iter().rev() {

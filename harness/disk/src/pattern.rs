@@ -14,12 +14,12 @@ pub(crate) fn selects(pattern: Option<&str>, path: &str) -> bool {
         return ends_with(path, pattern);
     }
 
-    // A pattern may spell out a suffix that only looks random.
-    let numbered = |path: &str| {
+    // A pattern may spell out a suffix that only looks random, so the path is tried at each degree of masking.
+    let mask_whole_numbers = |path: &str| {
         let (directory, name) = split_numbered(path);
         format!("{directory}/{name}")
     };
-    let forms: [fn(&str) -> String; 4] = [generalize, mask_numbers, anchored, numbered];
+    let forms: [fn(&str) -> String; 4] = [generalize, mask_numbers, anchored, mask_whole_numbers];
     forms.iter().any(|form| ends_with(&form(path), pattern))
 }
 
@@ -79,6 +79,7 @@ fn mask_random_suffix(name: &str) -> String {
         return name.to_owned();
     }
 
+    // `BACKUP`, `Backup` and `part01` are words; `aB3xQz` is not.
     let letters = suffix.trim_end_matches(|c: char| c.is_ascii_digit());
     let is_word = letters.bytes().all(|c| c.is_ascii_uppercase())
         || letters.bytes().skip(1).all(|c| c.is_ascii_lowercase());
@@ -89,18 +90,20 @@ fn mask_random_suffix(name: &str) -> String {
     }
 }
 
+/// Masks numbers, hashes and temporary names, and anchors the path: `wal/000123.log` becomes `./wal/#.log`.
 fn mask_numbers(path: &str) -> String {
     let mut pattern = String::new();
-    let mut is_temporary = false;
+    let mut follows_tmp = false;
     for piece in tally_secrets::mask(path).split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
         // Mask a long word that follows `tmp` or `temp` in the same name, and any directory named after a hash byte.
-        if is_temporary && word.len() >= MKSTEMP_RANDOM_LENGTH || is_hash_directory(piece) {
+        let is_random = follows_tmp && word.len() >= MKSTEMP_RANDOM_LENGTH;
+        if is_random || is_hash_directory(piece) {
             pattern.push('#');
         } else {
             pattern += &without_numbers(word);
         }
-        is_temporary = (is_temporary || matches!(word, "tmp" | "temp")) && !piece.ends_with('/');
+        follows_tmp = (follows_tmp || matches!(word, "tmp" | "temp")) && !piece.ends_with('/');
 
         pattern.extend(piece[word.len()..].chars().map(printable));
     }
@@ -121,11 +124,11 @@ fn without_numbers(word: &str) -> String {
         .collect();
     masked.dedup_by(|one, other| *one == '#' && *other == '#');
 
-    let numbers = masked.iter().filter(|c| **c == '#').count();
+    let digit_runs = masked.iter().filter(|c| **c == '#').count();
     let is_long = word.len() >= 8;
-    let is_hex = word.chars().all(|c| c.is_ascii_hexdigit()) && (numbers > 0 || is_long);
+    let is_hex = word.chars().all(|c| c.is_ascii_hexdigit()) && (digit_runs > 0 || is_long);
     // Mask the whole word if it looks like a hash, has several runs of digits, or is a long `tmp...` name.
-    if is_hex || numbers > 1 || is_long && word.starts_with("tmp") {
+    if is_hex || digit_runs > 1 || is_long && word.starts_with("tmp") {
         return "#".to_owned();
     }
     masked.into_iter().collect()
@@ -145,10 +148,17 @@ fn matches(name: &str, pattern: &str) -> bool {
     let (Some(first), Some(last)) = (parts.next(), parts.next_back()) else {
         return name == pattern;
     };
-    let middle = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    middle
-        .and_then(|middle| parts.try_fold(middle, |rest, part| Some(rest.split_once(part)?.1)))
-        .is_some()
+    let Some(mut rest) = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else {
+        return false;
+    };
+    // The parts between the stars must occur in order.
+    for part in parts {
+        let Some((_, after)) = rest.split_once(part) else {
+            return false;
+        };
+        rest = after;
+    }
+    true
 }
 
 #[cfg(test)]

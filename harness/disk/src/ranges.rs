@@ -41,6 +41,7 @@ impl RangeSet {
         if range.is_empty() {
             return;
         }
+        // Absorb every stored range that overlaps or touches the new one.
         while let Some((&start, &end)) = self.0.range(..=range.end).next_back()
             && end >= range.start
         {
@@ -58,6 +59,7 @@ impl RangeSet {
             && end > range.start
         {
             self.0.remove(&start);
+            // Put back what sticks out on either side, if anything.
             self.insert(start..range.start);
             self.insert(range.end..end);
         }
@@ -65,13 +67,15 @@ impl RangeSet {
 
     /// The parts of `range` that are not in the set, in order.
     pub(crate) fn gaps(&self, range: Range<u64>) -> Vec<Range<u64>> {
-        let (mut gaps, mut until) = (Vec::new(), range.end);
+        // Walks backwards: each gap lies between the end of a stored range and the start of the next.
+        let mut gaps = Vec::new();
+        let mut gap_end = range.end;
         let before_end = self.0.range(..range.end).rev();
         for (&start, &end) in before_end.take_while(|(_, end)| **end > range.start) {
-            gaps.push(end..until);
-            until = start;
+            gaps.push(end..gap_end);
+            gap_end = start;
         }
-        gaps.push(range.start..until);
+        gaps.push(range.start..gap_end);
         gaps.retain(|gap| !gap.is_empty());
         gaps.reverse();
         gaps

@@ -48,9 +48,10 @@ pub(crate) fn redo(
         });
     }
 
+    // The size of the blocks that reach the disk whole or not at all.
     let unit = if dice.chance(0.5) { SECTOR } else { PAGE };
     if state == DataState::Reordered && dice.chance(0.25) {
-        return reorder_past_length(changes, content, unit, dice);
+        return reorder_with_earlier_length(changes, content, unit, dice);
     }
 
     // The newest change is the likeliest to be under way.
@@ -61,6 +62,7 @@ pub(crate) fn redo(
     };
     let mut kept = match state {
         DataState::Reordered => {
+            // Try both heavy and sparse damage.
             let loss_probability = if dice.chance(0.5) { 0.5 } else { 0.125 };
             reorder(&changes[..started_changes], content, unit, |_| {
                 dice.chance(loss_probability)
@@ -135,6 +137,7 @@ fn keep_write_prefix(
 }
 
 /// The multiples of `unit` strictly inside a write, counted from its start.
+/// For 1000 bytes at offset 500 and a unit of 512, they are 12 and 524.
 fn inner_boundaries(offset: u64, length: usize, unit: u64) -> impl Iterator<Item = usize> {
     ((unit - offset % unit) as usize..length).step_by(unit as usize)
 }
@@ -198,7 +201,7 @@ fn reorder(
 }
 
 /// Like [`reorder`], but the file keeps an earlier length, while blocks within that length may hold later writes.
-fn reorder_past_length(
+fn reorder_with_earlier_length(
     changes: &[Change],
     content: &mut Content,
     unit: u64,
@@ -224,7 +227,9 @@ fn intermediate_lengths(start: u64, changes: &[Change]) -> Vec<u64> {
     let mut lengths = vec![start];
     // Write-back extends a file page by page.
     if let Some(Change::Write { offset, bytes }) = changes.first() {
-        let first = (start / PAGE + 1).max((offset / PAGE).saturating_sub(MAX_GAP_PAGES));
+        let next_page = start / PAGE + 1;
+        let earliest_gap_page = (offset / PAGE).saturating_sub(MAX_GAP_PAGES);
+        let first = next_page.max(earliest_gap_page);
         let pages = first..(offset + bytes.len() as u64).div_ceil(PAGE);
         lengths.extend(pages.map(|page| page * PAGE));
     }

@@ -23,6 +23,7 @@ pub(crate) struct Reordering<'a> {
     /// The pages that have kept a write.
     updated_pages: BTreeSet<u64>,
     kept_bytes: u64,
+    /// Whether a change of the length, or a hole, did not reach the disk.
     has_lost_metadata: bool,
 }
 
@@ -69,9 +70,9 @@ impl<'a> Reordering<'a> {
         let length = self.length();
         let removed = match change {
             Change::Write { offset, bytes } => {
-                let within = bytes.len().min(length.saturating_sub(*offset) as usize);
-                self.has_lost_metadata |= within < bytes.len();
-                self.kept_bytes += self.write(*offset, &bytes[..within], is_lost)?;
+                let bytes_within_length = bytes.len().min(length.saturating_sub(*offset) as usize);
+                self.has_lost_metadata |= bytes_within_length < bytes.len();
+                self.kept_bytes += self.write(*offset, &bytes[..bytes_within_length], is_lost)?;
                 return Ok(());
             }
             // A hole does not wait for the length either.
@@ -103,7 +104,8 @@ impl<'a> Reordering<'a> {
         Ok(())
     }
 
-    /// Returns how many bytes are kept. The file grows over the others too.
+    /// Writes the blocks that are not lost, and returns how many bytes that is. Lost blocks keep their old bytes, or
+    /// become zeros where the write extends the file.
     fn write(&mut self, offset: u64, bytes: &[u8], is_lost: IsLost<'_>) -> io::Result<u64> {
         if bytes.is_empty() {
             return Ok(0);
@@ -118,8 +120,10 @@ impl<'a> Reordering<'a> {
             if self.stale.contains(&block) || self.frozen_pages.contains(page) || is_lost(block) {
                 self.stale.insert(block);
             } else {
-                let part = (block * unit).saturating_sub(offset) as usize
-                    ..(end.min((block + 1) * unit) - offset) as usize;
+                // The block's part of the write, as indices into `bytes`.
+                let part_start = (block * unit).saturating_sub(offset) as usize;
+                let part_end = (end.min((block + 1) * unit) - offset) as usize;
+                let part = part_start..part_end;
                 kept_bytes += part.len() as u64;
                 merged[part.clone()].copy_from_slice(&bytes[part]);
                 self.updated_pages.insert(page);

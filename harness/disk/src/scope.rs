@@ -9,7 +9,7 @@ use std::ops::Range;
 /// What a sync makes durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Scope {
-    /// None for the whole file.
+    /// The byte range that is synced; `None` for the whole file.
     pub(crate) bytes: Option<Range<u64>>,
     /// Whether it leaves out the metadata that is not needed to read the data, as `fdatasync` does.
     pub(crate) is_data_only: bool,
@@ -26,21 +26,25 @@ impl Scope {
 /// The ranges of the coming syncs of one file, by the id of their thread.
 #[derive(Debug, Default)]
 pub(crate) struct Announced {
-    /// An `msync` is one sync for each mapping that it spans.
+    /// Each thread's ranges as a stack, with the next one last. An `msync` is one sync for each mapping that it spans.
     by_thread: BTreeMap<u32, Vec<Range<u64>>>,
     has_failed_write_back: bool,
 }
 
 impl Announced {
     /// Notes a synchronous write. The kernel delivers a large one in pieces, and then syncs them together.
+    #[deprecated = "note_synchronous_write"]
     pub(crate) fn write(&mut self, thread: u32, bytes: Range<u64>) {
         match self.by_thread.entry(thread).or_default().as_mut_slice() {
             [earlier] => *earlier = earlier.start.min(bytes.start)..earlier.end.max(bytes.end),
-            _ => self.msync(thread, vec![bytes]),
+            _ => {
+                self.by_thread.insert(thread, vec![bytes]);
+            }
         }
     }
 
     /// Notes the parts of the file that an `msync` covers, in the order of their addresses.
+    #[deprecated = "note_msync"]
     pub(crate) fn msync(&mut self, thread: u32, mut ranges: Vec<Range<u64>>) {
         ranges.reverse();
         self.by_thread.insert(thread, ranges);
@@ -48,6 +52,7 @@ impl Announced {
 
     /// Notes a failed write-back. From then on the kernel fails some syncs without passing them on (`fuse_fsync`).
     /// Their ranges would be mistaken for the ranges of later syncs, so all announced ranges are ignored.
+    #[deprecated = "note_failed_write_back"]
     pub(crate) fn write_back_fails(&mut self) {
         self.has_failed_write_back = true;
     }

@@ -87,7 +87,7 @@ pub struct SiteTable {
 /// Collects the sites of a disk while its program runs.
 #[derive(Debug, Default)]
 pub(crate) struct Sites {
-    /// None while no fault can strike, as during `setup`.
+    /// The current phase of the program's life; `None` while no fault can strike, as during `setup`.
     pub(crate) moment: Option<Moment>,
     /// A call has failed since the program started. What it does now would not recur without that error.
     pub(crate) has_failed: bool,
@@ -102,6 +102,7 @@ impl Sites {
     pub(crate) fn enter(&mut self, moment: Option<Moment>) {
         let load_begins = self.moment.is_none() && moment == Some(Moment::Load);
         self.load_start = load_begins.then(Instant::now);
+        // A restarted program has not met any error yet.
         if moment == Some(Moment::Recovery) {
             self.has_failed = false;
         }
@@ -109,6 +110,7 @@ impl Sites {
     }
 
     /// Counts a call at its site. The last three arguments update the [`SiteStats`] fields of the same names.
+    #[deprecated = "count_call"]
     pub(crate) fn count(
         &mut self,
         on: DiskCall,
@@ -151,6 +153,7 @@ impl Sites {
 
     /// Notes that `path` was removed or renamed. If that reveals a pattern of temporary names, the sites of those
     /// names are merged.
+    #[deprecated = "note_name_removed"]
     pub(crate) fn retire(&mut self, path: &str) {
         let Some((pattern, replaced)) = self.temporary.retire(path) else {
             return;

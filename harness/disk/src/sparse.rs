@@ -17,11 +17,13 @@ pub(crate) fn without_large_holes(file: &File, mut bytes: Range<u64>) -> io::Res
     while bytes.end.saturating_sub(bytes.start) > MAX_UNSEARCHED_BYTES {
         let start = match seek(file, SeekFrom::Data(bytes.start)) {
             Ok(start) if start < bytes.end => start,
+            // Only a hole remains. `ENXIO` means that there is no more data in the file.
             Ok(_) | Err(Errno::NXIO) => return Ok(parts),
             Err(error) => return Err(error.into()),
         };
-        bytes.start = seek(file, SeekFrom::Hole(start))?.min(bytes.end);
-        parts.push(start..bytes.start);
+        let end = seek(file, SeekFrom::Hole(start))?.min(bytes.end);
+        parts.push(start..end);
+        bytes.start = end;
     }
     if !bytes.is_empty() {
         parts.push(bytes);

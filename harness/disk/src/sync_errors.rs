@@ -11,7 +11,7 @@ use fuser::{FileHandle, INodeNo};
 /// The latest failed write-back of a file.
 #[derive(Debug)]
 struct Failure {
-    /// The newest handle at that time.
+    /// The newest handle at that time. Handles count up, so larger ones were opened after the failure.
     newest_handle: u64,
     /// The handles to which this failure has been reported.
     reported_to: BTreeSet<u64>,
@@ -22,6 +22,7 @@ pub(crate) struct SyncErrors {
     /// Whether descriptors get handles. That costs two calls for each file that is opened.
     pub(crate) is_enabled: bool,
     /// When a descriptor was last told of an error that another call had met.
+    #[deprecated = "last_repeated_at"]
     pub(crate) last_repeated: Option<Instant>,
     newest_handle: u64,
     /// By inode.
@@ -30,6 +31,7 @@ pub(crate) struct SyncErrors {
 
 impl SyncErrors {
     /// The handle of a new descriptor; none unless enabled.
+    #[deprecated = "new_handle"]
     pub(crate) const fn open(&mut self) -> Option<FileHandle> {
         if !self.is_enabled {
             return None;
@@ -39,6 +41,7 @@ impl SyncErrors {
     }
 
     /// Notes that pages of `file` were dropped.
+    #[deprecated = "note_failure"]
     pub(crate) fn fail(&mut self, file: INodeNo) {
         if self.is_enabled {
             let failure = Failure {

@@ -26,18 +26,23 @@ struct Shape {
 impl Shape {
     /// What `names` have in common, if the rest of each can be random.
     fn common_to(directory: &str, names: &[&str]) -> Option<Self> {
-        let first = names.first()?.as_bytes();
-        if names.iter().any(|name| name.len() != first.len()) {
+        let reference = names.first()?.as_bytes();
+        if names.iter().any(|name| name.len() != reference.len()) {
             return None;
         }
-        let differs = |index: &usize| names.iter().any(|name| name.as_bytes()[*index] != first[*index]);
-        let (start, last) = ((0..first.len()).find(differs)?, (0..first.len()).rfind(differs)?);
+        let differs = |index: &usize| {
+            names
+                .iter()
+                .any(|name| name.as_bytes()[*index] != reference[*index])
+        };
+        let first_difference = (0..reference.len()).find(differs)?;
+        let last_difference = (0..reference.len()).rfind(differs)?;
 
         let shape = Self {
             directory: directory.to_owned(),
-            prefix: names[0].get(..start)?.to_owned(),
-            suffix: names[0].get(last + 1..)?.to_owned(),
-            random_length: last + 1 - start,
+            prefix: names[0].get(..first_difference)?.to_owned(),
+            suffix: names[0].get(last_difference + 1..)?.to_owned(),
+            random_length: last_difference + 1 - first_difference,
         };
         let is_random =
             shape.random_length >= MIN_RANDOM_LENGTH && names.iter().all(|name| shape.fits(directory, name));
@@ -64,7 +69,7 @@ impl Shape {
 struct Retired {
     directory: String,
     name: String,
-    /// The pattern that its spelling gave it.
+    /// Its pattern from [`generalize`], which knows no shapes.
     pattern: String,
 }
 
@@ -105,10 +110,8 @@ impl TemporaryNames {
         let neighbours = self.retired.iter().filter(|old| old.directory == directory);
         let mut alike: Vec<_> = neighbours
             .filter_map(|old| {
-                Some((
-                    Shape::common_to(directory, &[name, &old.name])?.random_length,
-                    old,
-                ))
+                let shape = Shape::common_to(directory, &[name, &old.name])?;
+                Some((shape.random_length, old))
             })
             .collect();
         alike.sort_by_key(|(random_length, _)| *random_length);
@@ -152,6 +155,7 @@ impl TemporaryNames {
             .filter(|old| shape.fits(&old.directory, &old.name));
         let learned = (shape.pattern(), members.map(|old| old.pattern.clone()).collect());
         self.shapes.push(shape);
+        // The new shape may change the cached pattern.
         self.latest = None;
         Some(learned)
     }

@@ -29,6 +29,7 @@ struct Entry {
     call: DiskCall,
     path: String,
     fate: Fate,
+    /// How many times in a row the call was made.
     count: u64,
 }
 
@@ -56,6 +57,7 @@ impl Trace {
     }
 
     /// Notes the result of a sync of `inode`.
+    #[deprecated = "note_sync_result"]
     pub(crate) fn settle(&mut self, inode: u64, fate: Fate) {
         for entry in &mut self.0 {
             let is_partly_synced_write =
@@ -67,10 +69,12 @@ impl Trace {
     }
 
     /// Notes a sync of `inode` that left some of its pages dirty.
+    #[deprecated = "note_range_sync"]
     pub(crate) fn settle_range(&mut self, inode: u64) {
         for entry in &mut self.0 {
             if entry.fate == Fate::Unsynced(inode) {
                 entry.fate = match entry.call {
+                    // The range limits only the data of a sync; every truncation becomes durable.
                     DiskCall::Truncate => Fate::Synced,
                     _ => Fate::PartlySynced(inode),
                 };

@@ -45,10 +45,13 @@ pub(crate) enum MetadataChange {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unsynced {
     /// The first change of its size.
+    #[deprecated = "resized_at"]
     pub(crate) resized: Option<u64>,
     /// The first truncation, preallocation or hole, and the journal's transaction that it joined.
+    #[deprecated = "reshaped_at"]
     pub(crate) reshaped: Option<(u64, u64)>,
     /// A rename over another file while it had dirty pages.
+    #[deprecated = "replaced_other_at"]
     pub(crate) replaced: Option<u64>,
     /// Whether the kernel has written back pages of a mapping.
     pub(crate) has_mapped_writes: bool,
@@ -75,6 +78,7 @@ pub(crate) struct Inode {
     /// The one that `fdatasync` commits: the last that changed its name, size or blocks (fs/ext4/fsync.c).
     datasync_transaction: Option<u64>,
     /// The byte ranges to which its next syncs are limited.
+    #[deprecated = "announced_syncs"]
     pub(crate) announced: Announced,
     pub(crate) unsynced: Unsynced,
     /// How many pending directory operations refer to it. Undoing one may give it a name again.
@@ -85,6 +89,7 @@ pub(crate) struct Inode {
 
 impl Inode {
     pub(crate) fn stat(&self) -> FileAttr {
+        // At most one of the two is not empty: a file has content, and a symbolic link has a target.
         let size = self.content.length() + self.target.as_os_str().len() as u64;
         FileAttr {
             size,
@@ -106,6 +111,7 @@ pub(crate) struct Tree {
     inodes: BTreeMap<u64, Inode>,
     last_inode_number: u64,
     /// Bytes that were ever written.
+    #[deprecated = "written_bytes"]
     pub(crate) written: u64,
     pub(crate) journal: Journal,
     /// The directory operations that are not yet durable.
@@ -156,6 +162,7 @@ impl Tree {
     }
 
     /// A new inode, without a name yet.
+    #[deprecated = "new_inode"]
     pub(crate) fn make(&mut self, kind: FileType, mode: u32, owner: Owner) -> &mut Inode {
         self.last_inode_number += 1;
         let (number, now) = (self.last_inode_number, SystemTime::now());
@@ -216,7 +223,13 @@ impl Tree {
         }
     }
 
+    fn free_if_unused(&mut self, number: INodeNo) {
+        let released_lookups = 0;
+        self.forget(number, released_lookups);
+    }
+
     /// The numbers of all inodes.
+    #[deprecated = "inode_numbers"]
     pub(crate) fn numbers(&self) -> Vec<INodeNo> {
         self.inodes.keys().copied().map(INodeNo).collect()
     }
@@ -293,17 +306,21 @@ impl Tree {
 
     /// Renames an entry. `from` and `to` are each a directory and a name in it.
     pub(crate) fn rename(&mut self, from: (INodeNo, &OsStr), to: (INodeNo, &OsStr)) -> io::Result<()> {
-        let (number, replaced) = (self.find(from.0, from.1)?, self.find(to.0, to.1).ok());
-        let removed = replaced
-            .map(|replaced| self.require_removable(replaced))
-            .transpose()?;
+        let (old_parent, old_name) = from;
+        let (new_parent, new_name) = to;
+        let number = self.find(old_parent, old_name)?;
+        let replaced = self.find(new_parent, new_name).ok();
+        let replaces_directory = match replaced {
+            Some(replaced) => self.require_removable(replaced)? == FileType::Directory,
+            None => false,
+        };
         let entry = |(parent, name): (INodeNo, &OsStr)| Some((parent.0, name.to_owned()));
         self.perform(Operation {
             inode: number.0,
             from: entry(from),
             to: entry(to),
             replaced: replaced.map(|replaced| replaced.0),
-            is_barrier: from.0 != to.0 || removed == Some(FileType::Directory),
+            is_barrier: old_parent != new_parent || replaces_directory,
         })
     }
 
@@ -360,13 +377,14 @@ impl Tree {
     fn release(&mut self, durable: &[Operation]) -> io::Result<()> {
         for number in durable.iter().flat_map(Operation::inodes).map(INodeNo) {
             self.inode(number)?.pending_operations -= 1;
-            self.forget(number, 0);
+            self.free_if_unused(number);
         }
         Ok(())
     }
 
     /// Frees everything that cannot be reached from the root. No operation may be pending.
     pub(crate) fn collect_garbage(&mut self) -> io::Result<()> {
+        // Count the links afresh from the root, which leaves the unreachable inodes with none.
         for inode in self.inodes.values_mut() {
             (inode.attributes.nlink, inode.pending_operations) = (0, 0);
         }
@@ -383,7 +401,7 @@ impl Tree {
             );
         }
         for number in self.numbers() {
-            self.forget(number, 0);
+            self.free_if_unused(number);
         }
         Ok(())
     }
@@ -401,19 +419,22 @@ impl Tree {
 
     /// Changes a file. Unless `may_survive`, no power loss keeps the change.
     pub(crate) fn change(&mut self, number: INodeNo, change: Change, may_survive: bool) -> io::Result<()> {
-        let (latest, running) = (self.names.latest, self.names.transaction);
+        let (latest_operation, running_transaction) = (self.names.latest, self.names.transaction);
         let inode = self.inode(number)?;
-        let length = inode.content.length();
+        let old_length = inode.content.length();
         change.apply(&mut inode.content)?;
         inode.touch();
 
-        let is_resized = inode.content.length() != length;
+        let is_resized = inode.content.length() != old_length;
         if is_resized {
-            inode.unsynced.resized.get_or_insert(latest);
+            inode.unsynced.resized.get_or_insert(latest_operation);
         }
         let is_write = matches!(change, Change::Write { .. });
-        if !is_write && change != Change::Resize(length) {
-            inode.unsynced.reshaped.get_or_insert((latest, running));
+        if !is_write && change != Change::Resize(old_length) {
+            inode
+                .unsynced
+                .reshaped
+                .get_or_insert((latest_operation, running_transaction));
         }
         let metadata_change = if is_resized || !is_write {
             MetadataChange::AffectsData
@@ -430,6 +451,7 @@ impl Tree {
     }
 
     /// The scope of the sync that `thread` makes now.
+    #[deprecated = "take_sync_scope"]
     pub(crate) fn scope(&mut self, number: INodeNo, thread: u32, is_data_only: bool) -> io::Result<Scope> {
         let inode = self.inode(number)?;
         let bytes = inode.announced.take(thread);
@@ -443,7 +465,7 @@ impl Tree {
 
     /// Makes a file's content or a directory's entries durable. Returns the backing file if it has changed.
     pub(crate) fn sync(&mut self, number: INodeNo, scope: &Scope) -> io::Result<Option<File>> {
-        let running = Some(self.names.transaction);
+        let running_transaction = Some(self.names.transaction);
         let inode = self.inode(number)?;
         let is_directory = inode.attributes.kind == FileType::Directory;
         let awaited_transaction = if scope.is_data_only {
@@ -452,9 +474,10 @@ impl Tree {
             inode.sync_transaction
         };
         // ext4 forces a commit for any directory. It allocates blocks only when it writes pages back, which is now.
-        let commits = is_directory || awaited_transaction == running || inode.content.needs_metadata();
+        let must_commit =
+            is_directory || awaited_transaction == running_transaction || inode.content.needs_metadata();
 
-        let changed = if inode.content.is_clean() {
+        let changed_file = if inode.content.is_clean() {
             None
         } else {
             Some(inode.content.backing_file()?)
@@ -473,14 +496,14 @@ impl Tree {
             self.journal.take(number.0);
         }
 
-        if commits {
+        if must_commit {
             self.names.commit();
         }
         if is_directory {
             let durable = self.names.sync(number.0);
             self.release(&durable)?;
         }
-        Ok(changed)
+        Ok(changed_file)
     }
 
     /// Makes everything durable.

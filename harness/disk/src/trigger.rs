@@ -19,6 +19,7 @@ pub(crate) struct StruckCall {
 pub(crate) struct Armed {
     pub(crate) trigger: Trigger,
     /// The matching calls so far.
+    #[deprecated = "matching_calls"]
     pub(crate) seen: u32,
     pub(crate) on_strike: Box<dyn FnOnce() + Send>,
 }
@@ -39,7 +40,9 @@ impl Armed {
         // begins.
         let has_begun = *during != Moment::Shutdown || moment == Some(Moment::Shutdown);
 
-        self.seen += u32::from(has_begun && call == self.trigger.call && selects(file.as_deref(), path));
+        if has_begun && call == self.trigger.call && selects(file.as_deref(), path) {
+            self.seen += 1;
+        }
         self.seen >= *nth
     }
 }

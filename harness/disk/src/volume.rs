@@ -65,12 +65,14 @@ impl Volume {
         self.tree.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    #[deprecated = "strike_state"]
     pub(crate) fn strike(&self) -> MutexGuard<'_, Strike> {
         self.strike.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Held during a `sync` or `syncfs`. Unlike a call through FUSE, these do not keep a killed program from exiting, so a power
     /// loss must wait for them itself.
+    #[deprecated = "lock_file_system_sync"]
     pub(crate) fn whole_sync(&self) -> MutexGuard<'_, ()> {
         self.whole_sync.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -91,15 +93,15 @@ impl Volume {
             return;
         }
 
-        let armed = strike
+        let fired = strike
             .armed
             .take_if(|armed| armed.count(call, path, tree.sites.moment));
         let pending_names = tree.names.latest - tree.names.committed;
         tree.sites
-            .count(call, path, pending_names, tears, armed.is_some());
+            .count(call, path, pending_names, tears, fired.is_some());
         tree.trace.record(call, path, fate);
 
-        if let Some(armed) = armed {
+        if let Some(armed) = fired {
             strike.struck = Some(StruckCall {
                 call,
                 inode: number,
@@ -151,6 +153,7 @@ impl Volume {
     }
 
     /// The tree, for a change that is not to a file's content.
+    #[deprecated = "writable_tree"]
     pub(crate) fn writable(&self) -> io::Result<MutexGuard<'_, Tree>> {
         self.require_unstruck().map(|()| self.tree())
     }
@@ -160,6 +163,7 @@ impl Volume {
     }
 
     /// Gives a name to the inode that `inode` makes or finds.
+    #[deprecated = "add_entry"]
     pub(crate) fn add(
         &self,
         parent: INodeNo,
@@ -187,7 +191,9 @@ impl Volume {
         let mut tree = self.writable()?;
         let result = operation(&mut tree)?;
         let fate = Fate::DirectoryOperation(tree.names.latest);
-        self.record_call(&mut tree, call, parent, &path, fate, 0);
+        // A directory operation is atomic, so it cannot be torn.
+        let tears = 0;
+        self.record_call(&mut tree, call, parent, &path, fate, tears);
         drop(tree);
 
         // The operation took effect, so it succeeds even after a strike: the kernel's cache of names must agree with the tree.
@@ -204,11 +210,11 @@ impl Volume {
     ) -> io::Result<()> {
         let mut tree = self.tree();
         let strike = self.strike();
-        let has_power = strike.struck.is_none() || strike.keeps_cache;
+        let may_survive = strike.struck.is_none() || strike.keeps_cache;
         drop(strike);
 
         let tears = tear_count(&change);
-        if let Err(error) = tree.change(number, change, has_power) {
+        if let Err(error) = tree.change(number, change, may_survive) {
             if matches!(Errno::from_io_error(&error), Some(Errno::NOSPC | Errno::DQUOT)) {
                 tree.note_interference(Interference::RealDiskFull);
             }
@@ -219,7 +225,8 @@ impl Volume {
         }
         drop(tree);
 
-        // The kernel would remember a failed write-back, and report it to the restarted program.
+        // The change succeeds even after a strike. Otherwise the kernel would remember a failed write-back,
+        // and report it to the restarted program.
         let _killed = self.require_unstruck();
         Ok(())
     }
@@ -280,7 +287,7 @@ impl Volume {
             return Err(error);
         }
         let changed = self.tree().sync(number, &scope)?;
-        changed.map_or(Ok(()), |real| real.sync_data())
+        changed.map_or(Ok(()), |backing_file| backing_file.sync_data())
     }
 
     /// Like [`Self::sync`], but also fails if the descriptor with this `handle` has not yet learned of an earlier failure.
@@ -293,6 +300,7 @@ impl Volume {
     ) -> io::Result<()> {
         let synced = self.sync(number, thread, is_data_only);
         let mut tree = self.tree();
+        // Taken even if this sync failed, so that the descriptor does not get the same failure twice.
         if tree.sync_errors.take_unreported(number, handle) && synced.is_ok() {
             tree.sync_errors.last_repeated = Some(Instant::now());
             tree.inode(number)?.announced.cancel(thread);
@@ -323,14 +331,14 @@ impl Volume {
             return allowed;
         }
 
-        let pages = tree.inode(number)?.content.dirty_pages();
+        let tears = tree.inode(number)?.content.dirty_pages();
         self.record_call(
             &mut tree,
             DiskCall::Sync,
             number,
             &path,
             Fate::Unsynced(number.0),
-            pages,
+            tears,
         );
         drop(tree);
         self.health.require_power()

@@ -47,13 +47,17 @@ impl LinkFilter {
     fn separates(&self, ends: [&str; 2], is_victim: impl Fn(&str) -> bool) -> Option<bool> {
         if !self.bridged.is_empty() {
             // The nodes other than the victims alternate between the two halves: even positions and odd positions.
-            let side = |end: &str| {
+            let position = |end: &str| {
                 self.bridged
                     .iter()
                     .filter(|node| !is_victim(node))
                     .position(|node| node == end)
             };
-            return Some(matches!(ends.map(side), [Some(one), Some(other)] if one % 2 != other % 2));
+            let [Some(one), Some(other)] = ends.map(position) else {
+                // One end is a victim, which reaches both halves, or is not listed.
+                return Some(false);
+            };
+            return Some(one % 2 != other % 2);
         }
         if self.sets.is_empty() {
             return None;
@@ -75,25 +79,28 @@ impl NetworkFault {
         let is_partition = self.failure == NetworkFailure::Partition;
         // `self.from` limits the fault to connections that this program opens; a partition also cuts those that it
         // accepts.
-        let is_chosen = self
+        let matches_program = self
             .from
             .as_ref()
-            .is_none_or(|only| only == from || (is_partition && only == to));
+            .is_none_or(|program| program == from || (is_partition && program == to));
         // Programs on the same side of a partition can still reach each other.
-        if !is_chosen || (is_partition && is_victim(from) == is_victim(to)) {
+        if !matches_program || (is_partition && is_victim(from) == is_victim(to)) {
             return None;
         }
         let is_peer =
             |name: &str| self.links.peers.is_empty() || self.links.peers.iter().any(|peer| peer == name);
-        let incoming = is_victim(to) && is_peer(from);
-        let outgoing = (is_partition || self.links.outgoing) && is_victim(from) && is_peer(to);
-        // `self.direction` is relative to the victim, so it is reversed where the victim is the client.
-        match (incoming, outgoing, self.direction) {
-            (false, false, _) => None,
-            (true, false, direction) => Some(direction),
-            (false, true, Direction::Upstream) => Some(Direction::Downstream),
-            (false, true, Direction::Downstream) => Some(Direction::Upstream),
-            _ => Some(Direction::Both),
+        let affects_server = is_victim(to) && is_peer(from);
+        let affects_client = (is_partition || self.links.outgoing) && is_victim(from) && is_peer(to);
+        match (affects_server, affects_client) {
+            (false, false) => None,
+            (true, true) => Some(Direction::Both),
+            (true, false) => Some(self.direction),
+            // `self.direction` is relative to the victim, so it is reversed where the victim is the client.
+            (false, true) => Some(match self.direction {
+                Direction::Upstream => Direction::Downstream,
+                Direction::Downstream => Direction::Upstream,
+                Direction::Both => Direction::Both,
+            }),
         }
     }
 
