@@ -15,8 +15,8 @@ pub(crate) use reflect::ask;
 
 /// A set of descriptors is read into memory as a whole.
 const MAX_FILE_BYTES: u64 = 256 << 20;
-const HEALTH: &str = "grpc/health/v1/health.proto";
-const REFLECTION: &str = "grpc/reflection/VERSION/reflection.proto";
+const HEALTH_FILE: &str = "grpc/health/v1/health.proto";
+const REFLECTION_FILE: &str = "grpc/reflection/VERSION/reflection.proto";
 const EDITION_HELP: &str =
     "only `proto2` and `proto3` are read as source: make a set of descriptors, `buf build -o orders.binpb`";
 const IMPORTS_HELP: &str = "name the folder that it begins in with `import_paths` (--import-path), or make a set of descriptors: \
@@ -30,8 +30,10 @@ fn is_source(file: &Path) -> bool {
 /// Refuses a file that would take too long to read, or never end.
 fn check_file(file: &Path) -> std::io::Result<()> {
     match std::fs::metadata(file)? {
-        found if !found.is_file() => Err(std::io::Error::other("it is not a regular file")),
-        found if found.len() > MAX_FILE_BYTES => Err(std::io::Error::other("it is longer than 256 MiB")),
+        metadata if !metadata.is_file() => Err(std::io::Error::other("it is not a regular file")),
+        metadata if metadata.len() > MAX_FILE_BYTES => {
+            Err(std::io::Error::other("it is longer than 256 MiB"))
+        }
         _ => Ok(()),
     }
 }
@@ -50,7 +52,7 @@ pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
     let Some(proto) = service.proto.as_ref().filter(|proto| is_source(&proto.file)) else {
         return Ok(());
     };
-    match (compiler(service, proto), proto.file.file_name()) {
+    match (open_source(service, proto), proto.file.file_name()) {
         (Ok(compiler), Some(name)) => std::fs::write(
             descriptors_path(&copies.join(name)),
             compiler.encode_file_descriptor_set(),
@@ -64,8 +66,8 @@ pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialErro
     let mut file = service.file(&proto.file);
     if is_source(&file) {
         let compiled = descriptors_path(&file);
-        let is_copy = file.parent() == Some(&*service.folder.join(COPIES));
-        if !is_copy || !compiled.exists() {
+        let is_in_stored_run = file.parent() == Some(&*service.folder.join(COPIES));
+        if !is_in_stored_run || !compiled.exists() {
             return compile(service, proto);
         }
         file = compiled;
@@ -96,9 +98,9 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
         let what = format!("{shown} cannot be read: {error}");
         return Err(TrialError::input(what, "name the `.proto` file of the service"));
     }
-    let read =
+    let to_schema =
         |compiler: Compiler| Schema::decode(&compiler.encode_file_descriptor_set()).map_err(Error::new);
-    compiler(service, proto).and_then(read).map_err(|error| {
+    open_source(service, proto).and_then(to_schema).map_err(|error| {
         let help = if error.is_file_not_found() {
             IMPORTS_HELP
         } else if error.to_string().contains("found 'edition'") {
@@ -113,12 +115,12 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
 
 /// A compiler that has read the source file. Imports are searched in the file's folder, in its parents (for folders named after
 /// packages), and in the configured folders.
-fn compiler(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
+fn open_source(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
     let file = std::path::absolute(service.file(&proto.file))?;
     check_file(&file)?;
     let mut resolver = ChainFileResolver::new();
-    let above = file.ancestors().skip(1).map(Path::to_path_buf);
-    for folder in above.chain(proto.folders.iter().map(|folder| service.folder.join(folder))) {
+    let enclosing_folders = file.ancestors().skip(1).map(Path::to_path_buf);
+    for folder in enclosing_folders.chain(proto.folders.iter().map(|folder| service.folder.join(folder))) {
         resolver.add(IncludeFileResolver::new(folder));
     }
     resolver.add(GoogleFileResolver::new());
@@ -133,14 +135,14 @@ fn compile_with(resolver: impl FileResolver + 'static, file: &Path) -> Result<Co
 
 /// The schema of the gRPC health service.
 pub(crate) fn health() -> Result<Schema, TrialError> {
-    embedded_schema(HEALTH, include_str!("schema/health.proto").to_owned())
+    embedded_schema(HEALTH_FILE, include_str!("schema/health.proto").to_owned())
 }
 
 /// The schema of the gRPC reflection service in a version such as `v1`.
 fn reflection(version: &str) -> Result<Schema, TrialError> {
     let text =
         include_str!("schema/reflection.proto").replace("reflection.v1;", &format!("reflection.{version};"));
-    embedded_schema(&REFLECTION.replace("VERSION", version), text)
+    embedded_schema(&REFLECTION_FILE.replace("VERSION", version), text)
 }
 
 fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
@@ -148,9 +150,10 @@ fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
         name: name.to_owned(),
         text,
     };
-    let built =
+    let compiler =
         compile_with(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
-    Schema::decode(&built.encode_file_descriptor_set()).map_err(|error| TrialError::Setup(error.to_string()))
+    Schema::decode(&compiler.encode_file_descriptor_set())
+        .map_err(|error| TrialError::Setup(error.to_string()))
 }
 
 /// A `.proto` file that is embedded in Tally.

@@ -23,10 +23,10 @@ pub fn of_trial(service: &Service) -> Result<Scope, TrialError> {
     })
 }
 
-/// A scope without environment variables, whose ports come from `port`.
+/// A scope without environment variables, whose ports come from `allocate_port`.
 pub(crate) fn with_ports(
     service: &Service,
-    port: impl Fn() -> Result<u16, TrialError>,
+    allocate_port: impl Fn() -> Result<u16, TrialError>,
 ) -> Result<Scope, TrialError> {
     let schema = service.proto.as_ref().map(|proto| schema::read(service, proto));
     let mut scope = Scope {
@@ -34,19 +34,22 @@ pub(crate) fn with_ports(
         timeout: service.connection.timeout,
         ..Scope::default()
     };
-    for (owner, owned) in service.ports() {
+    for (owner, declared) in service.ports() {
         // A port that several nodes have gets a number of its own on the host for each of them.
         let is_shared = service.nodes_of(owner).iter().any(|node| node.shares_ports());
-        let fixed = if is_shared { None } else { owned.fixed };
-        scope.ports.push((owned.key, fixed.map_or_else(&port, Ok)?));
+        let number = match declared.fixed {
+            Some(fixed) if !is_shared => fixed,
+            _ => allocate_port()?,
+        };
+        scope.ports.push((declared.key, number));
     }
     for spare in service.spare_ports() {
-        scope.ports.push((spare.to_owned(), port()?));
+        scope.ports.push((spare.to_owned(), allocate_port()?));
     }
     if service.client.driver.is_some() {
         scope
             .ports
-            .push((crate::protocol::DRIVER_PORT.to_owned(), port()?));
+            .push((crate::protocol::DRIVER_PORT.to_owned(), allocate_port()?));
     }
     // In requests, `{{ port }}` is the service's own port.
     move_port_to_front(&mut scope, load_port_key(service));
@@ -109,13 +112,14 @@ fn move_port_to_front(scope: &mut Scope, program: &str) {
 ///
 /// # Errors
 /// If the directory cannot be created.
+#[deprecated = "of_program"]
 pub fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, TrialError> {
     let failed = |error: std::io::Error| TrialError::Setup(format!("{}: {error}", scratch.display()));
-    let data = scratch.join(program);
-    std::fs::create_dir_all(&data).map_err(failed)?;
-    let data = data.canonicalize().map_err(failed)?;
+    let data_directory = scratch.join(program);
+    std::fs::create_dir_all(&data_directory).map_err(failed)?;
+    let data_directory = data_directory.canonicalize().map_err(failed)?;
     let mut scope = Scope {
-        folder: Some(data.display().to_string()),
+        folder: Some(data_directory.display().to_string()),
         ..scope.clone()
     };
     move_port_to_front(&mut scope, program);
@@ -126,6 +130,7 @@ pub fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, T
 ///
 /// # Errors
 /// If it names a value that `scope` lacks.
+#[deprecated = "render_words"]
 pub fn words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<String>, TrialError> {
     templates
         .iter()
@@ -137,6 +142,7 @@ pub fn words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<S
 ///
 /// # Errors
 /// If it names a value that `scope` lacks.
+#[deprecated = "render_word"]
 pub fn word(template: &Template, scope: &Scope, place: &str) -> Result<String, TrialError> {
     let bound = template
         .bind(scope, Within::Text)

@@ -26,8 +26,8 @@ pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
 /// Finds, registers and returns the secrets in `part`: the experiment, alone or with the requests from its files.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
     let folder = experiment.service().map(|service| &service.folder);
-    // Reports and `repro.sh` must be able to name these.
-    let public = (
+    // Reports and `repro.sh` must show these names and paths unmasked. `discover` takes them as one text.
+    let public_names = (
         &experiment.name,
         runs,
         folder,
@@ -35,7 +35,11 @@ pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Pa
         std::env::current_exe().ok(),
     );
     let part = serde_json::to_value(part).unwrap_or_default();
-    let found = tally_secrets::discover(&part, &|name| std::env::var(name).ok(), &format!("{public:?}"));
+    let found = tally_secrets::discover(
+        &part,
+        &|name| std::env::var(name).ok(),
+        &format!("{public_names:?}"),
+    );
     tally_secrets::register(found.iter().cloned());
     found
 }

@@ -41,11 +41,12 @@ pub(crate) fn options(
     let max_connections = connections_for_load(experiment, service, share.is_some());
     let share = share.unwrap_or(Share::ALL);
     let max_connections = share.len(max_connections.into()).max(1) as usize;
-    let per_second = experiment.safety.max_rate.micro() as f64 / 1e6 / f64::from(share.of());
+    let max_requests_per_second = experiment.safety.max_rate.micro() as f64 / 1e6 / f64::from(share.of());
     Options {
-        limits: Limits::new(per_second, max_connections),
+        limits: Limits::new(max_requests_per_second, max_connections),
         connections_max: max_connections,
-        // The default is Tally's own limit, and reaching it is not the service's fault.
+        // Requests queue for a connection only under a limit that the user chose. The default is Tally's own limit,
+        // and reaching it is not the service's fault.
         queues: connection.max_connections != Connection::default().max_connections,
         shares_machine: service.shares_host() || endpoint.address.ip().to_canonical().is_loopback(),
         routing: (!service.routed_nodes().is_empty()).then_some(Routing::Spread),
@@ -61,6 +62,7 @@ pub(crate) fn options(
 pub(crate) struct Sender<'a> {
     pub(crate) service: &'a Service,
     pub(crate) plan: &'a Plan,
+    /// Maps request numbers to their positions in the loads.
     pub(crate) numbers: &'a Numbers<'a>,
     pub(crate) loads: &'a BoundLoads,
     pub(crate) models: &'a [ModelLoad<'a>],
@@ -77,14 +79,14 @@ impl Sender<'_> {
         self.send_runs(Requests::all(self.loads, self.numbers, self.share), cx, started)
     }
 
-    /// Like [`Self::send`], for any `runs`.
+    /// Like [`Self::send`], but with one lane for each of the given `sources`.
     pub(crate) fn send_runs(
         &self,
-        runs: Vec<Requests<'_>>,
+        sources: Vec<Requests<'_>>,
         cx: &dyn Context,
         started: &AtomicU64,
     ) -> Result<Vec<LaneReport>, TrialError> {
-        let lanes = runs.into_iter().map(|source| {
+        let lanes = sources.into_iter().map(|source| {
             let mode = source.mode();
             let control = Control::new(1)?;
             Ok(Lane {
@@ -159,22 +161,22 @@ impl Sender<'_> {
     /// What the users of `load` send.
     fn behavior(&self, load: u16) -> Box<dyn Behavior + '_> {
         if let Some(steps) = Steps::of(self.loads, load) {
-            let fixed = self
+            let closed_load = self
                 .plan
                 .closed
                 .iter()
                 .find(|closed| closed.load == u32::from(load));
-            let fixed = Duration::from_nanos(fixed.map_or(0, |closed| closed.think));
+            let planned_think = Duration::from_nanos(closed_load.map_or(0, |closed| closed.think));
             let think = self.service.loads[usize::from(load)]
                 .think
-                .unwrap_or(tally_config::Think::fixed(fixed));
+                .unwrap_or(tally_config::Think::fixed(planned_think));
             return Box::new(ScenarioUsers::new(steps, think));
         }
         if let Some(model) = self.models.iter().find(|model| model.load == load) {
             return Box::new(ModelUsers::new(model));
         }
-        let users = self.plan.loads[usize::from(load)].pattern.users();
-        Box::new(Single::new(self.loads, load, users.is_none()))
+        let is_open_loop = self.plan.loads[usize::from(load)].pattern.users().is_none();
+        Box::new(Single::new(self.loads, load, is_open_loop))
     }
 
     fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {

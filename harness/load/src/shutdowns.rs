@@ -9,13 +9,14 @@ use tally_core::{Capability, FaultSpec};
 use tally_history::{Cause, FaultRecord, Meaning, Outcome, RequestRecord, Shutdown, Status};
 
 /// A node that exits within this many nanoseconds of the last response may only have been waiting for it.
-const EXIT_MARGIN: u64 = 1_000_000_000;
+const EXIT_MARGIN_NS: u64 = 1_000_000_000;
 
 /// One request, with its times in nanoseconds since the start of the trial.
 #[derive(Debug)]
 struct Flight {
     sent: u64,
     end: u64,
+    /// The index of the target node that it was sent to, if known.
     node: Option<u16>,
     /// The connection was refused, so the service never had the request.
     is_refused: bool,
@@ -24,6 +25,8 @@ struct Flight {
 }
 
 impl Flight {
+    /// Three words: `sent`, `end`, and the rest. In the third, bit 0 is `is_dropped`, bit 1 is `is_refused`, and the
+    /// higher bits are the node plus one, or 0 for none.
     fn encode(&self) -> [[u8; 8]; 3] {
         let node = self.node.map_or(0, |node| u64::from(node) + 1);
         let node_and_flags = node << 2 | u64::from(self.is_refused) << 1 | u64::from(self.is_dropped);
@@ -56,7 +59,8 @@ impl Flight {
 #[derive(Debug)]
 pub(crate) struct Flights {
     /// When the first `stop` is due. Requests that end earlier are not kept.
-    from: u64,
+    first_stop_ns: u64,
+    /// The first I/O error replaces the writer, and [`Self::count`] reports it.
     file: Mutex<io::Result<BufWriter<File>>>,
 }
 
@@ -69,9 +73,9 @@ impl Flights {
         Some(Self::since(stops.map(|fault| fault.start).min()?, directory))
     }
 
-    fn since(from: u64, directory: &Path) -> Self {
+    fn since(first_stop_ns: u64, directory: &Path) -> Self {
         Self {
-            from,
+            first_stop_ns,
             file: Mutex::new(tempfile::tempfile_in(directory).map(BufWriter::new)),
         }
     }
@@ -81,7 +85,7 @@ impl Flights {
             .timing
             .done
             .or(done.timing.gave_up)
-            .filter(|end| *end >= self.from)
+            .filter(|end| *end >= self.first_stop_ns)
         else {
             return;
         };
@@ -92,6 +96,7 @@ impl Flights {
         // With an unknown outcome, an earlier attempt reached the service and was cut off.
         let is_refused = could_not_connect && done.outcome != Outcome::Unknown;
         let is_dropped = match done.cause {
+            // Tally itself ended the request, which says nothing about the node.
             Some(Cause::Stopped) => return,
             Some(Cause::Reset | Cause::Timeout) => true,
             _ => {
@@ -140,7 +145,7 @@ impl Flights {
             .collect();
         let mut last_request_end = 0;
         let mut was_last_request_served = false;
-        let read = self.for_each(|flight| {
+        let read_result = self.for_each(|flight| {
             if let Some(shutdown) = shutdowns
                 .iter_mut()
                 .rfind(|shutdown| flight.overlaps(shutdown, targets))
@@ -158,7 +163,7 @@ impl Flights {
             .iter_mut()
             .filter(|fault| !fault.aftermath.shutdowns.is_empty())
         {
-            if let Err(error) = &read {
+            if let Err(error) = &read_result {
                 fault
                     .problem
                     .get_or_insert(format!("the requests in flight could not be counted: {error}"));
@@ -167,7 +172,7 @@ impl Flights {
             // exited much later.
             if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| {
                 shutdown.signalled > last_request_end
-                    || (was_last_request_served && shutdown.exited > last_request_end + EXIT_MARGIN)
+                    || (was_last_request_served && shutdown.exited > last_request_end + EXIT_MARGIN_NS)
             }) {
                 fault.problem.get_or_insert(format!(
                     "the load had ended before `{}` was stopped; lengthen `measure`",
@@ -263,7 +268,7 @@ mod tests {
             flights.push(&flight);
             let mut faults = [FaultRecord::planned("deploy", "stop", "a", 0, 0)];
             faults[0].aftermath.shutdowns.push(Shutdown {
-                exited: 2 * EXIT_MARGIN,
+                exited: 2 * EXIT_MARGIN_NS,
                 ..Shutdown::default()
             });
             flights.count(&mut faults, &[]);

@@ -45,25 +45,29 @@ impl SignIn {
         }
 
         let is_sign_in_page = |url: &&str| is_sign_in_url(url) || is_login_form(loads, url);
-        let last = redirect_urls.iter().rposition(is_sign_in_page)?;
-        let has_left_sign_in = match &redirect_urls[last + 1..] {
+        let sign_in_index = redirect_urls.iter().rposition(is_sign_in_page)?;
+        let has_left_sign_in = match &redirect_urls[sign_in_index + 1..] {
             [] => false,
+            // The request went to another server, so any further redirect counts as leaving.
             _ if request.is_foreign => true,
+            // A URL that is only a path leads back to the service.
             later => request.purpose != Purpose::Other && later.iter().any(|url| url.starts_with('/')),
         };
         (!has_left_sign_in).then(|| Self {
-            page: crate::transcript::url_excerpt(without_query(redirect_urls[last]).trim_end_matches('/')),
+            page: crate::transcript::url_excerpt(
+                without_query(redirect_urls[sign_in_index]).trim_end_matches('/'),
+            ),
             is_direct: is_sign_in_page(&redirect_urls[0]),
         })
     }
 
-    /// Whether the experiment expects `request` to end at the sign-in page. `is_expected` says that a check expects the
-    /// response's status, and `passes` evaluates all checks on the response.
+    /// Whether the experiment expects `request` to end at the sign-in page. `expects_status` says that a check expects the
+    /// response's status, and `passes_checks` evaluates all checks on the response.
     pub(crate) fn intent(
         load: &BoundLoad,
         request: &PreparedRequest,
-        is_expected: bool,
-        passes: impl FnOnce() -> bool,
+        expects_status: bool,
+        passes_checks: impl FnOnce() -> bool,
     ) -> Intent {
         let access = &load.access;
         // A checker would take a success as an acknowledged write, or as the value of a key.
@@ -73,25 +77,27 @@ impl SignIn {
         }
 
         let any_check = |about: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| about(check));
-        let checks_page = any_check(BoundCheck::asks_content);
+        let checks_content = any_check(BoundCheck::asks_content);
         // A write such as a registration may rightly end at the sign-in page; reading it back then confirms it.
-        let intent = if any_check(BoundCheck::asks_destination) || (feeds_checker && checks_page) {
+        let intent = if any_check(BoundCheck::asks_destination) || (feeds_checker && checks_content) {
             Intent::Meant
         } else if feeds_checker || access.should_be_signed_in() {
+            // A checker needs the real response, and a user who is signed in has no reason to be sent there.
             Intent::TurnedAway
         } else if access.has_captures
-            || (is_expected && request.purpose == Purpose::Read)
-            || (checks_page && access.follows_sign_out)
+            || (expects_status && request.purpose == Purpose::Read)
+            || (checks_content && access.follows_sign_out)
         {
+            // The step takes values from the page, expects this status for a read, or verifies a sign-out.
             Intent::Meant
-        } else if checks_page || is_expected {
+        } else if checks_content || expects_status {
             Intent::Unclear
         } else {
             Intent::TurnedAway
         };
 
         // A step that has succeeded without the sign-in page before is not meant to end there.
-        if intent != Intent::TurnedAway && !access.was_served() && passes() {
+        if intent != Intent::TurnedAway && !access.was_served() && passes_checks() {
             intent
         } else {
             Intent::TurnedAway
@@ -113,8 +119,8 @@ impl SignIn {
     /// the sign-in page although its step normally is not. Otherwise it may have been carried out, with only its
     /// confirmation page denied.
     pub(crate) fn fail(&self, load: &BoundLoad, request: &PreparedRequest, done: &mut Completion) {
-        let is_refused = request.purpose == Purpose::Read || (self.is_direct && load.access.was_served());
-        done.outcome = if is_refused {
+        let had_no_effect = request.purpose == Purpose::Read || (self.is_direct && load.access.was_served());
+        done.outcome = if had_no_effect {
             Outcome::Fail
         } else {
             Outcome::Unknown

@@ -9,6 +9,7 @@ use tally_history::STREAM_SAMPLES;
 use crate::requests::{BoundLoad, BoundLoads};
 
 /// Why a stream with a successful status is no success, if the server ended it early.
+#[deprecated = "truncation_reason"]
 pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
     if !(200..300).contains(&response.as_ref()?.status()) {
         return None;
@@ -27,6 +28,7 @@ pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange)
 }
 
 /// Why Tally cannot tell whether a response is a complete stream.
+#[deprecated = "undecided_reason"]
 pub(crate) fn doubt(
     loads: &BoundLoads,
     load: &BoundLoad,
@@ -67,18 +69,22 @@ pub(crate) fn doubt(
 /// The number of events, the wait for the first, and the longest gap. A timeout without any event gives a lower bound on both.
 pub(crate) fn samples(load: &BoundLoad, sent: &Sent) -> Vec<(String, serde_json::Number)> {
     let is_timeout = sent.failure == Some(Failure::Timeout);
+    // In the order of `STREAM_SAMPLES`. A shorter list leaves the later samples out.
     let values = match sent.events {
         Some(events @ Events { count: 1.., .. }) => vec![
             events.count.into(),
             events.first_ns.saturating_sub(sent.intended_ns),
             events.longest_gap_ns,
         ],
+        // No stream was read, and none timed out.
         None if load.stream.is_none() || !is_timeout => return Vec::new(),
         _ if is_timeout => vec![0, sent.response_ns(), sent.service_ns()],
+        // The stream ended without an event, so there is nothing to time.
         _ => vec![0],
     };
 
-    let all = STREAM_SAMPLES.into_iter().zip(values);
-    all.map(|((name, _), value)| (name.to_owned(), value.into()))
+    let named_values = STREAM_SAMPLES.into_iter().zip(values);
+    named_values
+        .map(|((name, _), value)| (name.to_owned(), value.into()))
         .collect()
 }

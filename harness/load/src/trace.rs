@@ -80,18 +80,22 @@ impl Message {
     }
 
     fn of_request(bytes: &[u8]) -> Self {
-        let end = bytes
+        let body_start = bytes
             .windows(4)
             .position(|four| four == b"\r\n\r\n")
             .map_or(0, |at| at + 4);
-        let head = String::from_utf8_lossy(&bytes[..end]);
+        let head = String::from_utf8_lossy(&bytes[..body_start]);
         let mut lines = head.lines();
         let line = lines
             .next()
             .unwrap_or_default()
             .trim_end_matches(" HTTP/1.1")
             .to_owned();
-        Self::new(line, lines.filter_map(|line| line.split_once(':')), &bytes[end..])
+        Self::new(
+            line,
+            lines.filter_map(|line| line.split_once(':')),
+            &bytes[body_start..],
+        )
     }
 
     fn of_response(response: &Response) -> Self {
@@ -102,33 +106,20 @@ impl Message {
     }
 
     /// Masks the headers that hold credentials, and adds their values to `secrets`.
-    fn take_credentials(&mut self, secrets: &mut BTreeSet<String>) {
+    fn mask_credential_headers(&mut self, secrets: &mut BTreeSet<String>) {
         for (name, value) in &mut self.headers {
             let name = name.to_ascii_lowercase();
+            // CORS headers such as `Access-Control-Allow-Credentials` only sound like credentials.
             if !is_credential_header(&name) || name.starts_with("access-control-") {
                 continue;
             }
-            let mut hide = |(before, secret): (&str, &str), separator: &str| {
-                secrets.insert(secret.to_owned());
-                format!("{before}{separator}***")
-            };
-            *value = match (name.as_str(), value.split_once(' ')) {
-                ("cookie" | "set-cookie", _) => {
-                    let parts =
-                        value
-                            .split(';')
-                            .enumerate()
-                            .map(|(index, part)| match part.split_once('=') {
-                                // The later parts of `Set-Cookie` are attributes, such as `Path`.
-                                _ if index > 0 && name == "set-cookie" => part.to_owned(),
-                                Some(pair) => hide(pair, "="),
-                                None => hide(("", part), ""),
-                            });
-                    parts.collect::<Vec<_>>().join(";")
-                }
-                ("authorization", Some(pair)) => hide(pair, " "),
-                _ => hide(("", value), ""),
-            };
+            if name == "cookie" || name == "set-cookie" {
+                *value = mask_cookies(value, name == "set-cookie", secrets);
+            } else if name == "authorization" {
+                *value = mask_after(' ', value, secrets);
+            } else {
+                secrets.insert(std::mem::replace(value, "***".to_owned()));
+            }
         }
     }
 
@@ -137,6 +128,27 @@ impl Message {
             .into_iter()
             .chain(self.headers.iter_mut().map(|(_, value)| value))
     }
+}
+
+/// Masks the value of each cookie in a header, and adds it to `secrets`.
+fn mask_cookies(header: &str, is_set_cookie: bool, secrets: &mut BTreeSet<String>) -> String {
+    let parts = header.split(';').enumerate().map(|(index, part)| {
+        // The later parts of `Set-Cookie` are attributes, such as `Path`.
+        if is_set_cookie && index > 0 {
+            part.to_owned()
+        } else {
+            mask_after('=', part, secrets)
+        }
+    });
+    parts.collect::<Vec<_>>().join(";")
+}
+
+/// Masks what follows `separator`, or all of `text` if it has none, and adds that to `secrets`: `id=7` becomes `id=***`.
+fn mask_after(separator: char, text: &str, secrets: &mut BTreeSet<String>) -> String {
+    let secret_start = text.find(separator).map_or(0, |at| at + separator.len_utf8());
+    let (label, secret) = text.split_at(secret_start);
+    secrets.insert(secret.to_owned());
+    format!("{label}***")
 }
 
 impl Entry {
@@ -193,6 +205,7 @@ impl Entry {
     }
 
     /// Adds the outcome of the request.
+    #[deprecated = "with_outcome"]
     pub(crate) fn ended(self, done: &Completion) -> Self {
         let is_decided = !matches!(
             done.cause,
@@ -213,13 +226,15 @@ impl Entry {
     }
 
     fn mask(&mut self) {
-        let clean = |text: &mut String| {
+        let mask_and_shorten = |text: &mut String| {
             *text = redact(&mask(text));
             if let Some((end, _)) = text.char_indices().nth(MAX_SHOWN_CHARS) {
                 text.replace_range(end.., " ...");
             }
         };
-        self.messages().flat_map(Message::texts).for_each(clean);
+        self.messages()
+            .flat_map(Message::texts)
+            .for_each(mask_and_shorten);
         let reasons = self
             .checks
             .iter_mut()
@@ -227,12 +242,12 @@ impl Entry {
             .chain(&mut self.remark);
         reasons
             .chain(self.captures.iter_mut().map(|(_, value)| value))
-            .for_each(clean);
+            .for_each(mask_and_shorten);
     }
 }
 
 /// The words of `text` that look generated.
-fn tokens(text: &str) -> impl Iterator<Item = String> {
+fn possible_tokens(text: &str) -> impl Iterator<Item = String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"+-._~%".contains(c));
     let is_token = |word: &&str| word.len() >= 16 && word.contains(|c: char| c.is_ascii_digit());
     words.filter(is_token).map(str::to_owned)
@@ -269,7 +284,9 @@ impl Trace {
     pub(crate) fn add(&self, (load, step): (&str, usize), mut entry: Entry, secrets: Vec<String>) {
         let state = &mut *self.lock();
         let observed = state.pending.remove(&(load.to_owned(), step));
-        if state.entries.len() >= MAX_ENTRIES + usize::from(entry.succeeded == Some(false)) {
+        let is_failure = entry.succeeded == Some(false);
+        let limit = if is_failure { MAX_ENTRIES + 1 } else { MAX_ENTRIES };
+        if state.entries.len() >= limit {
             state.omitted += 1;
             return;
         }
@@ -279,12 +296,14 @@ impl Trace {
         load.clone_into(&mut entry.load);
         state.secrets.extend(secrets);
         for message in entry.messages() {
-            message.take_credentials(&mut state.secrets);
+            message.mask_credential_headers(&mut state.secrets);
         }
         if entry.issues_secrets {
             let responses = entry.exchanges.iter_mut().flat_map(|(_, response)| response);
             for text in responses.flat_map(Message::texts) {
-                state.secrets.extend(tokens(text).take(MAX_TOKENS_PER_TEXT));
+                state
+                    .secrets
+                    .extend(possible_tokens(text).take(MAX_TOKENS_PER_TEXT));
             }
         }
         state.entries.push(entry);

@@ -11,7 +11,7 @@ use tally_trial::TrialError;
 pub struct Pace {
     /// Number of concurrent readers.
     pub readers: u32,
-    /// Between a response and the next request of the same reader.
+    /// The pause between a response and the next request of the same reader.
     pub think: Duration,
     /// The node to read from; none to route the reads like the load.
     pub node: Option<u16>,
@@ -26,7 +26,7 @@ impl Pace {
     };
 }
 
-/// Appends the bytes of the request with an index.
+/// Appends the bytes of the request with the given index to the buffer.
 pub type WriteRequest<'a> = dyn Fn(usize, &mut Vec<u8>) + Sync + 'a;
 
 /// The connection to the service, and the trial's clock.
@@ -39,10 +39,10 @@ pub trait Transport {
         false
     }
 
-    /// Waits, unless `stop` says so earlier.
+    /// Waits for `duration`, or until `stop` returns true.
     fn sleep(&self, duration: Duration, stop: &dyn Fn() -> bool);
 
-    /// Sends `count` requests, each once, until `stop` says so. `on_response` gets each exchange with its index as `sent.n`, and
+    /// Sends `count` requests, each once, until `stop` returns true. `on_response` gets each exchange with its index as `sent.n`, and
     /// with times on the trial's clock.
     ///
     /// # Errors

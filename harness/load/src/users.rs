@@ -60,7 +60,7 @@ pub(crate) fn run(
         }
         // A load that used up its request numbers or its rows did not end by itself.
         Ok(Report {
-            scripted: users.numbers_used < users.max_numbers && !users.lacked_rows,
+            scripted: users.numbers_used < users.max_numbers && !users.ran_out_of_rows,
             ..report
         })
     })
@@ -85,7 +85,7 @@ struct User {
     /// Its latest request, while it is in an iteration.
     turn: Option<Turn>,
     /// Whether that request is the first of its iteration, and is yet to be sent.
-    is_prepared: bool,
+    is_first_request_pending: bool,
     is_active: bool,
     /// The nanoseconds by which the user's start is delayed, so that users do not send in waves.
     start_offset: u64,
@@ -112,25 +112,26 @@ struct Users<'a> {
     /// By id: the part of a response that had arrived when its attempt failed.
     partial: BTreeMap<u32, Response>,
     /// The ids of the users that are thinking, by the due time of their next request.
-    due: BinaryHeap<Reverse<(u64, u32)>>,
+    due_queue: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, the longest idle first.
     idle: VecDeque<u32>,
     /// How many users an open loop has before any is used again: one for each row that its login takes.
-    accounts: usize,
+    users_before_reuse: usize,
     /// The user whose connections are to be closed.
     departed: Option<u32>,
     /// In an open loop: the next arrival.
     arrival: Option<Arrival>,
     arrivals: Generated,
-    /// No request is due from then on.
-    end: u64,
-    iterations: u64,
+    /// The end of the drain phase, after which no request is due.
+    drain_end: u64,
+    /// In overtime, this includes the iterations of the planned load.
+    iterations_begun: u64,
     /// How many iterations this process may begin.
     max_iterations: u64,
     /// Whether the number of rows is what limits `max_iterations`.
-    is_short_of_rows: bool,
+    is_limited_by_rows: bool,
     /// Whether a user would have begun another iteration, but had no row.
-    lacked_rows: bool,
+    ran_out_of_rows: bool,
     /// How many request numbers beyond the schedule are used, and how many there are.
     numbers_used: usize,
     max_numbers: usize,
@@ -181,9 +182,9 @@ impl<'a> Users<'a> {
             is_open_loop: requests.mode() == Loop::Open,
             users: Vec::new(),
             partial: BTreeMap::new(),
-            due: BinaryHeap::new(),
+            due_queue: BinaryHeap::new(),
             idle: VecDeque::new(),
-            accounts: if bound.has_login() {
+            users_before_reuse: if bound.has_login() {
                 requests
                     .share
                     .len(bound.rows.count() as u64)
@@ -194,33 +195,33 @@ impl<'a> Users<'a> {
             departed: None,
             arrival: None,
             arrivals: plan.schedule.generated().of_loads(&[load]),
-            end: requests.overtime.map_or_else(
+            drain_end: requests.overtime.map_or_else(
                 || plan.end(),
                 |overtime| overtime.until.saturating_add(nanos(plan.phases.drain)),
             ),
-            iterations: first_ordinal.into(),
+            iterations_begun: first_ordinal.into(),
             max_iterations: rows.min(assigned_iterations),
-            is_short_of_rows: rows < assigned_iterations,
-            lacked_rows: false,
+            is_limited_by_rows: rows < assigned_iterations,
+            ran_out_of_rows: false,
             numbers_used: 0,
             max_numbers: requests.len(),
         };
 
         match requests.mode() {
-            Loop::Open => users.find_arrival(users.iterations),
+            Loop::Open => users.set_next_arrival(users.iterations_begun),
             Loop::Closed { users: count, .. } => {
                 let total_users = pattern.users().unwrap_or(count);
                 let iterations = fixed_totals.map(|(iterations, _)| iterations);
                 let spread = start::spread(bound, users.think, total_users, iterations, plan.measure_end());
                 for user in 0..count {
                     users.add_user();
-                    let start = users.users[user as usize].random.up_to(spread);
-                    users.users[user as usize].start_offset = start;
+                    let offset = users.users[user as usize].random.up_to(spread);
+                    users.users[user as usize].start_offset = offset;
                     let start = match requests.overtime {
                         // The first user begins at once, because the time until its success counts as time to recover.
                         Some(overtime) if user == 0 => overtime.from,
-                        Some(overtime) => overtime.from + start,
-                        None => start,
+                        Some(overtime) => overtime.from + offset,
+                        None => offset,
                     };
                     users.schedule_iteration(user, start);
                 }
@@ -230,10 +231,11 @@ impl<'a> Users<'a> {
     }
 
     fn add_user(&mut self) {
+        // The inverted seed keeps start offsets independent of the draws of iterations.
         let random = Random::new(!self.seed, self.requests.share.nth(self.users.len() as u64));
         self.users.push(User {
             turn: None,
-            is_prepared: false,
+            is_first_request_pending: false,
             is_active: false,
             start_offset: 0,
             began: 0,
@@ -243,7 +245,7 @@ impl<'a> Users<'a> {
     }
 
     /// Finds the arrival with this index among those of this process.
-    fn find_arrival(&mut self, index: u64) {
+    fn set_next_arrival(&mut self, index: u64) {
         self.arrival = match self.requests.overtime {
             None => self.arrivals.get(self.requests.share.nth(index)),
             Some(overtime) if index < self.max_iterations => overtime.arrival(index),
@@ -265,34 +267,36 @@ impl<'a> Users<'a> {
             Some(overtime) => Some(earliest).filter(|due| *due < overtime.until),
             None => due.filter(|due| *due < plan.measure_end() && !is_done),
         };
-        if self.iterations >= self.max_iterations {
-            self.lacked_rows |= due.is_some() && self.is_short_of_rows;
+        if self.iterations_begun >= self.max_iterations {
+            self.ran_out_of_rows |= due.is_some() && self.is_limited_by_rows;
             due = None;
         }
+        // The user has finished, or must wait for a later stage.
         if due != Some(earliest) {
             self.set_active(user, false);
         }
-        self.due
-            .extend(due.map(|due| Reverse((due, user << self.lane_bits))));
+        if let Some(due) = due {
+            self.due_queue.push(Reverse((due, self.first_lane_id(user))));
+        }
     }
 
     fn set_active(&mut self, user: u32, is_active: bool) {
         let was_active = std::mem::replace(&mut self.users[user as usize].is_active, is_active);
-        match (was_active, is_active) {
-            (false, true) => _ = self.bound.active_users.fetch_add(1, Ordering::Relaxed),
-            (true, false) => _ = self.bound.active_users.fetch_sub(1, Ordering::Relaxed),
-            _ => {}
+        if is_active && !was_active {
+            self.bound.active_users.fetch_add(1, Ordering::Relaxed);
+        } else if was_active && !is_active {
+            self.bound.active_users.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
     /// Retires the users that are waiting to begin an iteration, after the last one has begun.
     fn retire_waiting_users(&mut self) {
-        for Reverse((due, id)) in std::mem::take(&mut self.due) {
+        for Reverse((due, id)) in std::mem::take(&mut self.due_queue) {
             let (user, _) = self.user_and_lane(id);
             if self.users[user as usize].turn.is_some() {
-                self.due.push(Reverse((due, id)));
+                self.due_queue.push(Reverse((due, id)));
             } else {
-                self.lacked_rows |= self.is_short_of_rows;
+                self.ran_out_of_rows |= self.is_limited_by_rows;
                 self.set_active(user, false);
             }
         }
@@ -300,19 +304,26 @@ impl<'a> Users<'a> {
 
     /// Lets no more iterations begin, and gives those that have begun the drain phase.
     fn end_overtime(&mut self, now: u64) {
-        self.max_iterations = self.iterations;
+        self.max_iterations = self.iterations_begun;
         self.arrival = None;
-        self.end = self.end.min(now + nanos(self.requests.numbers.plan.phases.drain));
+        self.drain_end = self
+            .drain_end
+            .min(now + nanos(self.requests.numbers.plan.phases.drain));
         self.retire_waiting_users();
     }
 
     /// Moves the requests for which the behavior has a new due time.
     fn reschedule(&mut self) {
         while let Some((user, due)) = self.behavior.reschedule() {
-            let id = user << self.lane_bits;
-            self.due.retain(|Reverse((_, other))| *other != id);
-            self.due.push(Reverse((due, id)));
+            let id = self.first_lane_id(user);
+            self.due_queue.retain(|Reverse((_, other))| *other != id);
+            self.due_queue.push(Reverse((due, id)));
         }
+    }
+
+    /// The id of a user's lane 0.
+    const fn first_lane_id(&self, user: u32) -> u32 {
+        user << self.lane_bits
     }
 
     /// The user and the lane of an id.
@@ -321,7 +332,7 @@ impl<'a> Users<'a> {
     }
 
     /// Takes the next request number beyond the schedule.
-    fn next_number(&mut self) -> u64 {
+    fn take_request_number(&mut self) -> u64 {
         self.numbers_used += 1;
         match self.requests.overtime {
             Some(overtime) => overtime.take_number().into(),
@@ -330,11 +341,11 @@ impl<'a> Users<'a> {
     }
 
     /// Begins an iteration whose first request has the number `n`.
-    fn begin(&mut self, user: u32, n: u64, due: u64) -> Start {
+    fn begin_iteration(&mut self, user: u32, n: u64, due: u64) -> Start {
         self.set_active(user, true);
         let state = &mut self.users[user as usize];
         let share = self.requests.share;
-        let ordinal = share.nth(self.iterations);
+        let ordinal = share.nth(self.iterations_begun);
         let global_user = share.nth(user.into());
         // Selects the random numbers of the iteration, independently of timing.
         let index = if self.is_open_loop {
@@ -346,7 +357,7 @@ impl<'a> Users<'a> {
             global_user << 32 | u64::from(state.iterations)
         };
 
-        self.iterations += 1;
+        self.iterations_begun += 1;
         state.iterations += 1;
         state.random = Random::new(self.seed, index);
         let turn = Turn {
@@ -363,17 +374,17 @@ impl<'a> Users<'a> {
             draw: state.random.word(),
         };
         state.turn = Some(turn);
-        state.is_prepared = true;
+        state.is_first_request_pending = true;
         state.began = due;
 
-        if self.iterations == self.max_iterations {
+        if self.iterations_begun == self.max_iterations {
             self.retire_waiting_users();
         }
         self.behavior.begin(turn)
     }
 
     /// Draws a pause, in nanoseconds.
-    fn pause(&mut self, user: u32, think: Option<Think>) -> u64 {
+    fn draw_pause(&mut self, user: u32, think: Option<Think>) -> u64 {
         let Think { min, max } = think.unwrap_or(self.think);
         nanos(min)
             + self.users[user as usize]
@@ -382,7 +393,7 @@ impl<'a> Users<'a> {
     }
 
     /// Ends an iteration whose last pause is over at `pause_end`. Returns when the user of a closed loop is free for the next.
-    fn end(&mut self, user: u32, pause_end: u64) -> u64 {
+    fn end_iteration(&mut self, user: u32, pause_end: u64) -> u64 {
         let state = &mut self.users[user as usize];
         let free_at = pause_end.max(state.began + self.bound.iterations.pace.map_or(0, nanos));
         state.turn = None;
@@ -398,11 +409,13 @@ impl<'a> Users<'a> {
 
     /// The next arrival with its user, if it comes before every other request. It waits while [`MAX_USERS`] users are busy.
     fn next_arrival(&self) -> Option<(Arrival, u32)> {
-        let arrival = self
-            .arrival
-            .filter(|arrival| self.due.peek().is_none_or(|Reverse((due, _))| arrival.due < *due))?;
+        let arrival = self.arrival.filter(|arrival| {
+            self.due_queue
+                .peek()
+                .is_none_or(|Reverse((due, _))| arrival.due < *due)
+        })?;
         let user = match self.idle.front() {
-            Some(idle) if self.users.len() >= self.accounts => *idle,
+            Some(idle) if self.users.len() >= self.users_before_reuse => *idle,
             _ => self.users.len() as u32,
         };
         (user < MAX_USERS).then_some((arrival, user))
@@ -416,10 +429,11 @@ impl Script for Users<'_> {
         }
         let arrival = self
             .next_arrival()
-            .map(|(arrival, user)| (arrival.due, user << self.lane_bits));
-        arrival.or_else(|| self.due.peek().map(|Reverse(next)| *next))
+            .map(|(arrival, user)| (arrival.due, self.first_lane_id(user)));
+        arrival.or_else(|| self.due_queue.peek().map(|Reverse(next)| *next))
     }
 
+    /// Begins an iteration if one is next. Returns false if it sends nothing at once, so the engine must peek again.
     fn prepare(&mut self) -> bool {
         let (user, n, due) = if let Some((arrival, user)) = self.next_arrival() {
             if user as usize == self.users.len() {
@@ -427,34 +441,34 @@ impl Script for Users<'_> {
             } else {
                 self.idle.pop_front();
             }
-            self.find_arrival(self.iterations + 1);
-            self.due.push(Reverse((arrival.due, user << self.lane_bits)));
+            self.set_next_arrival(self.iterations_begun + 1);
+            self.due_queue
+                .push(Reverse((arrival.due, self.first_lane_id(user))));
             (user, arrival.n.into(), arrival.due)
         } else {
-            match self
-                .due
-                .peek()
-                .map(|Reverse((due, id))| (*due, id >> self.lane_bits))
-            {
-                Some((due, user)) if self.users[user as usize].turn.is_none() => {
-                    (user, self.next_number(), due)
-                }
-                _ => return true,
+            let Some(&Reverse((due, id))) = self.due_queue.peek() else {
+                return true;
+            };
+            let (user, _) = self.user_and_lane(id);
+            let is_in_iteration = self.users[user as usize].turn.is_some();
+            if is_in_iteration {
+                return true;
             }
+            (user, self.take_request_number(), due)
         };
 
-        match self.begin(user, n, due) {
+        match self.begin_iteration(user, n, due) {
             Start::After(0) => return true,
             Start::After(pause) => {
-                self.due.pop();
+                self.due_queue.pop();
                 // Only a request can record the iteration, so it is sent by the end of the drain.
-                let due = due.saturating_add(pause).min(self.end);
-                self.due.push(Reverse((due, user << self.lane_bits)));
+                let due = due.saturating_add(pause).min(self.drain_end);
+                self.due_queue.push(Reverse((due, self.first_lane_id(user))));
             }
             Start::Never(think) => {
-                self.due.pop();
-                let pause = self.pause(user, think).max(MIN_IDLE_NS);
-                self.end(user, due.saturating_add(pause));
+                self.due_queue.pop();
+                let pause = self.draw_pause(user, think).max(MIN_IDLE_NS);
+                self.end_iteration(user, due.saturating_add(pause));
             }
         }
         false
@@ -487,18 +501,22 @@ impl Script for Users<'_> {
         let share = self.requests.share;
         let user = id >> self.lane_bits;
         if !self.is_open_loop {
+            // Consecutive numbers from a random start, which is halved so that the sum cannot overflow.
             return self.seed / 2 + share.nth(user.into());
         }
-        // Which user gets an iteration depends on timing, and at a low rate it is always the same.
+        // Which user gets an iteration depends on timing, and at a low rate it is always the same. So the client is drawn
+        // for each iteration instead.
         let turn = self.users.get(user as usize).and_then(|user| user.turn);
-        let iteration = turn.map_or(share.nth(self.iterations), |turn| turn.position.ordinal.into());
+        let iteration = turn.map_or(share.nth(self.iterations_begun), |turn| {
+            turn.position.ordinal.into()
+        });
         Random::new(self.seed.rotate_left(32), iteration).word()
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         // For a caller of `run_with`; after the engine's own call, this does nothing.
         self.prepare();
-        let Some(Reverse((due, id))) = self.due.pop() else {
+        let Some(Reverse((due, id))) = self.due_queue.pop() else {
             unreachable!("`peek` showed a request")
         };
         let (user, lane) = self.user_and_lane(id);
@@ -508,14 +526,14 @@ impl Script for Users<'_> {
         };
         turn.due = due;
         turn.lane = lane;
-        turn.is_first = std::mem::take(&mut state.is_prepared);
+        turn.is_first = std::mem::take(&mut state.is_first_request_pending);
         if !turn.is_first {
-            turn.position.n = self.next_number() as u32;
+            turn.position.n = self.take_request_number() as u32;
         }
         self.users[user as usize].turn = Some(turn);
         self.behavior.write(turn, bytes);
         if self.lane_bits > 0 {
-            self.due
+            self.due_queue
                 .extend((1..=self.behavior.fork(user)).map(|lane| Reverse((due, id + lane))));
         }
         self.reschedule();
@@ -536,7 +554,8 @@ impl Script for Users<'_> {
     }
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
-        let ((user, lane), now) = (self.user_and_lane(id), exchange.sent.last_byte_ns);
+        let (user, lane) = self.user_and_lane(id);
+        let now = exchange.sent.last_byte_ns;
         // Without a pause, the next request is due when this response has been read, not when it arrived. Otherwise Tally's
         // delay in reading it would count as the next request's latency.
         let due_without_pause = exchange.sent.resolved_ns();
@@ -549,6 +568,7 @@ impl Script for Users<'_> {
             unreachable!("the user has a request in flight")
         };
         if self.lane_bits > 0 {
+            // The stored turn is the one sent last, which may belong to another lane.
             turn.lane = lane;
             turn.position.n = exchange.sent.n as u32;
         }
@@ -564,23 +584,24 @@ impl Script for Users<'_> {
         self.reschedule();
         match next {
             Next::Wait => {}
-            Next::Beside => self.due.push(Reverse((due_without_pause, id))),
+            Next::Beside => self.due_queue.push(Reverse((due_without_pause, id))),
             Next::Step(think) | Next::End(think) => {
-                let due = match self.pause(user, think) {
+                let due = match self.draw_pause(user, think) {
                     0 => due_without_pause,
                     pause => now.saturating_add(pause),
                 };
-                let goes_on = matches!(next, Next::Step(_));
-                if goes_on && due < self.end {
-                    self.due.push(Reverse((due, user << self.lane_bits)));
+                let has_more_steps = matches!(next, Next::Step(_));
+                if has_more_steps && due < self.drain_end {
+                    self.due_queue.push(Reverse((due, self.first_lane_id(user))));
                 } else {
                     let done = &mut completed.record.done;
-                    let ending = self.behavior.ending(user, goes_on, done);
-                    let free_at = self.end(user, due);
+                    let ending = self.behavior.ending(user, has_more_steps, done);
+                    let free_at = self.end_iteration(user, due);
                     if self.bound.connect == Connect::PerIteration || !self.users[user as usize].is_active {
                         self.departed = Some(user);
                     }
-                    let took = if self.is_open_loop { now } else { free_at }.saturating_sub(began);
+                    let ended = if self.is_open_loop { now } else { free_at };
+                    let took = ended.saturating_sub(began);
                     done.iteration = self.bound.records_iterations.then_some(Iteration {
                         user: turn.global_user,
                         began,

@@ -26,9 +26,9 @@ pub fn check_files(
         }
     }
 
-    for named in service.files() {
-        if let Err(error) = std::fs::metadata(service.file(named)) {
-            let what = format!("{} cannot be read: {error}", named.display());
+    for file in service.files() {
+        if let Err(error) = std::fs::metadata(service.file(file)) {
+            let what = format!("{} cannot be read: {error}", file.display());
             return Err(TrialError::input(
                 what,
                 "names of files are relative to the experiment",
@@ -46,14 +46,17 @@ pub fn check_files(
         return Ok(()); // only the running server can list its methods
     }
 
-    let authority = match (&service.url, service.programs.last()) {
-        (Some(url), _) => Some(url.authority()),
-        (None, Some(_)) => Some(scope::own_url(service, &scope)?.authority()),
-        (None, None) => None, // found later, on its cluster or in its runtime
+    let authority = if let Some(url) = &service.url {
+        Some(url.authority())
+    } else if service.programs.is_empty() {
+        None // found later, on its cluster or in its runtime
+    } else {
+        Some(scope::own_url(service, &scope)?.authority())
     };
     check_target(&scope)?;
 
     let inputs = inputs::read_for(service, plan, authority.as_deref())?;
+    // The loads are bound only to find errors, so placeholders stand in for what only a run knows.
     let authority = authority.unwrap_or_else(|| "127.0.0.1".to_owned());
     let loads = BoundLoads::bind(experiment, service, plan, inputs, &scope, &authority, "0")?;
     ModelLoad::all(experiment, plan, service, &loads, &scope, initial_state(service)).map(drop)

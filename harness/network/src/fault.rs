@@ -76,7 +76,7 @@ pub struct Counts {
 
 /// One direction of a slow link.
 #[derive(Debug)]
-struct Line {
+struct OneWayLink {
     rng: ChaCha8Rng,
     /// When it has sent its backlog.
     busy_until: Duration,
@@ -92,7 +92,8 @@ pub(crate) struct Fault {
     pub(crate) counts: BTreeMap<(usize, usize), Counts>,
     /// By client and server.
     rules: BTreeMap<(usize, usize), Rule>,
-    lines: BTreeMap<(usize, usize), Line>,
+    /// By sender and receiver.
+    links: BTreeMap<(usize, usize), OneWayLink>,
     seed: u64,
 }
 
@@ -106,7 +107,7 @@ impl Fault {
             action,
             counts: BTreeMap::new(),
             rules,
-            lines: BTreeMap::new(),
+            links: BTreeMap::new(),
             seed,
         }
     }
@@ -115,25 +116,25 @@ impl Fault {
         self.rules.contains_key(&(client, server))
     }
 
-    fn rule(&self, path: Path) -> Option<&Rule> {
+    fn matching_rule(&self, path: Path) -> Option<&Rule> {
         let Path { from, to, flow, .. } = path.upstream();
         let rule = self.rules.get(&(from, to))?;
         // A probe stands for every port.
-        let has_port =
+        let matches_port =
             rule.ports.is_empty() || rule.ports.contains(&flow.destination.port()) || path.is_probe();
-        let has_direction = if path.is_upstream {
+        let matches_direction = if path.is_upstream {
             rule.upstream
         } else {
             rule.downstream
         };
-        (has_port && has_direction).then_some(rule)
+        (matches_port && matches_direction).then_some(rule)
     }
 
     pub(crate) fn affects(&self, path: Path) -> bool {
-        self.rule(path).is_some()
+        self.matching_rule(path).is_some()
     }
 
-    /// Probes are not counted: they do not show that the nodes felt the fault.
+    /// Increments `counter` for `path`. Probes are not counted: they do not show that the nodes felt the fault.
     pub(crate) fn count(&mut self, path: Path, counter: fn(&mut Counts) -> &mut u64) {
         if !path.is_probe() {
             *counter(self.counts.entry((path.from, path.to)).or_default()) += 1;
@@ -142,22 +143,22 @@ impl Fault {
 
     /// When a packet arrives that would otherwise arrive at `due`; none if it is lost.
     pub(crate) fn slow_down(&mut self, path: Path, bytes: usize, due: Duration) -> Option<Duration> {
-        let (Action::Slow(slow), Some(rule)) = (self.action, self.rule(path)) else {
+        let (Action::Slow(slow), Some(rule)) = (self.action, self.matching_rule(path)) else {
             return Some(due);
         };
         let one_way = one_way_share(slow, rule, path);
-        let line = self.lines.entry((path.from, path.to)).or_insert_with(|| {
+        let link = self.links.entry((path.from, path.to)).or_insert_with(|| {
             // A stream of its own, so that other links do not affect its draws.
             let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
             rng.set_stream(((path.from as u64) << 32) | path.to as u64);
-            Line {
+            OneWayLink {
                 rng,
                 busy_until: Duration::ZERO,
                 last_arrivals: [Duration::ZERO; LANES],
             }
         });
         let lane = usize::from(path.flow.source.port() ^ path.flow.destination.port()) % LANES;
-        let arrival = line.arrival(&one_way, lane, bytes as u64, due);
+        let arrival = link.transmit(&one_way, lane, bytes as u64, due);
         match arrival {
             None => self.count(path, |counts| &mut counts.dropped),
             Some(arrival) if arrival > due => self.count(path, |counts| &mut counts.delayed),
@@ -190,9 +191,9 @@ fn one_way_share(slow: Slow, rule: &Rule, path: Path) -> Slow {
     }
 }
 
-impl Line {
+impl OneWayLink {
     /// When a packet of `bytes` that is sent at `now` arrives; none if it is lost or the backlog is full.
-    fn arrival(&mut self, slow: &Slow, lane: usize, bytes: u64, now: Duration) -> Option<Duration> {
+    fn transmit(&mut self, slow: &Slow, lane: usize, bytes: u64, now: Duration) -> Option<Duration> {
         if self.rng.random::<f64>() < slow.loss {
             return None;
         }

@@ -62,6 +62,7 @@ pub(crate) struct End {
     pub(crate) path: Path,
     pub(crate) state: State,
     /// The sequence number that it last asked for, which a reset must have (RFC 5961, section 3.2).
+    #[deprecated = "expected_sequence"]
     pub(crate) expects: Option<u32>,
 }
 
@@ -82,6 +83,7 @@ impl End {
 #[derive(Debug)]
 pub(crate) struct Flows {
     layout: Layout,
+    /// By the sending node and its flow.
     ends: FxHashMap<(usize, Flow), End>,
     /// The node that was first found to listen on each undeclared loopback port, by protocol and port.
     listeners: FxHashMap<(u8, u16), usize>,
@@ -105,19 +107,19 @@ impl Flows {
         self.ends.get_mut(&(path.from, path.flow))
     }
 
-    /// Tracks a packet of the node `from`, and returns the end that sent it; none if no node has its destination. `receives` tells
+    /// Tracks a packet of the node `from`, and returns the end that sent it; none if no node has its destination. `has_socket` tells
     /// whether a node has a socket for it.
     pub(crate) fn track(
         &mut self,
         from: usize,
         packet: &Packet,
-        receives: impl Fn(usize) -> bool,
+        has_socket: impl Fn(usize) -> bool,
     ) -> Option<End> {
         let flow = packet.flow;
         let opens = packet.segment.is_some_and(Segment::opens);
         if opens || !self.ends.contains_key(&(from, flow)) {
             let to = if flow.destination.ip().is_loopback() {
-                self.loopback_destination(from, &flow, receives)
+                self.loopback_destination(from, &flow, has_socket)
             } else {
                 Some(self.layout.node_at(flow.destination.ip())?)
             };
@@ -180,7 +182,8 @@ impl Flows {
             .end(path.reversed())
             .filter(|other| is_reset || other.state == State::Closing)
         {
-            (state, other.state) = (State::Closed, State::Closed);
+            state = State::Closed;
+            other.state = State::Closed;
         }
         if let Some(end) = self.end(path) {
             end.state = state;
@@ -192,36 +195,44 @@ impl Flows {
         &mut self,
         from: usize,
         flow: &Flow,
-        receives: impl Fn(usize) -> bool,
+        has_socket: impl Fn(usize) -> bool,
     ) -> Option<usize> {
         let (layout, port) = (&self.layout, flow.destination.port());
         let mut owners = layout.owners(port);
-        match (owners.next(), owners.next()) {
-            (Some(owner), None) => Some(owner),
-            // Several nodes declare the port, so the packet stays on the sender's node.
-            (Some(_), Some(_)) => Some(from),
-            // On one host, only the first node could have bound the port. Erlang nodes find each other through one `epmd` like that.
-            _ if !layout.are_separate_hosts
-                && (1..FIRST_EPHEMERAL).contains(&port)
-                && !layout.relayed.contains(&port) =>
-            {
-                let first = self.listeners.get(&(flow.protocol, port)).copied();
-                let node = first
-                    .into_iter()
-                    .chain([from])
-                    .chain(0..layout.hosts.len())
-                    .find(|node| receives(*node))?;
-                self.listeners.insert((flow.protocol, port), node);
-                Some(node)
-            }
-            // Port 0 marks a fragment, or a protocol without ports.
-            _ if port == 0 || receives(from) => Some(from),
-            // Between separate hosts, only a reply from a declared port reaches an undeclared one.
-            _ if layout.are_separate_hosts && !layout.is_declared(flow.source.port()) => None,
-            // Each namespace has its own listener on a relayed port.
-            _ if layout.relayed.contains(&port) => None,
-            _ => (0..layout.hosts.len()).find(|node| *node != from && receives(*node)),
+        if let Some(owner) = owners.next() {
+            // If several nodes declare the port, the packet stays on the sender's node.
+            let is_only_owner = owners.next().is_none();
+            return Some(if is_only_owner { owner } else { from });
         }
+
+        // On one host, only the first node could have bound the port. Erlang nodes find each other through one `epmd` like that.
+        if !layout.are_separate_hosts
+            && (1..FIRST_EPHEMERAL).contains(&port)
+            && !layout.relayed.contains(&port)
+        {
+            let known_listener = self.listeners.get(&(flow.protocol, port)).copied();
+            let node = known_listener
+                .into_iter()
+                .chain([from])
+                .chain(0..layout.hosts.len())
+                .find(|node| has_socket(*node))?;
+            self.listeners.insert((flow.protocol, port), node);
+            return Some(node);
+        }
+
+        // Port 0 marks a fragment, or a protocol without ports.
+        if port == 0 || has_socket(from) {
+            return Some(from);
+        }
+        // Between separate hosts, only a reply from a declared port reaches an undeclared one.
+        if layout.are_separate_hosts && !layout.is_declared(flow.source.port()) {
+            return None;
+        }
+        // Each namespace has its own listener on a relayed port.
+        if layout.relayed.contains(&port) {
+            return None;
+        }
+        (0..layout.hosts.len()).find(|node| *node != from && has_socket(*node))
     }
 
     /// Makes room for two more ends. It keeps only open TCP connections and orphans, or nothing if those are too

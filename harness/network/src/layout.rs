@@ -22,6 +22,7 @@ pub struct Host {
 impl Host {
     /// Its IPv6 address, a unique local one (RFC 4193).
     pub const fn ipv6(&self) -> Ipv6Addr {
+        // `fd`, then "tally" in ASCII. It ends like the IPv4 address.
         Ipv6Addr::new(
             0xfd74,
             0x616c,
@@ -38,7 +39,7 @@ impl Host {
 /// All nodes of a network. They are identified by their index.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Layout {
-    /// At most 254.
+    /// The nodes: at most 254, which is what a /24 holds.
     pub hosts: Vec<Host>,
     /// Loopback ports on which the caller listens in every namespace.
     pub relayed: Vec<u16>,
@@ -75,10 +76,11 @@ impl Layout {
     }
 
     /// The source ports of a node. All nodes connect from 127.0.0.1, so a server can tell them apart only by these.
+    #[deprecated = "ephemeral_ports"]
     pub(crate) fn ephemeral(&self, node: usize) -> RangeInclusive<u16> {
-        let share = (FIRST_EPHEMERAL..=u16::MAX).len() / self.hosts.len();
-        let first = usize::from(FIRST_EPHEMERAL) + node * share;
-        first as u16..=(first + share - 1) as u16
+        let ports_per_node = (FIRST_EPHEMERAL..=u16::MAX).len() / self.hosts.len();
+        let first = usize::from(FIRST_EPHEMERAL) + node * ports_per_node;
+        first as u16..=(first + ports_per_node - 1) as u16
     }
 }
 

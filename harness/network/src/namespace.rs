@@ -49,6 +49,7 @@ struct SocketKind {
 #[derive(Debug)]
 pub struct Namespace {
     holder: Child,
+    /// The holder's standard input. Requests go out on it, and sockets come back.
     channel: UnixStream,
     host: Host,
     /// Unused sockets from the holder, indexed by `[is_ipv6][is_udp]`.
@@ -80,6 +81,7 @@ impl Namespace {
     }
 
     /// Returns the sockets of [`setup::configure`].
+    #[deprecated = "wait_until_ready"]
     pub(crate) fn until_ready(&mut self) -> io::Result<Vec<OwnedFd>> {
         let created = child::messages::<Result<(), String>>(&mut self.holder).next();
         let exited = || Err("the process that holds the namespace exited".to_owned());
@@ -139,6 +141,7 @@ impl Namespace {
     ///
     /// # Errors
     /// Why the connection to 127.0.0.1 failed.
+    #[deprecated = "check_listening"]
     pub fn accepts(&self, port: u16, timeout: Duration) -> io::Result<()> {
         let [first, others @ ..] = self.addresses(port);
         let connect = |address| self.connect(address, timeout).map(drop);
@@ -189,7 +192,9 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        let _gone = (self.holder.kill(), self.holder.wait());
+        // These fail only if the holder is already gone.
+        let _ = self.holder.kill();
+        let _ = self.holder.wait();
     }
 }
 
@@ -206,6 +211,7 @@ pub fn serve() -> io::Result<()> {
     let (layout, node): (Layout, usize) = child::receive()?;
     let created = create().and_then(|()| setup::configure(&layout, node));
     child::report(&created.as_ref().map(|_| ()).map_err(|error| match error.kind() {
+        // `unshare` reports this limit as `ENOSPC`.
         io::ErrorKind::StorageFull => "the limit on namespaces is reached".to_owned(),
         _ => error.to_string(),
     }));
@@ -235,6 +241,7 @@ fn send_sockets(sockets: &[OwnedFd]) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&borrowed));
+    // File descriptors can only be sent along with at least one byte of data.
     sendmsg(
         io::stdin(),
         &[IoSlice::new(&[0])],
@@ -264,6 +271,7 @@ fn create() -> io::Result<()> {
     unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNET)?;
     // The user keeps its id: some servers refuse to run as root.
     std::fs::write("/proc/self/uid_map", format!("{uid} {uid} 1"))?;
+    // Without privileges, `gid_map` can be written only after this.
     std::fs::write("/proc/self/setgroups", "deny")?;
     std::fs::write("/proc/self/gid_map", format!("{gid} {gid} 1"))
 }
@@ -275,7 +283,10 @@ fn create() -> io::Result<()> {
 pub fn enter(id: u32) -> io::Result<()> {
     let open = |kind| io::Result::Ok((kind, File::open(format!("/proc/{id}/ns/{kind}"))?));
     for (kind, namespace) in [open("user")?, open("net")?] {
-        if namespace.metadata()?.ino() != std::fs::metadata(format!("/proc/self/ns/{kind}"))?.ino() {
+        // The kernel refuses to enter the user namespace that a process is already in.
+        let current = format!("/proc/self/ns/{kind}");
+        let is_inside = namespace.metadata()?.ino() == std::fs::metadata(current)?.ino();
+        if !is_inside {
             move_into_link_name_space(namespace.as_fd(), None)?;
         }
     }

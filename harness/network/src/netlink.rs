@@ -57,10 +57,10 @@ impl Netlink {
     }
 
     /// `ip address add ADDRESS/PREFIX dev DEVICE nodad`
-    pub(crate) fn add_address(&self, address: IpAddr, prefix: u8, device: &str) -> io::Result<()> {
+    pub(crate) fn add_address(&self, address: IpAddr, prefix_length: u8, device: &str) -> io::Result<()> {
         let mut message = AddressMessage::default();
         message.header.family = family(address);
-        message.header.prefix_len = prefix;
+        message.header.prefix_len = prefix_length;
         message.header.flags = AddressHeaderFlags::Nodad;
         message.header.index = name_to_index(&self.0, device)?;
         message.attributes = vec![
@@ -77,21 +77,21 @@ impl Netlink {
     /// `ip route add TO/PREFIX dev DEVICE table TABLE [src SOURCE]`
     pub(crate) fn add_route(
         &self,
-        to: IpAddr,
-        prefix: u8,
+        destination: IpAddr,
+        prefix_length: u8,
         device: &str,
         table: u8,
         source: Option<IpAddr>,
     ) -> io::Result<()> {
         let mut route = RouteMessage::default();
-        route.header.address_family = family(to);
-        route.header.destination_prefix_length = prefix;
+        route.header.address_family = family(destination);
+        route.header.destination_prefix_length = prefix_length;
         route.header.table = table;
         route.header.protocol = RouteProtocol::Static;
         route.header.scope = RouteScope::Link;
         route.header.kind = RouteType::Unicast;
         route.attributes = vec![
-            RouteAttribute::Destination(to.into()),
+            RouteAttribute::Destination(destination.into()),
             RouteAttribute::Oif(name_to_index(&self.0, device)?),
         ];
         route
@@ -126,6 +126,7 @@ impl Netlink {
         )
     }
 
+    /// Sends `message` and waits for the reply. `what` completes the error "the kernel cannot ...".
     fn request(&self, what: &str, message: RouteNetlinkMessage, flags: u16) -> io::Result<()> {
         let mut message = NetlinkMessage::from(message);
         message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
@@ -137,6 +138,7 @@ impl Netlink {
         let (length, _) = recv(&self.0, &mut reply, RecvFlags::empty())?;
         let reply = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&reply[..length]);
         match reply.map_err(io::Error::other)?.payload {
+            // An error message without a code is the acknowledgement.
             NetlinkPayload::Error(error) if error.code.is_some() => Err(io::Error::other(format!(
                 "the kernel cannot {what}: {}",
                 error.to_io()

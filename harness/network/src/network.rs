@@ -33,7 +33,8 @@ const FRAMES_PER_TURN: usize = 32;
 // Indices into `SwitchPort::wires`.
 const VETH_WIRE: usize = 0;
 const LOOPBACK_WIRE: usize = 1;
-/// The epoll key of the stop signal. The key of a wire is `2 * node + index of the wire`.
+const WIRES_PER_NODE: usize = 2;
+/// The epoll key of the stop signal. The key of a wire is `WIRES_PER_NODE * node + index of the wire`.
 const STOP_KEY: u64 = u64::MAX;
 const TIMER_KEY: u64 = u64::MAX - 1;
 
@@ -41,7 +42,7 @@ const TIMER_KEY: u64 = u64::MAX - 1;
 #[derive(Debug)]
 struct SwitchPort {
     /// The sock_diag socket that tells whether the node has a socket for a flow.
-    lookups: OwnedFd,
+    sock_diag: OwnedFd,
     /// The wire of the veth device and, with IPv6, the wire of the loopback.
     wires: Vec<OwnedFd>,
 }
@@ -61,7 +62,7 @@ impl Wires for Arc<[SwitchPort]> {
     }
 
     fn receives(&self, node: usize, flow: &Flow) -> bool {
-        sockets::receives(&self[node].lookups, flow)
+        sockets::receives(&self[node].sock_diag, flow)
     }
 }
 
@@ -108,7 +109,7 @@ impl Network {
         let ports = namespaces.iter_mut().map(|namespace| {
             let mut sockets = namespace.until_ready()?.into_iter();
             Ok(SwitchPort {
-                lookups: sockets.next().ok_or(ErrorKind::UnexpectedEof)?,
+                sock_diag: sockets.next().ok_or(ErrorKind::UnexpectedEof)?,
                 wires: sockets.collect(),
             })
         });
@@ -124,7 +125,7 @@ impl Network {
 
         let wires = (0..)
             .zip(shared.ports.iter())
-            .flat_map(|(node, port)| (node * 2..).zip(&port.wires));
+            .flat_map(|(node, port)| (node * WIRES_PER_NODE as u64..).zip(&port.wires));
         for (key, source) in wires.chain([(STOP_KEY, &shared.stop), (TIMER_KEY, &shared.timer)]) {
             epoll::add(
                 &shared.events,
@@ -162,7 +163,7 @@ impl Network {
         Injected {
             shared: &self.shared,
             id,
-            totals: BTreeMap::new(),
+            final_counts: BTreeMap::new(),
         }
     }
 
@@ -181,10 +182,12 @@ impl Network {
     /// If no attempt could be made.
     pub fn probe(&self, client: usize, server: usize, timeout: Duration) -> io::Result<Probe> {
         let replies = || self.shared.switch().delivered[server][client].probe_replies;
-        let (replies_before, address) = (replies(), self.layout.hosts[server].address);
+        let replies_before = replies();
+        let address = self.layout.hosts[server].address;
         match self.namespaces[client].connect((address, PROBE_PORT).into(), timeout) {
             Err(error) if error.kind() == ErrorKind::TimedOut => Ok(Probe::Silent),
             Err(error) if error.kind() != ErrorKind::ConnectionRefused => Err(error),
+            // A closed port and a fault both refuse the connection. Only the switch knows which of them did.
             _ if replies() > replies_before => Ok(Probe::Replied),
             _ => Ok(Probe::Refused),
         }
@@ -225,18 +228,25 @@ impl Shared {
     }
 
     fn run(&self) -> io::Result<()> {
-        let (start, mut buffer, mut timer_due) = (Instant::now(), vec![0; FRAME_BYTES], None);
+        let start = Instant::now();
+        let mut buffer = vec![0; FRAME_BYTES];
+        let mut timer_due = None;
         let mut events = [MaybeUninit::uninit(); 64];
         loop {
             let ready = match epoll::wait(&self.events, &mut events, None) {
                 Err(Errno::INTR) => continue,
                 ready => ready?.0,
             };
+            // The braces copy the field out of a packed struct.
             for key in ready.iter().map(|event| { event.data }.u64()) {
                 match key {
                     STOP_KEY => return Ok(()),
                     TIMER_KEY => {}
-                    _ => self.read_frames(key as usize / 2, key as usize % 2, &mut buffer, start),
+                    _ => {
+                        let node = key as usize / WIRES_PER_NODE;
+                        let wire = key as usize % WIRES_PER_NODE;
+                        self.read_frames(node, wire, &mut buffer, start);
+                    }
                 }
             }
             let next_due = self.switch().advance(start.elapsed());
@@ -281,14 +291,14 @@ pub struct Injected<'a> {
     shared: &'a Shared,
     id: u64,
     /// Its counts once it has ended.
-    totals: BTreeMap<(usize, usize), Counts>,
+    final_counts: BTreeMap<(usize, usize), Counts>,
 }
 
 impl Injected<'_> {
     /// Ends it.
     pub fn heal(&mut self) {
-        if let Some(totals) = self.shared.switch().heal(self.id) {
-            self.totals = totals;
+        if let Some(final_counts) = self.shared.switch().heal(self.id) {
+            self.final_counts = final_counts;
         }
     }
 
@@ -298,7 +308,7 @@ impl Injected<'_> {
             .switch()
             .faults
             .get(&self.id)
-            .map_or(&self.totals, |fault| &fault.counts)
+            .map_or(&self.final_counts, |fault| &fault.counts)
             .clone()
     }
 }

@@ -56,10 +56,12 @@ pub(crate) struct Segment {
 
 impl Segment {
     /// Whether it has any of `flags`.
+    #[deprecated = "has_any"]
     pub(crate) const fn has(self, flags: u8) -> bool {
         self.flags & flags != 0
     }
 
+    #[deprecated = "is_initial_syn"]
     pub(crate) const fn opens(self) -> bool {
         self.has(SYN) && !self.has(ACK)
     }
@@ -81,25 +83,29 @@ pub(crate) struct Packet {
 impl Packet {
     /// None if it is no IP packet, or is cut short.
     pub(crate) fn parse(frame: &[u8]) -> Option<Self> {
-        if !matches!(field(frame, ETHER_TYPE_OFFSET)?, IPV4 | IPV6) {
+        if !matches!(bytes_at(frame, ETHER_TYPE_OFFSET)?, IPV4 | IPV6) {
             return None;
         }
         let (mut flow, payload) = parse_ip(frame.get(IP_OFFSET..)?)?;
-        let (mut segment, mut is_icmp_error) = (None, false);
+        let mut segment = None;
+        let mut is_icmp_error = false;
         match (flow.protocol, payload.first()) {
             // Destination unreachable (RFC 792, RFC 4443).
             (ICMP, Some(3)) | (ICMPV6, Some(1)) => {
                 // The packet that caused the error is quoted after the 8-byte ICMP header.
-                flow = parse_ip(payload.get(8..)?)?.0.reversed();
+                let (quoted_flow, _) = parse_ip(payload.get(8..)?)?;
+                flow = quoted_flow.reversed();
                 is_icmp_error = true;
             }
             (TCP, Some(_)) => {
-                let [data_offset, flags] = field(payload, 12)?;
+                // The offsets are those of RFC 9293. The upper 4 bits of byte 12 are the header length in words.
+                let [data_offset, flags] = bytes_at(payload, 12)?;
+                let header_bytes = usize::from(data_offset >> 4) * 4;
                 segment = Some(Segment {
-                    sequence: u32::from_be_bytes(field(payload, 4)?),
-                    acknowledged: u32::from_be_bytes(field(payload, 8)?),
+                    sequence: u32::from_be_bytes(bytes_at(payload, 4)?),
+                    acknowledged: u32::from_be_bytes(bytes_at(payload, 8)?),
                     flags,
-                    has_data: payload.len() > usize::from(data_offset >> 4) * 4,
+                    has_data: payload.len() > header_bytes,
                 });
             }
             _ => {}
@@ -112,7 +118,7 @@ impl Packet {
     }
 }
 
-fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
+fn bytes_at<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..)?.first_chunk().copied()
 }
 
@@ -121,29 +127,30 @@ fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
 fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
     let version_byte = *packet.first()?;
     let (protocol, source, destination, payload): (u8, IpAddr, IpAddr, _) = if version_byte >> 4 == 4 {
-        let fragment_offset = u16::from_be_bytes(field(packet, 6)?) & 0x1fff;
+        let fragment_offset = u16::from_be_bytes(bytes_at(packet, 6)?) & 0x1fff;
         let payload = if fragment_offset == 0 {
-            packet.get(usize::from(version_byte & 0xf) * 4..)?
+            let header_bytes = usize::from(version_byte & 0xf) * 4;
+            packet.get(header_bytes..)?
         } else {
             &[]
         };
         (
             *packet.get(9)?,
-            field::<4>(packet, 12)?.into(),
-            field::<4>(packet, 16)?.into(),
+            bytes_at::<4>(packet, 12)?.into(),
+            bytes_at::<4>(packet, 16)?.into(),
             payload,
         )
     } else {
         (
             *packet.get(6)?,
-            field::<16>(packet, 8)?.into(),
-            field::<16>(packet, 24)?.into(),
+            bytes_at::<16>(packet, 8)?.into(),
+            bytes_at::<16>(packet, 24)?.into(),
             packet.get(40..)?,
         )
     };
     let port = |offset| {
         if matches!(protocol, TCP | UDP) {
-            field(payload, offset).map_or(0, u16::from_be_bytes)
+            bytes_at(payload, offset).map_or(0, u16::from_be_bytes)
         } else {
             0
         }

@@ -29,7 +29,7 @@ impl Waiting {
 /// What a segment with data has in common with its retransmissions: sender, flow, sequence number and length.
 type SegmentId = (usize, Flow, u32, usize);
 
-fn identity(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<SegmentId> {
+fn segment_id(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<SegmentId> {
     let segment = segment.filter(|segment| segment.has_data)?;
     Some((path.from, path.flow, segment.sequence, frame.len()))
 }
@@ -38,15 +38,16 @@ fn identity(path: Path, segment: Option<Segment>, frame: &[u8]) -> Option<Segmen
 #[derive(Debug, Default)]
 pub(crate) struct Delayed {
     packets: BTreeMap<(Duration, u64), Waiting>,
+    /// The data segments among `packets`, by which retransmissions are recognised.
     segments: FxHashSet<SegmentId>,
-    arrivals: u64,
+    arrival_count: u64,
     bytes: usize,
 }
 
 impl Delayed {
     /// Whether this is the retransmission of a segment that still waits here.
     pub(crate) fn has_original(&self, path: Path, segment: Option<Segment>, frame: &[u8]) -> bool {
-        identity(path, segment, frame).is_some_and(|identity| self.segments.contains(&identity))
+        segment_id(path, segment, frame).is_some_and(|segment_id| self.segments.contains(&segment_id))
     }
 
     /// Returns whether there was room.
@@ -54,10 +55,10 @@ impl Delayed {
         let has_room = self.bytes + packet.size() <= MAX_BYTES;
         if has_room {
             self.bytes += packet.size();
-            self.arrivals += 1;
+            self.arrival_count += 1;
             self.segments
-                .extend(identity(packet.path, packet.segment, &packet.frame));
-            self.packets.insert((due, self.arrivals), packet);
+                .extend(segment_id(packet.path, packet.segment, &packet.frame));
+            self.packets.insert((due, self.arrival_count), packet);
         }
         has_room
     }
@@ -74,8 +75,8 @@ impl Delayed {
         let taken: Vec<_> = taken.map(|(_, packet)| packet).collect();
         for packet in &taken {
             self.bytes -= packet.size();
-            if let Some(identity) = identity(packet.path, packet.segment, &packet.frame) {
-                self.segments.remove(&identity);
+            if let Some(segment_id) = segment_id(packet.path, packet.segment, &packet.frame) {
+                self.segments.remove(&segment_id);
             }
         }
         taken
@@ -90,7 +91,7 @@ impl Delayed {
 pub(crate) struct Stalled {
     /// By `(sender, flow, is a bare ACK)`: the number of the packet's arrival, and the packet.
     packets: FxHashMap<(usize, Flow, bool), (u64, Waiting)>,
-    arrivals: u64,
+    arrival_count: u64,
     bytes: usize,
 }
 
@@ -110,18 +111,20 @@ impl Stalled {
     pub(crate) fn offer(&mut self, path: Path, segment: Segment, frame: &[u8]) {
         let key = (path.from, path.flow, segment.is_bare_ack());
         let kept = self.packets.get(&key).and_then(|(_, kept)| kept.segment);
+        // Sequence numbers wrap around, so the sign of their difference orders them.
         let is_later =
             kept.is_some_and(|kept| segment.sequence.wrapping_sub(kept.sequence).cast_signed() > 0);
-        let supersedes = segment.is_bare_ack() || segment.has(RST) || segment.opens();
-        if (supersedes || !is_later) && self.bytes + frame.len() + PACKET_OVERHEAD <= MAX_BYTES {
+        let always_replaces = segment.is_bare_ack() || segment.has(RST) || segment.opens();
+        let has_room = self.bytes + frame.len() + PACKET_OVERHEAD <= MAX_BYTES;
+        if (always_replaces || !is_later) && has_room {
             let packet = Waiting {
                 path,
                 segment: Some(segment),
                 frame: frame.to_vec(),
             };
-            self.arrivals += 1;
+            self.arrival_count += 1;
             self.bytes += packet.size();
-            let replaced = self.packets.insert(key, (self.arrivals, packet));
+            let replaced = self.packets.insert(key, (self.arrival_count, packet));
             self.bytes -= replaced.map_or(0, |(_, packet)| packet.size());
         }
     }

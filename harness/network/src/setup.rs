@@ -40,13 +40,13 @@ const LOCAL_FALLBACK_PRIORITY: u32 = 100;
 pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>> {
     let netlink = Netlink::open()?;
     netlink.add_veth(NODE_DEVICE, mac(node), SWITCH_DEVICE, MTU)?;
-    set_parameters(layout, node)?;
+    set_sysctls(layout, node)?;
     netlink.bring_up(LOOPBACK, LinkFlags::empty())?;
     // The device that comes up last can send at once; the other must wait for the kernel to notice its carrier.
     netlink.bring_up(SWITCH_DEVICE, LinkFlags::Noarp)?;
     netlink.bring_up(NODE_DEVICE, LinkFlags::Noarp)?;
     route_ipv4(&netlink, layout, node)?;
-    let mut all = vec![sockets::open()?, wire::open_veth(SWITCH_DEVICE)?];
+    let mut switch_sockets = vec![sockets::open()?, wire::open_veth(SWITCH_DEVICE)?];
     // These two fail on a kernel without IPv6, or without policy routing for it.
     if netlink
         .add_address(layout.hosts[node].ipv6().into(), 64, NODE_DEVICE)
@@ -56,46 +56,46 @@ pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>
             .is_ok()
     {
         route_ipv6(&netlink)?;
-        all.push(wire::open_loopback(LOOPBACK)?);
+        switch_sockets.push(wire::open_loopback(LOOPBACK)?);
     }
-    Ok(all)
+    Ok(switch_sockets)
 }
 
-fn set_parameters(layout: &Layout, node: usize) -> io::Result<()> {
-    let set = |name: &str, value: &str| {
+fn set_sysctls(layout: &Layout, node: usize) -> io::Result<()> {
+    let sysctl = |name: &str, value: &str| {
         let path = format!("/proc/sys/net/{name}");
         std::fs::write(&path, value)
             .map_err(|error| io::Error::other(format!("cannot write {path}: {error}")))
     };
     let ephemeral = layout.ephemeral(node);
-    set(
+    sysctl(
         "ipv4/ip_local_port_range",
         &format!("{} {}", ephemeral.start(), ephemeral.end()),
     )?;
+    // The kernel must not pick a server's port as a source port.
     let declared = layout
         .hosts
         .iter()
         .flat_map(|host| &host.ports)
         .chain(&layout.relayed);
-    set(
+    sysctl(
         "ipv4/ip_local_reserved_ports",
         &declared.map(u16::to_string).collect::<Vec<_>>().join(","),
     )?;
     // Closed connections must not use up the node's share of the ports.
-    set("ipv4/tcp_max_tw_buckets", &(ephemeral.len() / 4).to_string())?;
-    set("ipv4/ip_unprivileged_port_start", "0")?;
+    sysctl("ipv4/tcp_max_tw_buckets", &(ephemeral.len() / 4).to_string())?;
+    sysctl("ipv4/ip_unprivileged_port_start", "0")?;
     // As on the loopback, every datagram to a closed port is refused.
-    set("ipv4/icmp_ratemask", "0")?;
+    sysctl("ipv4/icmp_ratemask", "0")?;
     // Let packets with loopback addresses cross the veth device.
     for device in ["all", NODE_DEVICE] {
         for (name, value) in [("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")] {
-            set(&format!("ipv4/conf/{device}/{name}"), value)?;
+            sysctl(&format!("ipv4/conf/{device}/{name}"), value)?;
         }
     }
-    let _without_ipv6 = (
-        set(&format!("ipv6/conf/{SWITCH_DEVICE}/disable_ipv6"), "1"),
-        set("ipv6/icmp/ratelimit", "0"),
-    );
+    // These fail on a kernel without IPv6, which does not need them.
+    let _ = sysctl(&format!("ipv6/conf/{SWITCH_DEVICE}/disable_ipv6"), "1");
+    let _ = sysctl("ipv6/icmp/ratelimit", "0");
     Ok(())
 }
 
@@ -119,6 +119,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         Some(Ipv4Addr::LOCALHOST.into()),
     )?;
 
+    // Packets to the node's own ports stay local, and so do the replies to its own clients.
     for &port in host
         .ports
         .iter()

@@ -23,7 +23,7 @@ pub(crate) fn open() -> io::Result<OwnedFd> {
 }
 
 /// Whether a socket would receive the packets of `flow`. False if the kernel cannot tell.
-pub(crate) fn receives(lookups: &OwnedFd, flow: &Flow) -> bool {
+pub(crate) fn receives(sock_diag: &OwnedFd, flow: &Flow) -> bool {
     // For TCP the kernel takes the socket's own end first, and for UDP the remote one.
     let ends = if flow.protocol == UDP {
         [flow.source, flow.destination]
@@ -32,10 +32,14 @@ pub(crate) fn receives(lookups: &OwnedFd, flow: &Flow) -> bool {
     };
     let family = if flow.source.is_ipv4() { AF_INET } else { AF_INET6 };
     let addresses = ends.map(|end| match end.ip() {
+        // An IPv4 address fills the first 4 of the 16 bytes.
         IpAddr::V4(address) => (u128::from(address.to_bits()) << 96).to_be_bytes(),
         IpAddr::V6(address) => address.octets(),
     });
-    let (sequence_and_sender, all_states, any_device, no_cookie) = ([0; 8], [0xff; 4], [0; 4], [0xff; 8]);
+    let sequence_and_sender = [0; 8];
+    let all_states = [0xff; 4];
+    let any_device = [0; 4];
+    let no_cookie = [0xff; 8];
     let request = [
         &REQUEST_BYTES.to_ne_bytes()[..],
         &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
@@ -51,7 +55,7 @@ pub(crate) fn receives(lookups: &OwnedFd, flow: &Flow) -> bool {
     .concat();
     // The kernel replies before `send` returns, with the socket or with an error. The type in the header tells which.
     let mut header = [0; 6];
-    send(lookups, &request, SendFlags::empty()).is_ok()
-        && recv(lookups, &mut header, RecvFlags::DONTWAIT).is_ok()
+    send(sock_diag, &request, SendFlags::empty()).is_ok()
+        && recv(sock_diag, &mut header, RecvFlags::DONTWAIT).is_ok()
         && header[4..] == SOCK_DIAG_BY_FAMILY.to_ne_bytes()
 }

@@ -44,7 +44,7 @@ pub(crate) struct Switch<W> {
     delayed: Delayed,
     /// Dropped TCP segments that are delivered when their fault ends, so that connections resume at once.
     stalled: Stalled,
-    last_id: u64,
+    last_fault_id: u64,
 }
 
 impl<W: Wires> Switch<W> {
@@ -58,7 +58,7 @@ impl<W: Wires> Switch<W> {
             flows: Flows::new(layout),
             delayed: Delayed::default(),
             stalled: Stalled::default(),
-            last_id: 0,
+            last_fault_id: 0,
         }
     }
 
@@ -87,6 +87,7 @@ impl<W: Wires> Switch<W> {
         }
 
         let bytes = frame.len() - IP_OFFSET;
+        // The delays of all faults add up. `None` means that one of them lost the packet.
         let due = self
             .faults
             .values_mut()
@@ -122,6 +123,7 @@ impl<W: Wires> Switch<W> {
     }
 
     /// Delivers the packets that are due, and returns when the next one is.
+    #[deprecated = "deliver_due"]
     pub(crate) fn advance(&mut self, now: Duration) -> Option<Duration> {
         if self.delayed.next_due()? <= now {
             let due = self.delayed.take(now, |_| true);
@@ -132,23 +134,23 @@ impl<W: Wires> Switch<W> {
 
     /// Starts a fault, and returns its id.
     pub(crate) fn inject(&mut self, mut fault: Fault) -> u64 {
-        self.last_id += 1;
+        self.last_fault_id += 1;
         if matches!(fault.action, Action::Refuse | Action::Reset | Action::HalfOpen) {
-            let is_hit = |end: &End| {
+            let is_affected_client = |end: &End| {
                 end.path.is_upstream && end.is_connected() && end.expects.is_some() && fault.affects(end.path)
             };
-            for client in self.paths(is_hit) {
+            for client in self.paths_of_ends(is_affected_client) {
                 fault.count(client, |counts| &mut counts.broken);
                 self.reset(client.reversed());
                 if fault.action != Action::HalfOpen {
                     self.reset(client);
                 } else if let Some(end) = self.flows.end(client) {
-                    end.state = State::Orphaned(self.last_id);
+                    end.state = State::Orphaned(self.last_fault_id);
                 }
             }
         }
-        self.faults.insert(self.last_id, fault);
-        self.last_id
+        self.faults.insert(self.last_fault_id, fault);
+        self.last_fault_id
     }
 
     /// Ends a fault, and returns its counts; none if it has ended before. What it held is delivered at once.
@@ -160,6 +162,7 @@ impl<W: Wires> Switch<W> {
                 held.extend(self.delayed.take(Duration::MAX, |path| fault.affects(path)));
                 held
             }
+            // Segments that another cut still blocks stay where they are.
             Action::Cut => self.stalled.take(|path| {
                 !self
                     .faults
@@ -169,13 +172,13 @@ impl<W: Wires> Switch<W> {
             _ => Vec::new(),
         };
         self.release(held);
-        for client in self.paths(|end| end.state == State::Orphaned(id)) {
+        for client in self.paths_of_ends(|end| end.state == State::Orphaned(id)) {
             self.reset(client);
         }
         Some(fault.counts)
     }
 
-    fn paths(&self, is_chosen: impl Fn(&End) -> bool) -> Vec<Path> {
+    fn paths_of_ends(&self, is_chosen: impl Fn(&End) -> bool) -> Vec<Path> {
         self.flows
             .ends()
             .filter(|end| is_chosen(end))
@@ -187,6 +190,7 @@ impl<W: Wires> Switch<W> {
     fn apply_resets(&mut self, end: End, segment: Segment) -> bool {
         let path = end.path;
         match end.state {
+            // The end is still sending, so it has missed its reset.
             State::Reset if !segment.has(RST) => self.reset(path),
             State::Reset | State::Orphaned(_) => {}
             _ if !end.is_connected() || segment.has(RST) => return false,
@@ -195,6 +199,7 @@ impl<W: Wires> Switch<W> {
                     return false;
                 }
                 if segment.opens() {
+                    // A client that is connecting accepts only a reset that acknowledges its SYN.
                     self.reply_to_sender(path, RST | ACK, 0, segment.sequence.wrapping_add(1));
                 }
                 self.reset(path);
@@ -255,6 +260,7 @@ impl<W: Wires> Switch<W> {
         is_cut
     }
 
+    /// Delivers packets that were held, unless a cut now blocks them.
     fn release(&mut self, packets: Vec<Waiting>) {
         for Waiting {
             path,

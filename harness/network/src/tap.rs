@@ -69,7 +69,7 @@ pub struct Tap {
 struct Shared {
     /// Set to end the fault. The value lists the addresses that no longer belong to their nodes, which get no held
     /// packets.
-    end: OnceLock<Vec<IpAddr>>,
+    end_request: OnceLock<Vec<IpAddr>>,
     report: Mutex<TapReport>,
 }
 
@@ -87,6 +87,7 @@ impl Tap {
     pub fn open(spec: &TapSpec, limit: Duration) -> io::Result<Self> {
         let peers = spec.addresses.iter().filter(|(_, node)| *node != spec.node);
         let queue = Queue::open(&peers.map(|(address, _)| *address).collect::<Vec<_>>())?;
+        // The hosts are placeholders that carry the ports. Nodes are recognised by their aliases.
         let host = Host {
             name: String::new(),
             address: Ipv4Addr::UNSPECIFIED,
@@ -125,12 +126,12 @@ impl Tap {
     }
 
     /// Ends the fault, and returns when the kernel has confirmed that its rules are gone. Held packets are delivered, except
-    /// those to `stale` addresses.
+    /// those to `stale_addresses` addresses.
     ///
     /// # Errors
     /// If it failed before its end.
-    pub fn close(self, stale: Vec<IpAddr>) -> io::Result<TapReport> {
-        self.shared.end.get_or_init(|| stale);
+    pub fn close(self, stale_addresses: Vec<IpAddr>) -> io::Result<TapReport> {
+        self.shared.end_request.get_or_init(|| stale_addresses);
         self.thread
             .join()
             .map_err(|_| io::Error::other("its thread panicked"))??;
@@ -143,9 +144,9 @@ struct RawSockets {
     /// For IPv4 and, if the kernel has it, IPv6.
     sockets: [Option<Socket>; 2],
     /// The id of the packet that awaits a verdict, until the switch lets it pass. A frame begins with its id.
-    pending: Option<[u8; 4]>,
+    pending_id: Option<[u8; 4]>,
     /// Nothing is sent to these.
-    stale: Vec<IpAddr>,
+    stale_addresses: Vec<IpAddr>,
 }
 
 impl RawSockets {
@@ -156,8 +157,8 @@ impl RawSockets {
         };
         Ok(Self {
             sockets: [Some(open(Domain::IPV4)?), open(Domain::IPV6).ok()],
-            pending: None,
-            stale: Vec::new(),
+            pending_id: None,
+            stale_addresses: Vec::new(),
         })
     }
 }
@@ -165,21 +166,22 @@ impl RawSockets {
 impl Wires for RawSockets {
     fn send(&mut self, _: usize, flow: &Flow, frame: &mut [u8]) -> bool {
         // The kernel still has the pending packet, and delivers it itself once it gets the verdict.
-        if self.pending.take_if(|id| frame.starts_with(id)).is_some()
-            || self.stale.contains(&flow.destination.ip())
-        {
+        if self.pending_id.take_if(|id| frame.starts_with(id)).is_some() {
+            return true;
+        }
+        // Dropping these is intended, so it is not reported as a failure.
+        if self.stale_addresses.contains(&flow.destination.ip()) {
             return true;
         }
         let to = SocketAddr::new(flow.destination.ip(), 0);
-        self.sockets[usize::from(to.is_ipv6())]
-            .as_ref()
-            .is_some_and(|socket| {
-                // A container that has been killed has no routes.
-                socket.send_to(&frame[IP_OFFSET..], &to.into()).map_or_else(
-                    |error| error.kind() == io::ErrorKind::NetworkUnreachable,
-                    |_| true,
-                )
-            })
+        let Some(socket) = &self.sockets[usize::from(to.is_ipv6())] else {
+            return false;
+        };
+        match socket.send_to(&frame[IP_OFFSET..], &to.into()) {
+            Ok(_) => true,
+            // A container that has been killed has no routes, which is no failure of the tap.
+            Err(error) => error.kind() == io::ErrorKind::NetworkUnreachable,
+        }
     }
 
     fn receives(&self, _: usize, _: &Flow) -> bool {
@@ -203,7 +205,7 @@ impl Worker {
                 overflows,
             };
         };
-        while shared.end.get().is_none() && self.start.elapsed() < limit {
+        while shared.end_request.get().is_none() && self.start.elapsed() < limit {
             let due = self.switch.advance(self.start.elapsed());
             self.queue.wait(due.map_or(POLL_INTERVAL, |due| {
                 due.saturating_sub(self.start.elapsed()).min(POLL_INTERVAL)
@@ -212,7 +214,7 @@ impl Worker {
             publish(&self.switch.faults[&id].counts, self.switch.overflows);
         }
         self.queue.remove_rules()?;
-        self.switch.wires.stale = shared.end.get().cloned().unwrap_or_default();
+        self.switch.wires.stale_addresses = shared.end_request.get().cloned().unwrap_or_default();
         let counts = self.switch.heal(id).unwrap_or_default();
         while self.forward()? {}
         publish(&counts, self.switch.overflows);
@@ -226,17 +228,18 @@ impl Worker {
                 return Ok(false);
             };
             let mut frame = framed(packet);
+            // A tap does not use the offload header, so it carries the id to `RawSockets::send`.
             frame[..id.len()].copy_from_slice(&id);
             if let Some(packet) = Packet::parse(&frame)
                 && let Some(from) = self.sending_node(&packet.flow)
             {
-                self.switch.wires.pending = Some(id);
+                self.switch.wires.pending_id = Some(id);
                 self.switch.adopt(from, &packet);
                 self.switch.receive(self.start.elapsed(), from, &mut frame);
             }
             // If the packet is still pending, the switch has dropped it or holds a copy, so the kernel must drop it.
-            self.queue
-                .decide(id, self.switch.wires.pending.take().is_none())?;
+            let passes = self.switch.wires.pending_id.take().is_none();
+            self.queue.decide(id, passes)?;
         }
         Ok(true)
     }

@@ -18,7 +18,7 @@ use crate::requests::{RequestPosition, Session};
 use crate::transport::Transport;
 
 /// The least pause in a loop that waits for something.
-const POLL_PAUSE: Duration = Duration::from_millis(100);
+const MIN_POLL_PAUSE: Duration = Duration::from_millis(100);
 
 /// What a walk has reached.
 pub(crate) enum Place {
@@ -34,12 +34,12 @@ pub(crate) struct Walk<'a> {
     steps: Steps<'a>,
     pub(crate) session: Session,
     cursor: Cursor,
-    /// The rest of the current parallel block, which is sent one step at a time here.
-    parallel_steps: Range<usize>,
+    /// The steps to send before the cursor advances. Those of a parallel block are sent one at a time here.
+    ready_steps: Range<usize>,
     /// The index of the step that was sent last, and its exchange.
-    latest: Option<(usize, Exchange)>,
+    last_sent: Option<(usize, Exchange)>,
     /// The nanoseconds that a timed user would have spent, which end a loop that repeats for a time.
-    clock: u64,
+    simulated_ns: u64,
 }
 
 impl<'a> Walk<'a> {
@@ -48,13 +48,13 @@ impl<'a> Walk<'a> {
             steps,
             session,
             cursor,
-            parallel_steps: 0..0,
-            latest: None,
-            clock: 0,
+            ready_steps: 0..0,
+            last_sent: None,
+            simulated_ns: 0,
         }
     }
 
-    /// The session of a user of a load after its login, which may have no steps; none if that fails. `record` gets each request.
+    /// Logs a user in and returns its session, or `None` if the login fails. `record` gets each request.
     pub(crate) fn log_in(
         steps: Steps<'a>,
         (load, user): (u16, u32),
@@ -114,24 +114,27 @@ impl<'a> Walk<'a> {
     /// Advances to the next request. Think times are skipped, except in a loop that polls for a condition.
     pub(crate) fn next(&mut self, transport: &dyn Transport, cx: &dyn Context) -> Place {
         let steps = self.steps;
-        if self.parallel_steps.is_empty() {
-            let latest = self.latest.as_ref().map(|(step, exchange)| (*step, exchange));
-            let think = latest.and_then(|(step, _)| steps.scenario.spec.steps[step].think);
-            let mut pauses = Pauses::at(self.clock + think.map_or(0, |think| nanos(think.max)));
-            self.parallel_steps = match self.cursor.advance(steps, &mut self.session, latest, &mut pauses) {
+        if self.ready_steps.is_empty() {
+            let last_sent = self.last_sent.as_ref().map(|(step, exchange)| (*step, exchange));
+            let think = last_sent.and_then(|(step, _)| steps.scenario.spec.steps[step].think);
+            let mut pauses = Pauses::at(self.simulated_ns + think.map_or(0, |think| nanos(think.max)));
+            self.ready_steps = match self
+                .cursor
+                .advance(steps, &mut self.session, last_sent, &mut pauses)
+            {
                 Stop::Send(next) => next,
                 Stop::End => return Place::End,
                 Stop::Exhausted(_) | Stop::Unset(_) | Stop::Stuck(_) => return Place::Stuck,
             };
 
             if self.cursor.is_polling(steps) {
-                let pause = Duration::from_nanos(pauses.end() - self.clock).max(POLL_PAUSE);
+                let pause = Duration::from_nanos(pauses.end() - self.simulated_ns).max(MIN_POLL_PAUSE);
                 transport.sleep(pause, &|| cx.is_cancelled());
             }
-            self.clock = pauses.end();
+            self.simulated_ns = pauses.end();
         }
 
-        match self.parallel_steps.next() {
+        match self.ready_steps.next() {
             Some(step) if !cx.is_cancelled() => {
                 steps.set(&steps.scenario.steps[step].set, &mut self.session);
                 Place::Step(step)
@@ -140,7 +143,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Sends a step of `load`. Returns its record, and whether the user goes on after it.
+    /// Sends a step of `load`. Returns its record, and whether the user goes on after it. `None` if the transport
+    /// reported no exchange.
     pub(crate) fn send(
         &mut self,
         step: usize,
@@ -165,11 +169,12 @@ impl<'a> Walk<'a> {
         let (done, is_complete) = steps.complete(step, &mut self.session, &exchange);
         let op = Op {
             node: exchange.sent.node,
+            // Records number the steps from the first step of the login.
             step: Some((step - spec.login.start) as u16),
             ..Op::new(0, load, steps.scenario.steps[step].line(), 0)
         };
-        self.clock += exchange.sent.response_ns();
-        self.latest = Some((step, exchange));
+        self.simulated_ns += exchange.sent.response_ns();
+        self.last_sent = Some((step, exchange));
         Ok(Some((
             RequestRecord { op, done },
             is_complete || spec.steps[step].continues,
@@ -196,6 +201,7 @@ struct OneStep<'a> {
 
 impl Script for OneStep<'_> {
     fn peek(&self) -> Option<(u64, u32)> {
+        // Due at once, for user 0.
         (!self.is_sent).then_some((0, 0))
     }
 
@@ -218,7 +224,7 @@ impl Script for OneStep<'_> {
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         self.is_sent = true;
         self.origin = self.steps.write(self.step, self.session, bytes);
-        0
+        0 // the number of the only request
     }
 
     fn on_redirect(&mut self, _user: u32, hop: Hop<'_>) {

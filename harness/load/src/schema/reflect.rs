@@ -11,7 +11,7 @@ use tally_request::{Code, Files, Request, Schema, Scope, Template};
 use crate::protocol::{PreparedRequest, grpc};
 use tally_trial::TrialError;
 
-/// How long one response may take, if other calls have a shorter timeout.
+/// Reflection gets at least this long to respond, even if the configured timeout is shorter.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum files to fetch by reflection; a server with more needs its `.proto` files.
 const MAX_FILES: usize = 2_000;
@@ -37,7 +37,7 @@ pub(crate) fn ask(
                 timeout: scope.timeout.max(MIN_TIMEOUT),
                 ..scope.clone()
             },
-            line: format!("GRPC grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"),
+            request_line: format!("GRPC grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"),
         };
         match reflection.schema() {
             Err(QueryError::Unimplemented) => reason = "it has no reflection".to_owned(),
@@ -73,7 +73,7 @@ struct Reflection<'a> {
     url: &'a Url,
     endpoint: &'a Endpoint,
     scope: Scope,
-    line: String,
+    request_line: String,
 }
 
 impl Reflection<'_> {
@@ -91,6 +91,8 @@ impl Reflection<'_> {
         for name in names.filter(|name| !name.starts_with("grpc.reflection.")) {
             self.fetch_files(&json!({ "fileContainingSymbol": name }), &mut files)?;
         }
+
+        // Each import is requested only once, so the loop ends even if the server does not supply it.
         let mut requested = BTreeSet::new();
         let next_missing_import = |files: &Files, requested: &BTreeSet<String>| {
             let missing = files.missing().find(|name| !requested.contains(*name));
@@ -108,10 +110,10 @@ impl Reflection<'_> {
 
     fn fetch_files(&self, query: &Value, files: &mut Files) -> Result<(), QueryError> {
         let response = self.query(query)?;
-        let found = response
+        let descriptors = response
             .pointer("/fileDescriptorResponse/fileDescriptorProto")
             .and_then(Value::as_array);
-        for file in found.into_iter().flatten().filter_map(Value::as_str) {
+        for file in descriptors.into_iter().flatten().filter_map(Value::as_str) {
             files.add(file)?;
         }
         Ok(())
@@ -119,17 +121,18 @@ impl Reflection<'_> {
 
     fn query(&self, query: &Value) -> Result<Value, QueryError> {
         let invalid = |invalid: tally_request::ParseError| QueryError::Other(invalid.to_string());
-        let mut request = Request::parse(&self.line).map_err(invalid)?;
+        let mut request = Request::parse(&self.request_line).map_err(invalid)?;
         request.body = Some(Template::literal(&query.to_string()));
         let request = PreparedRequest::new(&request, self.service, &self.scope, &self.url.authority())
             .map_err(invalid)?;
         let response = request
             .fetch(self.endpoint, "methods", self.scope.timeout)
             .map_err(|error| error.to_string())?;
-        match request.protocol.error(&response) {
-            _ if grpc::code(&response) == Code::UNIMPLEMENTED => return Err(QueryError::Unimplemented),
-            (Some(code), text) => return Err(format!("{code}: {text}").into()),
-            (None, _) => {}
+        if grpc::code(&response) == Code::UNIMPLEMENTED {
+            return Err(QueryError::Unimplemented);
+        }
+        if let (Some(code), text) = request.protocol.error(&response) {
+            return Err(format!("{code}: {text}").into());
         }
         let json = request.decode(&response, self.scope.timeout, |decoded| decoded.json().cloned())?;
         let json = json.ok_or_else(|| "its response cannot be read".to_owned())?;

@@ -41,7 +41,7 @@ pub(crate) enum Start {
     Never(Option<Think>),
 }
 
-/// What a user does after a response, and its pause before that; none stands for the load's `think`.
+/// What a user does after a response. A `Think` is the pause that comes first; `None` stands for the load's `think`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// The iteration has another request.
@@ -49,8 +49,10 @@ pub(crate) enum Next {
     /// The iteration is over.
     End(Option<Think>),
     /// The same lane takes another of the parallel requests.
+    #[deprecated = "ParallelStep"]
     Beside,
     /// Other lanes are still busy.
+    #[deprecated = "AwaitOtherLanes"]
     Wait,
 }
 
@@ -64,7 +66,7 @@ pub(crate) trait Behavior: Send {
     /// Starts the users' iteration numbers at `count`, because the load has already used the lower ones.
     fn skip_iterations(&mut self, _count: u32) {}
 
-    /// An iteration is due.
+    /// Begins an iteration, and returns when it sends its first request.
     fn begin(&mut self, _turn: Turn) -> Start {
         Start::After(0)
     }

@@ -14,7 +14,7 @@ const CAPACITY: usize = 1 << 16;
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     records: Mutex<Vec<Completed>>,
-    collected: Condvar,
+    has_room: Condvar,
 }
 
 impl Outbox {
@@ -23,17 +23,17 @@ impl Outbox {
         let outbox = &Self::default();
         std::thread::scope(|scope| {
             // Nothing is sent on this channel: dropping the sender ends the recording thread.
-            let (_sending, ended) = sync_channel::<()>(0);
+            let (_stop_on_drop, stop_signal) = sync_channel::<()>(0);
             scope.spawn(move || {
                 let mut batch = Vec::new();
                 let mut is_sending = true;
                 while is_sending {
-                    is_sending = ended.recv_timeout(COLLECT_INTERVAL) == Err(RecvTimeoutError::Timeout);
+                    is_sending = stop_signal.recv_timeout(COLLECT_INTERVAL) == Err(RecvTimeoutError::Timeout);
                     std::mem::swap(
                         &mut batch,
                         &mut outbox.records.lock().unwrap_or_else(PoisonError::into_inner),
                     );
-                    outbox.collected.notify_one();
+                    outbox.has_room.notify_one();
                     batch.drain(..).for_each(record);
                 }
             });
@@ -44,7 +44,7 @@ impl Outbox {
     pub(super) fn push(&self, record: Completed) {
         let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
         let records = self
-            .collected
+            .has_room
             .wait_while(records, |records| records.len() >= CAPACITY);
         records.unwrap_or_else(PoisonError::into_inner).push(record);
     }

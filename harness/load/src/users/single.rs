@@ -10,6 +10,9 @@ use crate::outcome::{Completed, complete};
 use crate::requests::BoundLoads;
 use crate::trace::Entry;
 
+/// The step index under which a load without steps is traced.
+const ONLY_STEP: usize = 0;
+
 pub(crate) struct Single<'a> {
     loads: &'a BoundLoads,
     load: u16,
@@ -31,11 +34,11 @@ impl<'a> Single<'a> {
 
     fn trace_exchange(&self, request: &[u8], response: Option<&Response>) {
         if let Some(trace) = &self.loads.trace {
-            trace.observe((&self.loads.load(self.load).name, 0), request, response);
+            trace.observe((&self.loads.load(self.load).name, ONLY_STEP), request, response);
         }
     }
 
-    fn trace(&self, completed: &Completed, exchange: &Exchange) {
+    fn trace_result(&self, completed: &Completed, exchange: &Exchange) {
         let Some(trace) = &self.loads.trace else { return };
         let position = completed.position;
         let load = self.loads.load(position.load);
@@ -50,7 +53,7 @@ impl<'a> Single<'a> {
                     .push(("captured".to_owned(), completed.captured.clone()));
             }
             trace.add(
-                (&load.name, 0),
+                (&load.name, ONLY_STEP),
                 entry.ended(&completed.record.done),
                 load.credentials(values.row),
             );
@@ -70,6 +73,7 @@ impl Behavior for Single<'_> {
     }
 
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
+        // `None` selects the jar of the service under test.
         let cookies = Some(self.cookies[turn.user as usize].of(None));
         self.loads.values(turn.position, |values| {
             self.loads
@@ -99,7 +103,7 @@ impl Behavior for Single<'_> {
         let (mut record, captured) = complete(self.loads, position, exchange);
         let jars = &self.cookies[user as usize];
         if record.done.transcript.is_some() && jars.values().next().is_some() {
-            // The evidence may quote a session.
+            // The transcript or the reason may quote a cookie, so build the record again with the cookies masked.
             let secrets = jars.values().map(str::to_owned).collect();
             record = with_issued(secrets, || {
                 let (mut record, _) = complete(self.loads, position, exchange);
@@ -118,7 +122,7 @@ impl Behavior for Single<'_> {
             new_connections: exchange.sent.new_connections,
             is_denied_probe: false,
         };
-        self.trace(&completed, exchange);
+        self.trace_result(&completed, exchange);
         (completed, Next::End(None))
     }
 }

@@ -11,7 +11,7 @@ use crate::requests::BoundLoad;
 
 /// The nanoseconds over which to spread users with this think time: its minimum or half its maximum, whichever is
 /// longer.
-fn period(think: Think) -> u64 {
+fn stagger_period(think: Think) -> u64 {
     nanos(think.min.max(think.max / 2))
 }
 
@@ -26,21 +26,25 @@ pub(super) fn spread(
 ) -> u64 {
     let pace = load.iterations.pace.map_or(0, nanos);
     let scenario = load.scenario.as_ref().map(|scenario| &scenario.spec);
-    let pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
+    let iteration_pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
     // A long pause that is rarely taken does not set the rhythm.
-    let longest_period = scenario.and_then(|spec| spec.own_pauses().map(period).max());
-    let spread = period(think)
+    let longest_period = scenario.and_then(|spec| spec.own_pauses().map(stagger_period).max());
+    let spread = stagger_period(think)
         .max(pace)
-        .max(longest_period.unwrap_or(0).min(pauses));
+        .max(longest_period.unwrap_or(0).min(iteration_pauses));
 
-    match iterations.map(|count| count.div_ceil(users.max(1).into())) {
-        None if users == 1 => period(think).min(measure_end / 2),
+    let iterations_per_user = iterations.map(|count| count.div_ceil(users.max(1).into()));
+    match iterations_per_user {
+        // Without a fixed count, every user runs for at least half of the time.
+        None if users == 1 => stagger_period(think).min(measure_end / 2),
         None => spread.min(measure_end / 2),
         // One iteration for each user is a burst on purpose.
         Some(per_user) if per_user == 1 || users == 1 => 0,
         // The last user must still have the time for all of its iterations.
         Some(per_user) => {
-            spread.min(measure_end.saturating_sub(per_user.saturating_mul(pace.max(pauses))) / 2)
+            let time_needed = per_user.saturating_mul(pace.max(iteration_pauses));
+            let time_to_spare = measure_end.saturating_sub(time_needed);
+            spread.min(time_to_spare / 2)
         }
     }
 }

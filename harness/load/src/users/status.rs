@@ -13,7 +13,7 @@ use crate::requests::{BoundLoad, BoundLoads};
 pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
     let now = trial.now();
     // Agents do not report their users, so the plan stands in.
-    let active = |(load, planned): (&BoundLoad, &PlannedLoad)| match &planned.pattern {
+    let active_in_load = |(load, planned): (&BoundLoad, &PlannedLoad)| match &planned.pattern {
         _ if load.records_iterations && trial.agents.is_none() => {
             Some(load.active_users.load(Ordering::Relaxed))
         }
@@ -22,11 +22,11 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
             let (mut low, mut high) = (0, planned.pattern.users()?);
             while low < high {
                 let user = u32::midpoint(low, high);
-                (low, high) = if next_active(stages, user, now) == Some(now) {
-                    (user + 1, high)
+                if next_active(stages, user, now) == Some(now) {
+                    low = user + 1;
                 } else {
-                    (low, user)
-                };
+                    high = user;
+                }
             }
             Some(low)
         }
@@ -36,23 +36,23 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
         .loads
         .iter()
         .zip(&trial.plan.loads)
-        .filter_map(active)
+        .filter_map(active_in_load)
         .reduce(u32::saturating_add)
 }
 
-/// `users 50  iterations 120 of 500  `, as far as the loads have them.
+/// Text such as `users 50  iterations 120 of 500  `. A part is left out if no load has it.
 pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> String {
     let users = active(trial, loads);
     let mut line = users.map(|count| format!("users {count}  ")).unwrap_or_default();
-    let counted = || {
+    let iterating_loads = || {
         loads
             .loads
             .iter()
             .zip(&trial.plan.loads)
             .filter(|(load, _)| load.records_iterations)
     };
-    if counted().next().is_some() {
-        let planned: Option<u64> = counted()
+    if iterating_loads().next().is_some() {
+        let planned: Option<u64> = iterating_loads()
             .map(|(load, planned)| load.iterations.count(&planned.pattern))
             .sum();
         line += &format!(

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -23,6 +24,10 @@ const NEW_TABLE: u16 = 0xa00;
 const NEW_CHAIN: u16 = 0xa03;
 const NEW_RULE: u16 = 0xa06;
 const DELETE_RULES: u16 = 0xa08;
+/// The subsystem that a batch is addressed to.
+const NFNL_SUBSYS_NFTABLES: u16 = 10;
+/// Where `nlmsghdr` has the type of the message.
+const MESSAGE_TYPE: Range<usize> = 4..6;
 /// The sizes of `nlmsghdr` and `nfgenmsg`.
 const HEADER_BYTES: usize = 20;
 /// The most faults in one namespace at a time. A packet passes them in the order of their slots.
@@ -92,8 +97,8 @@ const NLA_F_NESTED: u16 = 0x8000;
 
 /// Closing its sockets removes the queue and the rules.
 pub(super) struct Queue {
-    rules: OwnedFd,
-    packets: OwnedFd,
+    rule_socket: OwnedFd,
+    packet_socket: OwnedFd,
     slot: u8,
 }
 
@@ -102,20 +107,21 @@ impl Queue {
     pub(super) fn open(peers: &[IpAddr]) -> io::Result<Self> {
         let open = || socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::NETFILTER));
         let mut queue = Self {
-            rules: open()?,
-            packets: open()?,
+            rule_socket: open()?,
+            packet_socket: open()?,
             slot: 0,
         };
-        sockopt::set_socket_recv_buffer_size_force(&queue.packets, QUEUE_BYTES)
-            .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, QUEUE_BYTES))?;
+        sockopt::set_socket_recv_buffer_size_force(&queue.packet_socket, QUEUE_BYTES)
+            .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packet_socket, QUEUE_BYTES))?;
 
         let bind = attribute(NFQA_CFG_CMD, &[1, 0, 0, 0]);
+        // Up to 0xffff bytes, in the mode `NFQNL_COPY_PACKET`.
         let copy_whole_packets = attribute(NFQA_CFG_PARAMS, &[0, 0, 0xff, 0xff, 2]);
-        let max_length = number(NFQA_CFG_QUEUE_MAXLEN, 1 << 20);
+        let max_length = u32_attribute(NFQA_CFG_QUEUE_MAXLEN, 1 << 20);
         let settings = [bind, copy_whole_packets, max_length];
         // Other faults in this namespace may hold the first queues, so take the first that can be bound.
         while let Err(error) = request(
-            &queue.packets,
+            &queue.packet_socket,
             &message(QUEUE_CONFIG, NLM_F_ACK, queue.number(), &settings),
         ) {
             queue.slot += 1;
@@ -127,19 +133,21 @@ impl Queue {
         }
 
         // Kernels have nftables' own statement, that of iptables, or both.
+        // With "bypass", packets pass if nobody reads the queue.
+        let bypass = 1_u16.to_be_bytes();
         let native = expression(
             "queue",
             &[
                 attribute(NFTA_QUEUE_NUM, &queue.number().to_be_bytes()),
-                attribute(NFTA_QUEUE_FLAGS, &[0, 1]),
+                attribute(NFTA_QUEUE_FLAGS, &bypass),
             ],
         );
         let one_queue_with_bypass = [queue.number(), 1, 1, 0].map(u16::to_ne_bytes).concat();
         let legacy = expression(
             "target",
             &[
-                text(NFTA_TARGET_NAME, "NFQUEUE"),
-                number(NFTA_TARGET_REV, 3),
+                text_attribute(NFTA_TARGET_NAME, "NFQUEUE"),
+                u32_attribute(NFTA_TARGET_REV, 3),
                 attribute(NFTA_TARGET_INFO, &one_queue_with_bypass),
             ],
         );
@@ -165,13 +173,13 @@ impl Queue {
     }
 
     fn table(&self) -> Vec<u8> {
-        text(NFTA_TABLE_NAME, &format!("tally-{}", self.slot))
+        text_attribute(NFTA_TABLE_NAME, &format!("tally-{}", self.slot))
     }
 
     fn add_rules(&self, peers: &[IpAddr], enqueue: &[u8]) -> io::Result<()> {
         let mut changes = vec![(
             NEW_TABLE,
-            vec![self.table(), number(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET)],
+            vec![self.table(), u32_attribute(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET)],
         )];
         // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way
         // out. The peer is the source (address 0) of an incoming packet, and the destination (address 1) of an outgoing
@@ -184,17 +192,17 @@ impl Queue {
             let hook = nested(
                 NFTA_CHAIN_HOOK,
                 &[
-                    number(NFTA_HOOK_HOOKNUM, hook),
-                    number(NFTA_HOOK_PRIORITY, priority.cast_unsigned()),
+                    u32_attribute(NFTA_HOOK_HOOKNUM, hook),
+                    u32_attribute(NFTA_HOOK_PRIORITY, priority.cast_unsigned()),
                 ],
             );
             changes.push((
                 NEW_CHAIN,
                 vec![
                     self.table(),
-                    text(NFTA_CHAIN_NAME, chain),
+                    text_attribute(NFTA_CHAIN_NAME, chain),
                     hook,
-                    text(NFTA_CHAIN_TYPE, "filter"),
+                    text_attribute(NFTA_CHAIN_TYPE, "filter"),
                 ],
             ));
 
@@ -209,8 +217,10 @@ impl Queue {
                     load_meta(META_FAMILY),
                     compare(EQUAL, &[family]),
                     load_payload(NETWORK_HEADER, source_offset + address_index * length, length),
+                    // "Not equal to the unspecified address" matches every peer.
                     compare(if peer.is_unspecified() { NOT_EQUAL } else { EQUAL }, &address),
                     load_meta(META_MARK),
+                    // Skips packets that this slot or a later one has sent. The comparison is byte by byte.
                     compare(LESS, &self.mark().to_ne_bytes()),
                     enqueue.to_vec(),
                 ];
@@ -218,25 +228,30 @@ impl Queue {
                     NEW_RULE,
                     vec![
                         self.table(),
-                        text(NFTA_RULE_CHAIN, chain),
+                        text_attribute(NFTA_RULE_CHAIN, chain),
                         nested(NFTA_RULE_EXPRESSIONS, &rule),
                     ],
                 ));
             }
         }
 
-        commit(&self.rules, &changes, NLM_F_CREATE)
+        commit(&self.rule_socket, &changes, NLM_F_CREATE)
     }
 
     /// No further packet is queued.
     pub(super) fn remove_rules(&self) -> io::Result<()> {
-        commit(&self.rules, &[(DELETE_RULES, vec![self.table()])], 0)
+        commit(&self.rule_socket, &[(DELETE_RULES, vec![self.table()])], 0)
     }
 
     /// Waits for a packet.
     pub(super) fn wait(&self, limit: Duration) -> io::Result<()> {
         let limit = limit.try_into().map_err(io::Error::other)?;
-        retry_on_intr(|| poll(&mut [PollFd::new(&self.packets, PollFlags::IN)], Some(&limit)))?;
+        retry_on_intr(|| {
+            poll(
+                &mut [PollFd::new(&self.packet_socket, PollFlags::IN)],
+                Some(&limit),
+            )
+        })?;
         Ok(())
     }
 
@@ -247,8 +262,10 @@ impl Queue {
         overflows: &mut u64,
     ) -> io::Result<Option<([u8; 4], &'a [u8])>> {
         let length = loop {
-            match recv(&self.packets, &mut *buffer, RecvFlags::DONTWAIT) {
-                Ok((length, _)) if length > HEADER_BYTES && buffer[4..6] == QUEUE_PACKET.to_ne_bytes() => {
+            match recv(&self.packet_socket, &mut *buffer, RecvFlags::DONTWAIT) {
+                Ok((length, _))
+                    if length > HEADER_BYTES && buffer[MESSAGE_TYPE] == QUEUE_PACKET.to_ne_bytes() =>
+                {
                     break length;
                 }
                 Ok(_) | Err(Errno::INTR) => {}
@@ -268,7 +285,7 @@ impl Queue {
     pub(super) fn decide(&self, id: [u8; 4], passes: bool) -> io::Result<()> {
         let verdict = attribute(NFQA_VERDICT_HDR, &[u32::from(passes).to_be_bytes(), id].concat());
         send(
-            &self.packets,
+            &self.packet_socket,
             &message(QUEUE_VERDICT, 0, self.number(), &[verdict]),
             SendFlags::empty(),
         )?;
@@ -289,25 +306,25 @@ impl NatTable {
         let hook = nested(
             NFTA_CHAIN_HOOK,
             &[
-                number(NFTA_HOOK_HOOKNUM, NF_INET_PRE_ROUTING),
-                number(NFTA_HOOK_PRIORITY, (-101_i32).cast_unsigned()),
+                u32_attribute(NFTA_HOOK_HOOKNUM, NF_INET_PRE_ROUTING),
+                u32_attribute(NFTA_HOOK_PRIORITY, (-101_i32).cast_unsigned()),
             ],
         );
         let changes = [
             (
                 NEW_TABLE,
                 vec![
-                    text(NFTA_TABLE_NAME, Self::NAME),
-                    number(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET),
+                    text_attribute(NFTA_TABLE_NAME, Self::NAME),
+                    u32_attribute(NFTA_TABLE_FLAGS, OWNED_BY_SOCKET),
                 ],
             ),
             (
                 NEW_CHAIN,
                 vec![
-                    text(NFTA_TABLE_NAME, Self::NAME),
-                    text(NFTA_CHAIN_NAME, Self::CHAIN),
+                    text_attribute(NFTA_TABLE_NAME, Self::NAME),
+                    text_attribute(NFTA_CHAIN_NAME, Self::CHAIN),
                     hook,
-                    text(NFTA_CHAIN_TYPE, "nat"),
+                    text_attribute(NFTA_CHAIN_TYPE, "nat"),
                 ],
             ),
         ];
@@ -324,7 +341,7 @@ impl NatTable {
         const SOURCE_ADDRESS_OFFSET: u32 = 12;
         const DESTINATION_PORT_OFFSET: u32 = 2;
 
-        let mut changes = vec![(DELETE_RULES, vec![text(NFTA_TABLE_NAME, Self::NAME)])];
+        let mut changes = vec![(DELETE_RULES, vec![text_attribute(NFTA_TABLE_NAME, Self::NAME)])];
         for (client, port, to_port) in rules {
             let new_port = nested(
                 NFTA_IMMEDIATE_DATA,
@@ -339,20 +356,23 @@ impl NatTable {
                 compare(EQUAL, &[TCP]),
                 load_payload(TRANSPORT_HEADER, DESTINATION_PORT_OFFSET, 2),
                 compare(EQUAL, &port.to_be_bytes()),
-                expression("immediate", &[number(NFTA_IMMEDIATE_DREG, NFT_REG_1), new_port]),
+                expression(
+                    "immediate",
+                    &[u32_attribute(NFTA_IMMEDIATE_DREG, NFT_REG_1), new_port],
+                ),
                 expression(
                     "redir",
                     &[
-                        number(NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1),
-                        number(NFTA_REDIR_FLAGS, PORT_IS_GIVEN),
+                        u32_attribute(NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1),
+                        u32_attribute(NFTA_REDIR_FLAGS, PORT_IS_GIVEN),
                     ],
                 ),
             ];
             changes.push((
                 NEW_RULE,
                 vec![
-                    text(NFTA_TABLE_NAME, Self::NAME),
-                    text(NFTA_RULE_CHAIN, Self::CHAIN),
+                    text_attribute(NFTA_TABLE_NAME, Self::NAME),
+                    text_attribute(NFTA_RULE_CHAIN, Self::CHAIN),
                     nested(NFTA_RULE_EXPRESSIONS, &rule),
                 ],
             ));
@@ -365,7 +385,10 @@ impl NatTable {
 fn load_meta(key: u32) -> Vec<u8> {
     expression(
         "meta",
-        &[number(NFTA_META_DREG, NFT_REG_1), number(NFTA_META_KEY, key)],
+        &[
+            u32_attribute(NFTA_META_DREG, NFT_REG_1),
+            u32_attribute(NFTA_META_KEY, key),
+        ],
     )
 }
 
@@ -374,10 +397,10 @@ fn load_payload(header: u32, offset: u32, length: u32) -> Vec<u8> {
     expression(
         "payload",
         &[
-            number(NFTA_PAYLOAD_DREG, NFT_REG_1),
-            number(NFTA_PAYLOAD_BASE, header),
-            number(NFTA_PAYLOAD_OFFSET, offset),
-            number(NFTA_PAYLOAD_LEN, length),
+            u32_attribute(NFTA_PAYLOAD_DREG, NFT_REG_1),
+            u32_attribute(NFTA_PAYLOAD_BASE, header),
+            u32_attribute(NFTA_PAYLOAD_OFFSET, offset),
+            u32_attribute(NFTA_PAYLOAD_LEN, length),
         ],
     )
 }
@@ -387,16 +410,16 @@ fn compare(operator: u32, value: &[u8]) -> Vec<u8> {
     expression(
         "cmp",
         &[
-            number(NFTA_CMP_SREG, NFT_REG_1),
-            number(NFTA_CMP_OP, operator),
+            u32_attribute(NFTA_CMP_SREG, NFT_REG_1),
+            u32_attribute(NFTA_CMP_OP, operator),
             nested(NFTA_CMP_DATA, &[attribute(NFTA_DATA_VALUE, value)]),
         ],
     )
 }
 
-/// Makes all changes or none.
+/// Makes all changes or none. Each is a message type with its attributes.
 fn commit(socket: &OwnedFd, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::Result<()> {
-    let [mut batch, end] = BATCH_BEGIN_AND_END.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
+    let [mut batch, end] = BATCH_BEGIN_AND_END.map(|kind| message(kind, 0, NFNL_SUBSYS_NFTABLES, &[]));
     for (number, (kind, attributes)) in (1..).zip(changes) {
         let ack = if number == changes.len() { NLM_F_ACK } else { 0 };
         batch.extend(message(*kind, flags | ack, 0, attributes));
@@ -410,7 +433,8 @@ fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
     let (mut reply, mut codes) = ([0; HEADER_BYTES], Vec::new());
     loop {
         match recv(socket, &mut reply, RecvFlags::DONTWAIT) {
-            Ok(_) if reply[4..6] == ERROR_MESSAGE.to_ne_bytes() => {
+            Ok(_) if reply[MESSAGE_TYPE] == ERROR_MESSAGE.to_ne_bytes() => {
+                // A negated `errno` follows `nlmsghdr`; 0 is the acknowledgement.
                 codes.extend(reply.last_chunk().copied().map(i32::from_ne_bytes));
             }
             Ok(_) | Err(Errno::NOBUFS) => {}
@@ -424,8 +448,12 @@ fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
     }
 }
 
+/// Encodes a netfilter message. `resource` is the number of a queue, or the subsystem of a batch.
 fn message(kind: u16, flags: u16, resource: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
-    let (body, sequence_and_sender, both_ip_versions) = (attributes.concat(), [0; 8], [1, 0]);
+    let body = attributes.concat();
+    let sequence_and_sender = [0; 8];
+    // The family `NFPROTO_INET`, and version 0 of the protocol.
+    let both_ip_versions = [1, 0];
     [
         &((HEADER_BYTES + body.len()) as u32).to_ne_bytes()[..],
         &kind.to_ne_bytes(),
@@ -438,6 +466,7 @@ fn message(kind: u16, flags: u16, resource: u16, attributes: &[Vec<u8>]) -> Vec<
     .concat()
 }
 
+/// Encodes an attribute: 2 bytes of total length, 2 of type, and the value, padded to a multiple of 4 bytes.
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut bytes = [
         &(value.len() as u16 + 4).to_ne_bytes()[..],
@@ -449,11 +478,11 @@ fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn number(kind: u16, value: u32) -> Vec<u8> {
+fn u32_attribute(kind: u16, value: u32) -> Vec<u8> {
     attribute(kind, &value.to_be_bytes())
 }
 
-fn text(kind: u16, value: &str) -> Vec<u8> {
+fn text_attribute(kind: u16, value: &str) -> Vec<u8> {
     attribute(kind, &[value.as_bytes(), &[0]].concat())
 }
 
@@ -464,7 +493,10 @@ fn nested(kind: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
 fn expression(name: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
     nested(
         NFTA_LIST_ELEM,
-        &[text(NFTA_EXPR_NAME, name), nested(NFTA_EXPR_DATA, attributes)],
+        &[
+            text_attribute(NFTA_EXPR_NAME, name),
+            nested(NFTA_EXPR_DATA, attributes),
+        ],
     )
 }
 

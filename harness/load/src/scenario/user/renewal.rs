@@ -27,14 +27,15 @@ pub(super) enum Reaction {
 #[derive(Debug, Default)]
 pub(in crate::scenario) struct Renewal {
     /// By lane: the cookies that its request was sent with. A denial may clear or replace them.
-    cookies: [Jars; LANES],
+    sent_cookies: [Jars; LANES],
     /// By lane: the step that it probes.
-    probed: [Option<u16>; LANES],
+    probed_steps: [Option<u16>; LANES],
     /// The steps to repeat after the new login.
-    denied: Vec<usize>,
+    steps_to_repeat: Vec<usize>,
     /// The step that is being repeated.
-    repeated: Option<usize>,
+    repeated_step: Option<usize>,
     needs_login: bool,
+    /// Whether the user has logged in during this iteration, so that expiry cannot explain a denial.
     has_new_login: bool,
 }
 
@@ -49,21 +50,23 @@ impl Renewal {
     }
 
     pub(super) fn next_repetition(&mut self) -> Option<usize> {
-        self.repeated = self.denied.pop();
-        self.repeated
+        self.repeated_step = self.steps_to_repeat.pop();
+        self.repeated_step
     }
 
     /// Whether a repetition has yet to end.
     pub(super) const fn is_under_way(&self) -> bool {
-        self.repeated.is_some() || !self.denied.is_empty()
+        self.repeated_step.is_some() || !self.steps_to_repeat.is_empty()
     }
 
     pub(in crate::scenario) const fn is_probing(&self, lane: usize) -> bool {
-        self.probed[lane].is_some()
+        self.probed_steps[lane].is_some()
     }
 
     pub(super) fn sends_again(&self, step: usize) -> bool {
-        self.repeated == Some(step) || self.denied.contains(&step) || self.probed.contains(&Some(step as u16))
+        self.repeated_step == Some(step)
+            || self.steps_to_repeat.contains(&step)
+            || self.probed_steps.contains(&Some(step as u16))
     }
 }
 
@@ -86,10 +89,10 @@ impl User {
         if renewal.is_probing(lane) {
             current_cookies = Some(std::mem::replace(
                 &mut session.cookies,
-                renewal.cookies[lane].clone(),
+                renewal.sent_cookies[lane].clone(),
             ));
         } else if steps.scenario.spec.logs_in_again() {
-            renewal.cookies[lane].clone_from(&session.cookies);
+            renewal.sent_cookies[lane].clone_from(&session.cookies);
         }
         iteration.origins[lane] = steps.write(step, session, out);
         if let Some(cookies) = current_cookies {
@@ -104,14 +107,15 @@ impl User {
         lane: usize,
         done: &mut Completion,
     ) -> Reaction {
+        // The steps of the login itself are never resent.
         if self.iteration.login.is_some() {
             return Reaction::Accept;
         }
         let step = self.iteration.step(lane);
         let access = &steps.scenario.steps[step].load.access;
         let renewal = &mut self.iteration.renewal;
-        let was_probe = renewal.probed[lane].take().is_some();
-        let was_repeated = renewal.repeated.take().is_some();
+        let was_probe = renewal.probed_steps[lane].take().is_some();
+        let was_repeated = renewal.repeated_step.take().is_some();
 
         if !steps.needs_login(step, done) {
             // If a step that was denied earlier now succeeds with the same cookies, the service denied a valid login.
@@ -121,7 +125,7 @@ impl User {
                 && cookies
                     .of(None)
                     .values()
-                    .eq(renewal.cookies[lane].of(None).values())
+                    .eq(renewal.sent_cookies[lane].of(None).values())
             {
                 access.note_valid_login_denied();
             }
@@ -131,11 +135,11 @@ impl User {
         // `Fail` means that the request certainly had no effect, so it is safe to resend.
         if done.outcome == Outcome::Fail && !was_repeated {
             if !was_probe {
-                renewal.probed[lane] = Some(step as u16);
+                renewal.probed_steps[lane] = Some(step as u16);
                 return Reaction::Probe;
             }
             excuse(done);
-            renewal.denied.push(step);
+            renewal.steps_to_repeat.push(step);
             renewal.needs_login = true;
             self.is_logged_in = false;
             return Reaction::Repeat;
@@ -146,7 +150,9 @@ impl User {
         } else if done.status.is_some_and(Status::is_forbidden) {
             access.note_forbidden();
             // Only a repetition shows that the login was still valid.
-            self.is_logged_in &= was_repeated;
+            if !was_repeated {
+                self.is_logged_in = false;
+            }
         } else {
             self.is_logged_in = false;
         }
@@ -158,14 +164,15 @@ impl User {
     /// login until a second denial.
     fn doubt_login(&mut self, steps: Steps<'_>, lane: usize, done: &mut Completion) {
         let step = self.iteration.step(lane);
-        let cookies = std::mem::take(&mut self.iteration.renewal.cookies[lane]);
-        let is_still_denied = self.doubted_step.replace((step, cookies.clone())).is_some();
-        if is_still_denied {
+        let cookies = std::mem::take(&mut self.iteration.renewal.sent_cookies[lane]);
+        let is_second_denial = self.doubted_step.replace((step, cookies.clone())).is_some();
+        if is_second_denial {
             self.is_logged_in = false;
         } else {
+            // The denial may have cleared the cookies of the login.
             self.session.cookies = cookies;
         }
-        if is_still_denied || !steps.scenario.steps[step].load.access.denies_valid_logins() {
+        if is_second_denial || !steps.scenario.steps[step].load.access.denies_valid_logins() {
             excuse(done);
         }
     }
