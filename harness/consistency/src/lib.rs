@@ -29,6 +29,7 @@ pub use model::{Delivery, Isolation, Kind, Model, Promises};
 pub use report::{Anomaly, Class, Dependency, Report, Undecided, Violation};
 pub use timeline::{Timeline, Window};
 
+/// Defines `AnyModel` and `KINDS` from a list of `module::Type`.
 macro_rules! registry {
     ($($module:ident::$name:ident,)+) => {
         /// One of the models, with what the service promises. It dereferences to its [`Model`].
@@ -45,7 +46,7 @@ macro_rules! registry {
                 [$(Self::$name(models::$module::$name::default())),+].into_iter().find(|model| model.kind().name == name)
             }
 
-            /// What does not depend on the promises.
+            /// The declaration of the model: its name, operations and defaults.
             pub const fn kind(self) -> &'static Kind {
                 match self { $(Self::$name(_) => models::$module::KIND,)+ }
             }
@@ -89,10 +90,8 @@ impl std::fmt::Display for AnyModel {
 pub fn variables() -> &'static [&'static str] {
     static ALL: std::sync::LazyLock<Vec<&str>> = std::sync::LazyLock::new(|| {
         let functions = KINDS.iter().flat_map(|kind| kind.functions);
-        let (names, mut seen) = (
-            functions.flat_map(|function| function.placeholders()),
-            std::collections::BTreeSet::new(),
-        );
+        let names = functions.flat_map(|function| function.placeholders());
+        let mut seen = std::collections::BTreeSet::new();
         names.filter(|name| seen.insert(*name)).collect()
     });
     &ALL
@@ -110,6 +109,7 @@ pub fn check(history: &History, budget: &Budget<'_>) -> Report {
 /// What `history` has put to the test. The counts assume that it has no violation.
 pub fn exposure(history: &History) -> Exposure {
     let mut found = history.model.exposure(history);
+    // An empty interval does not show that the service kept anything.
     found.retained.retain(|(from, until)| from < until);
     found
 }

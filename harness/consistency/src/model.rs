@@ -20,7 +20,7 @@ pub trait Model {
     /// The promise in a few words: `exactly once, FIFO`.
     fn promise(&self) -> String;
 
-    /// Takes over those of the `stated` promises that apply to it.
+    /// Adopts the `stated` promises that apply to this model, and ignores the rest.
     fn accept(&mut self, _stated: &Promises) {}
 
     /// Whether its checker can find violations of this class.
@@ -67,7 +67,8 @@ pub trait Model {
     /// Its coverage: the situations of `history` in which a violation would have shown.
     fn exposure(&self, history: &History) -> Exposure;
 
-    /// Whether a pass needs something that was kept across an outage of this many nanoseconds.
+    /// Whether a run passes only if it shows that the service kept some state across an outage of this many
+    /// nanoseconds.
     fn must_retain(&self, _outage: i64) -> bool {
         true
     }
@@ -85,13 +86,16 @@ pub struct Kind {
     pub name: &'static str,
     /// What it checks, in a sentence.
     pub help: &'static str,
-    /// Its operations. A capture is available to those that follow.
+    /// Its operations. A value that one captures from its response is available to the later ones.
     pub functions: &'static [&'static Function],
-    /// The ways to write a load: its required keys, and its optional ones. The last whose first key is present applies.
+    /// The ways to configure a load, each as `(required keys, optional keys)`. A load has the last form whose first
+    /// required key it sets.
     pub forms: &'static [(&'static [&'static str], &'static [&'static str])],
     /// The default of `keys`.
+    #[deprecated = "default_keys"]
     pub keys: u32,
     /// The default of `writes_per_key`.
+    #[deprecated = "default_writes_per_key"]
     pub writes_per_key: u32,
     /// Its operations are transactions over several keys.
     pub has_transactions: bool,
@@ -99,7 +103,7 @@ pub struct Kind {
     pub has_holders: bool,
     /// A run must have read each key at the end, and the checker does not notice by itself if it has not.
     pub needs_final_reads: bool,
-    /// In a file, the last read of a key is final unless it says otherwise.
+    /// In a history file, the last read of a key counts as its final read, unless the file says otherwise.
     pub is_last_read_final: bool,
 }
 
@@ -128,6 +132,7 @@ impl Kind {
     }
 
     /// Whether a load can have this optional key.
+    #[deprecated = "has_optional_key"]
     pub fn takes(&self, key: &str) -> bool {
         self.forms.iter().any(|(_, optional)| optional.contains(&key))
     }

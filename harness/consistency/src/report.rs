@@ -64,7 +64,7 @@ pub enum Class {
 }
 
 impl Anomaly {
-    /// See [`Class`].
+    /// The metric that counts this anomaly.
     pub const fn class(self) -> Class {
         match self {
             Self::Lost => Class::Lost,
@@ -107,7 +107,7 @@ impl fmt::Display for Anomaly {
 pub struct Dependency {
     /// `ww`, `wr`, `rw` or `rt`.
     pub kind: String,
-    /// `T4 did not see T7's append of 3 to key 1`.
+    /// The evidence in words, such as `T4 did not see T7's append of 3 to key 1`.
     pub reason: String,
 }
 
@@ -173,11 +173,13 @@ impl Report {
         }
     }
 
+    /// Notes that the check is incomplete. Only the first cause is kept.
     pub(crate) fn cannot_tell(&mut self, cause: String, remedy: &'static str) {
         self.undecided.get_or_insert(Undecided { cause, remedy });
     }
 
     /// Notes that the history has nothing that could have violated the model.
+    #[deprecated = "note_untested"]
     pub(crate) fn untested(&mut self, cause: &str) {
         if self.counts.is_empty() {
             self.cannot_tell(

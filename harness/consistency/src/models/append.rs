@@ -99,7 +99,7 @@ impl Model for Append {
         Ok(Box::new(Clients {
             lists: Collections::new(workload, APPEND, &[(READ, true)]),
             max_elements: workload.writes_per_key,
-            has_steps: workload.has(BEGIN) || workload.has(TRANSACTION),
+            has_several_steps: workload.has(BEGIN) || workload.has(TRANSACTION),
         }))
     }
 
@@ -108,6 +108,7 @@ impl Model for Append {
     }
 
     fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+        // An entry that names no function counts as a transaction.
         if !matches!(entry.function, "txn" | "") {
             return Ok(None);
         }
@@ -115,7 +116,7 @@ impl Model for Append {
             .value
             .as_array()
             .ok_or("the value of a transaction must be a list")?;
-        let steps = steps.iter().map(|step| micro_op(symbols, step));
+        let steps = steps.iter().map(|step| decode_step(symbols, step));
         Ok(Some(Action::Transaction(steps.collect::<Result<_, _>>()?)))
     }
 
@@ -124,7 +125,7 @@ impl Model for Append {
     }
 
     fn exposure(&self, history: &History) -> Exposure {
-        let mut found = Exposure::new("appends that were read back");
+        let mut exposure = Exposure::new("appends that were read back");
         let ops = history
             .operations
             .iter()
@@ -142,25 +143,25 @@ impl Model for Append {
         }
 
         for op in ops.iter().filter(|op| op.is_ok()) {
-            let appends = op
-                .micro_ops()
-                .iter()
-                .filter(|step| matches!(step, MicroOp::Append(..)));
-            found
-                .retained
-                .extend(appends.filter_map(|step| Some((op.end, *last_read_starts.get(&key_of(step))?))));
+            for step in op.micro_ops() {
+                if let MicroOp::Append(key, _) = step
+                    && let Some(&last_read_start) = last_read_starts.get(key)
+                {
+                    exposure.retained.push((op.end, last_read_start));
+                }
+            }
         }
 
         // Transactions of one step cannot interleave.
-        let has_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
-        if has_steps {
-            found.require(
+        let has_several_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
+        if has_several_steps {
+            exposure.require(
                 "concurrent transactions on a key",
                 count_races(&ops),
                 CONCURRENCY_REMEDY,
             );
         }
-        found
+        exposure
     }
 }
 
@@ -194,12 +195,14 @@ fn count_races(ops: &[&Operation]) -> u64 {
     races
 }
 
-fn micro_op(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
+fn decode_step(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
     match step.as_array().map(Vec::as_slice) {
-        Some([f, key, value]) if f == "append" => {
+        Some([function, key, value]) if function == "append" => {
             Ok(MicroOp::Append(symbols.intern(key), element(symbols, value)?))
         }
-        Some([f, key, value]) if f == "r" => Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?)),
+        Some([function, key, value]) if function == "r" => {
+            Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?))
+        }
         _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".to_owned()),
     }
 }
@@ -215,9 +218,10 @@ fn transaction(steps: Vec<Call>) -> Call {
 #[derive(Debug)]
 struct Clients {
     lists: Collections,
+    /// A list of this length is replaced by a new key.
     max_elements: u32,
     /// Whether a transaction can have several steps.
-    has_steps: bool,
+    has_several_steps: bool,
 }
 
 impl Generator for Clients {
@@ -225,12 +229,14 @@ impl Generator for Clients {
         if let Some(((function, _), key)) = self.lists.opening(None) {
             return transaction(vec![self.lists.call(function, key)]);
         }
-        let extra_steps = if self.has_steps { draw(MAX_STEPS - 1) } else { 0 };
+        let extra_steps = if self.has_several_steps {
+            draw(MAX_STEPS - 1)
+        } else {
+            0
+        };
         let steps = (0..=extra_steps).map(|_| {
-            let (function, key) = (
-                [READ, APPEND][draw(1) as usize],
-                self.lists.draw_below(self.max_elements, draw),
-            );
+            let function = if draw(1) == 0 { READ } else { APPEND };
+            let key = self.lists.draw_below(self.max_elements, draw);
             self.lists.call(function, key)
         });
         transaction(steps.collect())
@@ -252,7 +258,7 @@ impl Generator for Clients {
     /// Two transactions, each of which reads the list that the other appends to. Even races use one key, to provoke a
     /// lost update. Odd races use two keys, to provoke a write skew.
     fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        if !self.has_steps {
+        if !self.has_several_steps {
             return None;
         }
         let first = self.lists.draw_below(self.max_elements, draw);

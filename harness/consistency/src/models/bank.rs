@@ -168,7 +168,7 @@ impl Model for Bank {
     }
 
     fn exposure(&self, history: &History) -> Exposure {
-        let mut found = Exposure {
+        let mut coverage = Exposure {
             across: "transfers from before FAULT read after it",
             ..Exposure::new("transfers that were read back")
         };
@@ -179,24 +179,34 @@ impl Model for Bank {
                     .map(|at| &history.operations[*at])
                     .filter(|op| op.is_ok())
             };
-            let Some(last) = ops().filter(|op| op.is_final).map(|op| op.start).max() else {
+            let Some(final_read_start) = ops().filter(|op| op.is_final).map(|op| op.start).max() else {
                 continue;
             };
             if final_ledger(history, &indices).is_exact() {
-                found
-                    .retained
-                    .extend(ops().filter(|op| is_transfer(op)).map(|op| (op.end, last)));
+                coverage.retained.extend(
+                    ops()
+                        .filter(|op| is_transfer(op))
+                        .map(|op| (op.end, final_read_start)),
+                );
             } else {
-                found.blame_unknown_outcomes();
+                coverage.blame_unknown_outcomes();
             }
         }
-        let sharing = races(history, are_transfers_on_one_account);
-        found.require("concurrent transfers on an account", sharing, CONCURRENCY_REMEDY);
-        let reading = races(history, |a, b| {
+        let concurrent_transfers = races(history, are_transfers_on_one_account);
+        coverage.require(
+            "concurrent transfers on an account",
+            concurrent_transfers,
+            CONCURRENCY_REMEDY,
+        );
+        let reads_during_transfers = races(history, |a, b| {
             a.is_write() != b.is_write() && (is_transfer(a) || is_transfer(b))
         });
-        found.require("reads during a transfer", reading, CONCURRENCY_REMEDY);
-        found
+        coverage.require(
+            "reads during a transfer",
+            reads_during_transfers,
+            CONCURRENCY_REMEDY,
+        );
+        coverage
     }
 
     fn has_plausible_reads(&self, history: &History) -> bool {
@@ -233,13 +243,13 @@ fn sum(balances: &[i64]) -> i128 {
 /// The writes to one bank, as of its first final read.
 fn final_ledger(history: &History, indices: &[usize]) -> Ledger {
     let all = || indices.iter().map(|at| &history.operations[*at]);
-    let end = all()
+    let final_read_start = all()
         .filter(|op| op.is_ok() && op.is_final)
         .map(|op| op.start)
         .min();
     let mut ledger = Ledger::default();
     for op in all().filter(|op| op.is_write() && op.outcome != Outcome::Fail) {
-        let is_certain = end.is_some_and(|end| op.end < end);
+        let is_certain = final_read_start.is_some_and(|final_read_start| op.end < final_read_start);
         ledger.enter(op.numbers(), is_certain);
     }
     ledger
@@ -258,7 +268,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
     let openings = || all().map(|(_, op)| op).filter(|op| op.function() == WRITE.name);
     let opening_balances: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
     let total = if opening_balances.is_empty() {
-        stated_total(history).or_else(|| usual_total(reads().map(|(_, op)| op)))
+        stated_total(history).or_else(|| most_frequent_total(reads().map(|(_, op)| op)))
     } else if openings().all(Operation::is_ok) {
         Some(sum(&opening_balances))
     } else {
@@ -268,14 +278,14 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
     let Some(total) = total else { return false };
 
     let ledger = final_ledger(history, indices);
-    let untouched = BTreeSet::from_iter(&opening_balances);
+    let initial_values = BTreeSet::from_iter(&opening_balances);
     for (read, op) in reads() {
         let balances = op.numbers();
         let found = sum(op.numbers());
         // A replica that lags may not have all accounts yet, but then it has no transfer either.
         if !op.is_final
             && balances.len() < opening_balances.len()
-            && balances.iter().all(|balance| untouched.contains(balance))
+            && balances.iter().all(|balance| initial_values.contains(balance))
         {
             continue;
         }
@@ -283,7 +293,8 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
         let names = || (history.name(read), history.subject(read));
         if found != total {
             report.add(Anomaly::WrongTotal, || {
-                let ((name, bank), count) = (names(), balances.len());
+                let (name, bank) = names();
+                let count = balances.len();
                 let latest = all()
                     .rev()
                     .filter(|(_, other)| is_transfer(other) && other.start <= op.end);
@@ -316,12 +327,13 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
     first_transfer_end.is_some_and(|first_transfer_end| reads().any(|(_, op)| first_transfer_end < op.start))
 }
 
+/// The total, if the history gives one as its initial value.
 fn stated_total(history: &History) -> Option<i128> {
     history.symbols.text(history.initial).parse().ok()
 }
 
 /// Jepsen's histories do not have the total, so it is taken to be the most frequent one. That needs two reads.
-fn usual_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
+fn most_frequent_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
     let mut totals: Vec<_> = reads.map(|op| sum(op.numbers())).collect();
     if totals.len() < 2 {
         return None;
@@ -335,7 +347,7 @@ fn usual_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
 struct Clients {
     wanted_banks: usize,
     /// The banks in use.
-    open: Vec<u32>,
+    active_keys: Vec<u32>,
     /// The banks whose accounts were all created, with their transfers.
     banks: BTreeMap<u32, (Ledger, Writes)>,
     next_key: u32,
@@ -344,6 +356,29 @@ struct Clients {
 }
 
 impl Clients {
+    /// Handles the end of a write that creates an account. Returns the write for the next account, if one is needed.
+    fn continue_opening(&mut self, write: &Call, ended: &Ended) -> Option<Call> {
+        // A write that may yet take effect would reset a balance, so its bank is never used.
+        let is_applied_once = ended.applied().is_some() && ended.repeats == 0;
+        if !is_applied_once || self.active_keys.len() == self.wanted_banks {
+            return None;
+        }
+        let next_account = write.operands[0] + 1;
+        if next_account < ACCOUNTS {
+            return Some(Call {
+                operands: [next_account, 0],
+                ..write.clone()
+            });
+        }
+
+        self.active_keys.push(write.key);
+        let (ledger, _) = self.banks.entry(write.key).or_default();
+        for account in 0..ACCOUNTS {
+            ledger.enter(&[OPENING_BALANCE, account].map(u64::cast_signed), true);
+        }
+        None
+    }
+
     fn mark_pending(&mut self, call: Call) -> Call {
         if call.function == TRANSFER
             && let Some((_, transfers)) = self.banks.get_mut(&call.key)
@@ -355,8 +390,8 @@ impl Clients {
 
     /// A random transfer between two different accounts; none until a bank is open.
     fn draw_transfer(&self, draw: &mut Draw<'_>) -> Option<Call> {
-        let last_index = self.open.len().checked_sub(1)?;
-        let key = self.open[draw(last_index as u64) as usize];
+        let last_index = self.active_keys.len().checked_sub(1)?;
+        let key = self.active_keys[draw(last_index as u64) as usize];
         let from = draw(ACCOUNTS - 1);
         let to = (from + 1 + draw(ACCOUNTS - 2)) % ACCOUNTS;
         Some(Call {
@@ -368,9 +403,9 @@ impl Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        let opens = self.open.len() < self.wanted_banks && draw(1) == 0;
+        let wants_new_bank = self.active_keys.len() < self.wanted_banks && draw(1) == 0;
         let transfer = match self.draw_transfer(draw) {
-            Some(transfer) if !opens => transfer,
+            Some(transfer) if !wants_new_bank => transfer,
             _ => {
                 self.next_key += 1;
                 return Call::new(WRITE, self.next_key - 1, OPENING_BALANCE);
@@ -378,17 +413,17 @@ impl Generator for Clients {
         };
         let (_, transfers) = &self.banks[&transfer.key];
         if transfers.must_stop(at) {
-            self.open.retain(|key| *key != transfer.key);
+            self.active_keys.retain(|key| *key != transfer.key);
             return Call::new(READ, transfer.key, 0);
         }
         self.iterations += 1;
         // Reads and transfers alternate until a read has shown a transfer. Then one operation in three is a read.
-        let reads = if self.has_read_transfer {
+        let is_read = if self.has_read_transfer {
             draw(2) == 0
         } else {
             self.iterations % 2 == 1
         };
-        if reads {
+        if is_read {
             Call::new(READ, transfer.key, 0)
         } else {
             self.mark_pending(transfer)
@@ -401,31 +436,15 @@ impl Generator for Clients {
             TRANSFER => {
                 let (ledger, transfers) = self.banks.get_mut(&call.key)?;
                 transfers.complete(at, ended);
-                for _ in 0..ended.repeats + u32::from(ended.is_unknown()) {
+                let uncertain_attempts = ended.repeats + u32::from(ended.is_unknown());
+                for _ in 0..uncertain_attempts {
                     ledger.enter(&numbers(call), false);
                 }
-                ended.applied()?;
-                ledger.enter(&numbers(call), true);
-            }
-            // A write that may yet take effect would reset a balance, so its bank is never used.
-            _ if ended.applied().is_none() || ended.repeats > 0 || self.open.len() == self.wanted_banks => {}
-            // The account `operands[0]` now exists, so create the next one.
-            _ if call.operands[0] + 1 < ACCOUNTS => {
-                return Some((
-                    Call {
-                        operands: [call.operands[0] + 1, 0],
-                        ..call.clone()
-                    },
-                    0,
-                ));
-            }
-            _ => {
-                self.open.push(call.key);
-                let (ledger, _) = self.banks.entry(call.key).or_default();
-                for account in 0..ACCOUNTS {
-                    ledger.enter(&[OPENING_BALANCE, account].map(u64::cast_signed), true);
+                if ended.applied().is_some() {
+                    ledger.enter(&numbers(call), true);
                 }
             }
+            _ => return self.continue_opening(call, ended).map(|write| (write, 0)),
         }
         None
     }
@@ -450,10 +469,8 @@ impl Generator for Clients {
     }
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {
-        self.banks
-            .get(&key)
-            .and_then(|(ledger, _)| ledger.objection(&reply.amounts))
-            .is_some()
-            .into()
+        // Balances do not show how many transfers are missing, so any discrepancy counts as one.
+        let bank = self.banks.get(&key);
+        usize::from(bank.is_some_and(|(ledger, _)| ledger.objection(&reply.amounts).is_some()))
     }
 }

@@ -95,7 +95,7 @@ impl Model for Counter {
         found.retained.clear();
         for indices in history.by_key() {
             let ops = || indices.iter().map(|at| &history.operations[*at]);
-            let Some(last) = ops()
+            let Some(last_read) = ops()
                 .filter(|op| op.is_ok() && !op.is_write())
                 .max_by_key(|op| op.start)
             else {
@@ -105,12 +105,14 @@ impl Model for Counter {
                 .filter(|op| op.is_write() && op.outcome != Outcome::Fail)
                 .map(amount)
                 .sum();
-            let unproven = usize::try_from(possible - amount(last)).unwrap_or(0);
+            let unproven = usize::try_from(possible - amount(last_read)).unwrap_or(0);
             if unproven > 0 {
                 found.blame_unknown_outcomes();
             }
             let proven = ops().filter(|op| op.is_acknowledged_write()).skip(unproven);
-            found.retained.extend(proven.map(|add| (add.end, last.start)));
+            found
+                .retained
+                .extend(proven.map(|add| (add.end, last_read.start)));
         }
         found.require(
             "concurrent adds",
@@ -132,6 +134,7 @@ struct Sums(Vec<Sum>);
 struct Sum {
     time: i64,
     increments: i128,
+    /// The sum of the negative adds, so at most 0.
     decrements: i128,
     /// The index in the history of the latest add in this total.
     last: Option<usize>,
@@ -227,16 +230,20 @@ impl Counter {
             } else {
                 Anomaly::Stale
             };
-            let (anomaly, bound) = match value {
-                _ if value > possible.increments => (
+            let must_be_current = op.is_final || self.read_your_writes;
+            let (anomaly, bound) = if value > possible.increments {
+                (
                     Anomaly::Duplicated,
                     Bound::new(possible.increments, possible.last),
-                ),
-                _ if !is_possible => (Anomaly::Unexpected, Bound::new(possible.decrements, None)),
-                _ if !op.is_final && !self.read_your_writes => continue,
-                _ if value < low.value => (missed_add, low),
-                _ if value > high.value => (missed_add, high),
-                _ => continue,
+                )
+            } else if !is_possible {
+                (Anomaly::Unexpected, Bound::new(possible.decrements, None))
+            } else if must_be_current && value < low.value {
+                (missed_add, low)
+            } else if must_be_current && value > high.value {
+                (missed_add, high)
+            } else {
+                continue;
             };
 
             let distance = value.abs_diff(bound.value);
@@ -251,18 +258,15 @@ impl Counter {
             }
         }
 
-        for (
-            anomaly,
-            BadRead {
+        for (anomaly, bad_read) in worst {
+            let BadRead {
                 read,
                 bound,
                 distance,
-            },
-        ) in worst
-        {
+            } = bad_read;
             report.add(anomaly, || explain(history, read, bound.value, bound.witness));
             if matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
-                // At least this many adds are affected.
+                // At least `distance / largest_add` adds are affected, rounded up. One is already counted.
                 let further = u32::try_from((distance - 1) / largest_add.unsigned_abs()).unwrap_or(u32::MAX);
                 *report.counts.entry(anomaly).or_default() += u64::from(further);
             }
@@ -296,12 +300,11 @@ fn require_final_read(history: &History, acknowledged: &Sums, reads: &[usize], r
 }
 
 fn explain(history: &History, read: usize, bound: i128, witness: Option<usize>) -> (String, Vec<usize>) {
-    let (op, name, counter) = (
-        &history.operations[read],
-        history.name(read),
-        history.subject(read),
-    );
-    let (value, when) = (amount(op), if op.is_final { " at the end" } else { "" });
+    let op = &history.operations[read];
+    let name = history.name(read);
+    let counter = history.subject(read);
+    let value = amount(op);
+    let when = if op.is_final { " at the end" } else { "" };
     let why = match witness {
         Some(other) if !history.operations[other].is_write() => {
             format!("{} had returned {bound}", history.name(other))
@@ -343,10 +346,8 @@ impl Generator for Clients {
         if let Some(((function, _), key)) = self.counters.opening(None) {
             return self.call(function, key);
         }
-        let (function, mut key) = (
-            if draw(99) < ADD_PERCENT { ADD } else { READ },
-            self.counters.draw(draw),
-        );
+        let function = if draw(99) < ADD_PERCENT { ADD } else { READ };
+        let mut key = self.counters.draw(draw);
         if function == ADD && self.counters.state(key).adds.must_stop(at) {
             key = self.counters.replace(key);
         }
@@ -357,7 +358,8 @@ impl Generator for Clients {
         if call.function == ADD {
             self.counters.state_mut(call.key).adds.complete(at, ended);
         }
-        let (reply, known) = (ended.applied()?, self.counters.state_mut(call.key));
+        let reply = ended.applied()?;
+        let known = self.counters.state_mut(call.key);
         if call.function == ADD {
             known.acknowledged += 1;
             self.counters.wrote(call.key);
@@ -371,7 +373,8 @@ impl Generator for Clients {
     }
 
     fn race(&mut self, _: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        Some([self.counters.draw(draw); 2].map(|key| self.call(ADD, key)))
+        let key = self.counters.draw(draw);
+        Some([self.call(ADD, key), self.call(ADD, key)])
     }
 
     fn final_reads(&self) -> Vec<Call> {
@@ -379,10 +382,8 @@ impl Generator for Clients {
     }
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {
-        let (known, found) = (
-            self.counters.state(key),
-            reply.amounts.first().copied().unwrap_or(0),
-        );
+        let known = self.counters.state(key);
+        let found = reply.amounts.first().copied().unwrap_or(0);
         usize::try_from(known.acknowledged.max(known.highest_read).saturating_sub(found)).unwrap_or(0)
     }
 }

@@ -89,8 +89,8 @@ impl Model for Lock {
 
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
         let is_keyed = workload.is_keyed(ACQUIRE, true)?;
-        let names_owner = workload.get(RELEASE).is_some_and(|release| release.has_value);
-        if !names_owner && workload.has_retries {
+        let release_names_owner = workload.get(RELEASE).is_some_and(|release| release.has_value);
+        if !release_names_owner && workload.has_retries {
             return Err(Refusal {
                 message: format!(
                     "a retry of `release` in the load `{}` could release the lock of another client",
@@ -116,9 +116,9 @@ impl Model for Lock {
                 users,
                 is_spread,
             }),
-            first: if workload.has(PREPARE) { PREPARE } else { ACQUIRE },
+            first_function: if workload.has(PREPARE) { PREPARE } else { ACQUIRE },
             is_keyed,
-            names_owner,
+            release_names_owner,
             last_owner: 0,
         }))
     }
@@ -160,7 +160,8 @@ impl Model for Lock {
         found
     }
 
-    /// A lease that may well expire during the outage leaves nothing to keep.
+    /// A lease that may well expire during the outage leaves nothing to keep. Half of the lease has to cover the
+    /// outage plus one second.
     fn must_retain(&self, outage: i64) -> bool {
         self.lease
             .is_none_or(|lease| lease / 2 >= (1_000 * MILLISECOND).saturating_add_signed(outage))
@@ -176,10 +177,12 @@ struct Clients {
     workload: Workload,
     contention: Contention,
     /// The operation that begins an iteration.
-    first: &'static Function,
+    first_function: &'static Function,
+    /// Whether `acquire` sends `{{ key }}`, rather than a fixed name.
     is_keyed: bool,
     /// Whether `release` names the owner, and so does no harm if the lock belongs to another.
-    names_owner: bool,
+    release_names_owner: bool,
+    /// The owner id of the latest iteration. Each iteration gets a new one.
     last_owner: u64,
 }
 
@@ -189,45 +192,50 @@ impl Clients {
         let next = |function| call.then(function, ended.applied());
         // After an unknown outcome the client may hold the lock. Releasing it is safe only if the release names the
         // owner.
-        let may_hold = ended.is_unknown() && self.names_owner;
-        Some(match (call.function, ended.applied().is_some()) {
-            (PREPARE, true) => (
-                Call {
+        let should_release_in_doubt = ended.is_unknown() && self.release_names_owner;
+        let is_applied = ended.applied().is_some();
+        match call.function {
+            PREPARE if is_applied => {
+                // The lease may already be running, so the acquire counts from the `prepare`.
+                let acquire = Call {
                     since: ended.sent,
                     ..next(ACQUIRE)
-                },
-                0,
-            ),
-            (ACQUIRE, true) if self.workload.has(RENEW) => (next(RENEW), 0),
-            (ACQUIRE, true) | (RENEW, _) => (next(RELEASE), self.workload.hold),
-            (ACQUIRE, false) if may_hold && !self.workload.get(ACQUIRE)?.captures => (next(RELEASE), 0),
-            // Repeat a release that is safe to send twice, or that had neither an effect nor a response.
-            (RELEASE, false) if may_hold || (ended.has_failed && !ended.has_response) => {
-                (next(RELEASE), RELEASE_INTERVAL)
+                };
+                Some((acquire, 0))
             }
-            (RELEASE, false)
-                if ended.has_failed && ended.may_be_temporary && call.refusals < MAX_REFUSALS =>
-            {
-                (
-                    Call {
+            ACQUIRE if is_applied && self.workload.has(RENEW) => Some((next(RENEW), 0)),
+            ACQUIRE if is_applied => Some((next(RELEASE), self.workload.hold)),
+            // A release cannot be built if it needs a capture from the missing response.
+            ACQUIRE if should_release_in_doubt && !self.workload.get(ACQUIRE)?.captures => {
+                Some((next(RELEASE), 0))
+            }
+            RENEW => Some((next(RELEASE), self.workload.hold)),
+            RELEASE if !is_applied => {
+                // Repeat a release that is safe to send twice, or that had neither an effect nor a response.
+                if should_release_in_doubt || (ended.has_failed && !ended.has_response) {
+                    Some((next(RELEASE), RELEASE_INTERVAL))
+                } else if ended.has_failed && ended.may_be_temporary && call.refusals < MAX_REFUSALS {
+                    let retry = Call {
                         refusals: call.refusals + 1,
                         ..next(RELEASE)
-                    },
-                    RELEASE_INTERVAL,
-                )
+                    };
+                    Some((retry, RELEASE_INTERVAL))
+                } else {
+                    None
+                }
             }
-            _ => return None,
-        })
+            _ => None,
+        }
     }
 }
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
         self.last_owner += 1;
-        let drawn = draw(u64::from(self.workload.keys) - 1) as u32;
+        let drawn_key = draw(u64::from(self.workload.keys) - 1) as u32;
         Call::new(
-            self.first,
-            self.contention.begin(at.timeline, at.user, drawn, at.now),
+            self.first_function,
+            self.contention.begin(at.timeline, at.user, drawn_key, at.now),
             self.last_owner,
         )
     }
@@ -268,6 +276,7 @@ impl Generator for Clients {
 
     fn probe(&self, number: u32) -> Option<Call> {
         let key = FIRST_UNUSED_KEY + number;
-        self.is_keyed.then(|| Call::new(self.first, key, key.into()))
+        self.is_keyed
+            .then(|| Call::new(self.first_function, key, key.into()))
     }
 }

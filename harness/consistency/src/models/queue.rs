@@ -47,6 +47,8 @@ pub(crate) const KIND: &Kind = &Kind {
     )
 };
 
+/// Slightly more than half of the operations are enqueues, so a backlog builds up and a fault has something to lose.
+const ENQUEUE_PERCENT: u64 = 53;
 /// The elements that a queue keeps around a fault.
 const MIN_BACKLOG: i64 = 2;
 
@@ -87,6 +89,7 @@ impl Model for Queue {
     }
 
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        // These calls refuse a fixed queue name where it is not safe.
         workload.is_keyed(ENQUEUE, workload.starts_empty)?;
         workload.is_keyed(DEQUEUE, workload.starts_empty)?;
         Ok(Box::new(Clients {
@@ -114,12 +117,16 @@ impl Model for Queue {
             across: "elements queued across FAULT",
             ..Exposure::new("deliveries")
         };
-        let races = history
+        let ordered_deliveries = history
             .successes_by_key()
             .map(|ops| add_retained_intervals(&ops, &mut found))
             .sum();
         if self.fifo {
-            found.require("deliveries ahead of a younger element", races, LONGER_RUN_REMEDY);
+            found.require(
+                "deliveries ahead of a younger element",
+                ordered_deliveries,
+                LONGER_RUN_REMEDY,
+            );
         }
         found
     }
@@ -148,20 +155,20 @@ fn add_retained_intervals(ops: &[&Operation], found: &mut Exposure) -> u64 {
         }
     }
     // The earliest acknowledgement among the enqueues from each place on.
-    let mut earliest = vec![i64::MAX; enqueues.len() + 1];
+    let mut earliest_end = vec![i64::MAX; enqueues.len() + 1];
     for (place, (_, op)) in enqueues.iter().enumerate().rev() {
-        earliest[place] = earliest[place + 1].min(op.end);
+        earliest_end[place] = earliest_end[place + 1].min(op.end);
     }
-    let mut races = 0;
+    let mut ordered_deliveries = 0;
     for (value, op) in &enqueues {
-        let Some(&taken) = deliveries.get(value) else {
+        let Some(&delivery_start) = deliveries.get(value) else {
             continue;
         };
-        found.retained.push((op.end, taken));
-        let younger = enqueues.partition_point(|(_, other)| other.start <= op.end);
-        races += u64::from(earliest[younger] < taken);
+        found.retained.push((op.end, delivery_start));
+        let first_younger = enqueues.partition_point(|(_, other)| other.start <= op.end);
+        ordered_deliveries += u64::from(earliest_end[first_younger] < delivery_start);
     }
-    races
+    ordered_deliveries
 }
 
 #[derive(Debug, Default)]
@@ -169,7 +176,7 @@ struct Contents {
     /// The acknowledged elements that are not yet delivered.
     expected: BTreeSet<u64>,
     /// The elements that were delivered before their enqueue was acknowledged.
-    delivered: BTreeSet<u64>,
+    delivered_early: BTreeSet<u64>,
     /// How many elements there are at least.
     backlog: i64,
 }
@@ -190,20 +197,22 @@ impl Generator for Clients {
                 key,
             )
         } else {
-            // 53 % of the operations are enqueues. So a backlog builds up, and a fault has something to lose.
-            let (share, key) = (draw(99), self.queues.draw(draw));
-            let is_short = self.queues.state(key).backlog <= MIN_BACKLOG && at.timeline.is_near(at.now);
-            (share >= 53 && !is_short, key)
+            let percentile = draw(99);
+            let key = self.queues.draw(draw);
+            let must_keep_backlog =
+                self.queues.state(key).backlog <= MIN_BACKLOG && at.timeline.is_near(at.now);
+            (percentile >= ENQUEUE_PERCENT && !must_keep_backlog, key)
         };
         self.queues.state_mut(key).backlog -= i64::from(is_dequeue);
         self.queues.call(if is_dequeue { DEQUEUE } else { ENQUEUE }, key)
     }
 
     fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
-        let (queue, reply) = (self.queues.state_mut(call.key), ended.applied());
+        let queue = self.queues.state_mut(call.key);
+        let reply = ended.applied();
         match (call.function, reply.map(Reply::elements)) {
             (ENQUEUE, Some(_)) => {
-                if !queue.delivered.remove(&call.value) {
+                if !queue.delivered_early.remove(&call.value) {
                     queue.expected.insert(call.value);
                 }
                 queue.backlog += 1;
@@ -215,7 +224,7 @@ impl Generator for Clients {
             }
             (DEQUEUE, Some(&[value, ..])) => {
                 if !queue.expected.remove(&value) {
-                    queue.delivered.insert(value);
+                    queue.delivered_early.insert(value);
                 }
                 self.queues.reach((DEQUEUE, true));
                 if self.has_ack {

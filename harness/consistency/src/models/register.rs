@@ -71,6 +71,7 @@ impl Model for Register {
     }
 
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        // The outcomes that the load must show once, as `(function, is applied)`.
         let mut goals = vec![(READ, true), (CAS, true), (CAS, false), (DELETE, true)];
         goals.retain(|(function, _)| workload.has(function));
         let has_versions = workload.get(READ).is_some_and(|read| read.captures);
@@ -88,8 +89,8 @@ impl Model for Register {
             versions: has_versions.then(FxHashMap::default),
             keys: Keys::new(workload, WRITE, &goals),
             workload: workload.clone(),
-            unread: VecDeque::new(),
-            epoch: [0; 3],
+            unread_retired: VecDeque::new(),
+            fault_progress: [0; 3],
             faults_at_last_failure: 0,
         }))
     }
@@ -140,7 +141,8 @@ fn add_retained_intervals(ops: &[&Operation], found: &mut Exposure) {
         if let Action::Read(value) | Action::Cas(value, _) = op.action
             && let Some(place) = places.get(&value)
         {
-            found.retained[*place].1 = op.start;
+            let (_, last_seen) = &mut found.retained[*place];
+            *last_seen = op.start;
         }
         if let Action::Write(value) | Action::Cas(_, value) = op.action
             && value != Symbol::NIL
@@ -160,43 +162,64 @@ struct Clients {
     /// first.
     versions: Option<FxHashMap<u32, Vec<(u64, String)>>>,
     /// The retired registers that have not been read since the faults ended.
-    unread: VecDeque<u32>,
+    unread_retired: VecDeque<u32>,
     /// How many faults had been announced, had started and had ended when registers were last retired.
-    epoch: [usize; 3],
+    fault_progress: [usize; 3],
     /// How many faults had started when a request last failed.
     faults_at_last_failure: usize,
 }
 
 impl Clients {
     /// Replaces the registers that were written last, so that no write hides what a fault does to them.
-    fn retire(&mut self) {
+    fn retire_written_keys(&mut self) {
         while let Some(key) = self.keys.written.pop_front() {
             self.keys.replace(key);
-            self.unread.push_back(key);
+            self.unread_retired.push_back(key);
         }
     }
 
-    /// Builds a call of `function`. If `mismatches` is set, a cas expects a value that the register is unlikely to
+    /// Builds a call of `function`. If `should_mismatch` is set, a cas expects a value that the register is unlikely to
     /// hold. A cas becomes a write or a read while no suitable value or version is known for it to expect.
-    fn call(&mut self, function: &'static Function, key: u32, mismatches: bool, draw: &mut Draw<'_>) -> Call {
+    fn call(
+        &mut self,
+        function: &'static Function,
+        key: u32,
+        should_mismatch: bool,
+        draw: &mut Draw<'_>,
+    ) -> Call {
         let mut call = self.keys.call(function, key);
         if let Some(values) = self.workload.values {
             call.value = 1 + draw(u64::from(values) - 1);
         }
-        match (function, self.keys.state(key)) {
-            (CAS, None) => call.function = WRITE,
-            (CAS, Some(latest)) => match &self.versions {
-                None => call.operands[0] = latest.saturating_sub(mismatches.into()),
-                Some(versions) => {
-                    let known = versions.get(&key).map_or(&[][..], Vec::as_slice);
-                    match known.iter().find(|(value, _)| (value != latest) == mismatches) {
-                        Some(version) => (call.operands[0], call.captured) = version.clone(),
-                        None if mismatches && !known.is_empty() => call.function = WRITE,
-                        None => call.function = READ,
-                    }
-                }
-            },
-            _ => {}
+        if function != CAS {
+            return call;
+        }
+        let Some(latest) = self.keys.state(key) else {
+            call.function = WRITE;
+            return call;
+        };
+        // The first operand of a cas is the value that it expects.
+        let Some(versions) = &self.versions else {
+            call.operands[0] = if should_mismatch {
+                latest.saturating_sub(1)
+            } else {
+                *latest
+            };
+            return call;
+        };
+        let known = versions.get(&key).map_or(&[][..], Vec::as_slice);
+        let suitable = known.iter().find(|(value, _)| {
+            let is_outdated = value != latest;
+            is_outdated == should_mismatch
+        });
+        match suitable {
+            Some((value, version)) => {
+                call.operands[0] = *value;
+                call.captured.clone_from(version);
+            }
+            // A write makes the known version outdated, for a later cas to expect.
+            None if should_mismatch && !known.is_empty() => call.function = WRITE,
+            None => call.function = READ,
         }
         call
     }
@@ -205,43 +228,48 @@ impl Clients {
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
         let Moment { timeline, now, .. } = at;
-        let epoch = [timeline.announced(now), timeline.started(now), timeline.ended];
-        if std::mem::replace(&mut self.epoch, epoch) != epoch {
-            self.retire();
+        let fault_progress = [timeline.announced(now), timeline.started(now), timeline.ended];
+        if self.fault_progress != fault_progress {
+            self.fault_progress = fault_progress;
+            self.retire_written_keys();
         }
         // A delete could leave the first fault nothing to lose.
-        let must_keep =
+        let must_postpone_delete =
             self.keys.written.len() <= 1 && !self.keys.has_replaced() && timeline.is_imminent(now);
-        if let Some(((function, applies), key)) = self.keys.opening(must_keep.then_some(DELETE)) {
-            return self.call(function, key, !applies, draw);
+        if let Some(((function, should_apply), key)) =
+            self.keys.opening(must_postpone_delete.then_some(DELETE))
+        {
+            return self.call(function, key, !should_apply, draw);
         }
-        let (percentile, mut key) = (draw(99), self.keys.draw(draw));
+        let percentile = draw(99);
+        let mut key = self.keys.draw(draw);
         // The mix is 20 % cas, 5 % deletes, 25 % writes and 50 % reads. Writes replace the operations that the load
         // lacks, and half of the reads go to retired registers while any is unread.
         let function = match percentile {
             _ if self.keys.written.is_empty() && timeline.is_imminent(now) => WRITE,
             0..20 if self.workload.has(CAS) => CAS,
-            20..25 if self.workload.has(DELETE) && !must_keep => DELETE,
+            20..25 if self.workload.has(DELETE) && !must_postpone_delete => DELETE,
             0..50 => WRITE,
-            75.. if !self.unread.is_empty() => {
-                key = self.unread[0];
-                self.unread.rotate_left(1);
+            75.. if !self.unread_retired.is_empty() => {
+                key = self.unread_retired[0];
+                self.unread_retired.rotate_left(1);
                 READ
             }
             _ => READ,
         };
         // One cas in four is meant to fail, so that comparisons fail without contention too.
-        let mismatches = function == CAS && draw(3) == 0;
-        self.call(function, key, mismatches, draw)
+        let should_mismatch = function == CAS && draw(3) == 0;
+        self.call(function, key, should_mismatch, draw)
     }
 
     fn observe(&mut self, at: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         // A fault takes effect a little after its planned start, and what was written until then is most at risk.
         if ended.reply.is_none() && self.faults_at_last_failure < at.timeline.started(at.now) {
             self.faults_at_last_failure = at.timeline.started(at.now);
-            self.retire();
+            self.retire_written_keys();
         }
-        let (reply, key) = (ended.reply.as_ref()?, call.key);
+        let reply = ended.reply.as_ref()?;
+        let key = call.key;
         match call.function {
             _ if !reply.is_applied => {}
             READ => {
@@ -255,7 +283,7 @@ impl Generator for Clients {
                     known.insert(0, (*value, version.clone()));
                 }
                 if !self.keys.is_active(key) && at.timeline.ended >= at.timeline.announced(at.now) {
-                    self.unread.retain(|other| *other != key);
+                    self.unread_retired.retain(|other| *other != key);
                 }
             }
             DELETE => {
@@ -267,6 +295,7 @@ impl Generator for Clients {
                 self.keys.wrote(key);
             }
         }
+        // Only a read that returns a value shows that reads work.
         if call.function != READ || !reply.elements().is_empty() {
             self.keys.reach((call.function, reply.is_applied));
         }

@@ -84,18 +84,17 @@ impl Model for Set {
 #[derive(Debug)]
 struct Clients {
     sets: Collections,
+    /// A set of this size is replaced by a new key.
     max_elements: u32,
 }
 
 impl Generator for Clients {
     fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        let (function, key) = match self.sets.opening(None) {
-            Some(((function, _), key)) => (function, key),
-            None => (
-                if draw(99) < ADD_PERCENT { ADD } else { READ },
-                self.sets.draw_below(self.max_elements, draw),
-            ),
-        };
+        if let Some(((function, _), key)) = self.sets.opening(None) {
+            return self.sets.call(function, key);
+        }
+        let function = if draw(99) < ADD_PERCENT { ADD } else { READ };
+        let key = self.sets.draw_below(self.max_elements, draw);
         self.sets.call(function, key)
     }
 
@@ -118,7 +117,7 @@ impl Generator for Clients {
 struct Element {
     adds: Vec<usize>,
     /// The positions of the reads that returned it, in ascending order and once per copy.
-    seen: Vec<u32>,
+    seen_by: Vec<u32>,
 }
 
 fn check(history: &History, read_your_writes: bool, report: &mut Report) {
@@ -131,16 +130,27 @@ fn check(history: &History, read_your_writes: bool, report: &mut Report) {
                 Action::Add(value) => elements.entry(*value).or_default().adds.push(index),
                 Action::ReadSet(values) if ops[index].is_ok() => {
                     for value in values {
-                        elements.entry(*value).or_default().seen.push(reads.len() as u32);
+                        elements
+                            .entry(*value)
+                            .or_default()
+                            .seen_by
+                            .push(reads.len() as u32);
                     }
                     reads.push(index);
                 }
                 _ => {}
             }
         }
-        let finals: Vec<_> = (0..reads.len()).filter(|at| ops[reads[*at]].is_final).collect();
+        let final_positions: Vec<_> = (0..reads.len()).filter(|at| ops[reads[*at]].is_final).collect();
         for (value, element) in &elements {
-            element.check(history, *value, &reads, &finals, read_your_writes, report);
+            element.check(
+                history,
+                *value,
+                &reads,
+                &final_positions,
+                read_your_writes,
+                report,
+            );
         }
     }
     if !ops.iter().any(|op| op.is_acknowledged_write()) {
@@ -161,7 +171,7 @@ impl Element {
     fn check_duplicates(&self, history: &History, value: Symbol, reads: &[usize], report: &mut Report) {
         let added = self.possible_adds(history).count();
         if let Some(copies) = self
-            .seen
+            .seen_by
             .chunk_by(PartialEq::eq)
             .find(|copies| copies.len() > added)
         {
@@ -181,21 +191,22 @@ impl Element {
         }
     }
 
-    /// `finals` are the positions of the final reads among `reads`.
+    /// `final_positions` are the positions of the final reads among `reads`.
     fn check(
         &self,
         history: &History,
         value: Symbol,
         reads: &[usize],
-        finals: &[usize],
+        final_positions: &[usize],
         read_your_writes: bool,
         report: &mut Report,
     ) {
-        let (ops, shown) = (&history.operations, || history.symbols.show(value));
+        let ops = &history.operations;
+        let shown = || history.symbols.show(value);
         let adds = || self.possible_adds(history);
 
         let first_seen = self
-            .seen
+            .seen_by
             .iter()
             .map(|at| reads[*at as usize])
             .min_by_key(|read| ops[*read].end);
@@ -213,9 +224,10 @@ impl Element {
             return;
         };
 
-        let is_missing = |at: &usize| self.seen.binary_search(&(*at as u32)).is_err();
+        let is_missing_from = |at: &usize| self.seen_by.binary_search(&(*at as u32)).is_err();
         let explain = |read: usize, witness: usize, when: &str| {
-            let (name, set, before) = (history.name(read), history.subject(read), history.name(witness));
+            let (name, set, witness_name) =
+                (history.name(read), history.subject(read), history.name(witness));
             let how = if Some(witness) == first_seen {
                 "had returned it"
             } else {
@@ -223,7 +235,7 @@ impl Element {
             };
             (
                 format!(
-                    "{name} did not find {} in {set}{when}, although {before} {how}",
+                    "{name} did not find {} in {set}{when}, although {witness_name} {how}",
                     shown()
                 ),
                 vec![read, witness],
@@ -232,9 +244,13 @@ impl Element {
 
         let reads_after =
             |witness: usize| reads.partition_point(|read| ops[*read].start <= ops[witness].end)..reads.len();
-        let later = reads_after(witness);
-        if let Some(at) = finals.iter().find(|at| later.contains(*at) && is_missing(at)) {
-            if adds().all(|add| !ops[add].is_ok()) && !finals.iter().all(is_missing) {
+        let later_reads = reads_after(witness);
+        if let Some(at) = final_positions
+            .iter()
+            .find(|at| later_reads.contains(*at) && is_missing_from(at))
+        {
+            let is_acknowledged = adds().any(|add| ops[add].is_ok());
+            if !is_acknowledged && !final_positions.iter().all(is_missing_from) {
                 return report.cannot_tell(
                     format!(
                         "the add of {} was not acknowledged, and only some nodes had it at the end",
@@ -246,7 +262,8 @@ impl Element {
             return report.add(Anomaly::Lost, || explain(reads[*at], witness, " at the end"));
         }
 
-        if finals.iter().all(is_missing) {
+        // Any final read that lacks the element began too early to prove a loss.
+        if final_positions.iter().all(is_missing_from) {
             report.cannot_tell(
                 format!(
                     "{} has no final read after {}",
@@ -262,7 +279,7 @@ impl Element {
             && let Some(add) = adds()
                 .filter(|add| ops[*add].is_ok())
                 .min_by_key(|add| ops[*add].end)
-            && let Some(at) = reads_after(add).find(is_missing)
+            && let Some(at) = reads_after(add).find(is_missing_from)
         {
             report.add(Anomaly::Stale, || explain(reads[at], add, ""));
         }

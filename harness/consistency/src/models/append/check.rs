@@ -33,14 +33,15 @@ pub(super) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>
             .map(|(_, rule)| *rule)
     };
     // The last rule includes the others, so a valid history needs one pass.
-    if rules()
+    let has_cycle = rules()
         .next_back()
-        .is_some_and(|rule| !graph.components(rule).is_empty())
-    {
+        .is_some_and(|rule| !graph.components(rule).is_empty());
+    if has_cycle {
         // One flag per node: the transactions, and at most as many nodes from `add_real_time`.
         let mut is_reported = vec![false; 2 * history.operations.len()];
         for rule in rules() {
             for component in graph.components(rule) {
+                // Skip a component that already has a cycle reported, usually under a weaker level.
                 if component.nodes().any(|node| is_reported[node]) {
                     continue;
                 }
@@ -61,33 +62,38 @@ pub(super) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>
 fn add_real_time(history: &History, edges: &mut Vec<Edge>) {
     let ops = &history.operations;
     let mut commits: Vec<_> = (0..ops.len())
-        .filter(|at| ops[*at].is_ok())
-        .map(|at| (ops[at].end, at))
+        .filter(|txn| ops[*txn].is_ok())
+        .map(|txn| (ops[txn].end, txn))
         .collect();
     commits.sort_unstable();
     let edge = |from, to| Edge::new(from, to, Kind::RealTime, Symbol::NIL, Symbol::NIL);
-    for (place, (_, at)) in commits.iter().enumerate() {
-        edges.push(edge(*at, ops.len() + place));
-        if place > 0 {
-            edges.push(edge(ops.len() + place - 1, ops.len() + place));
+    // The nodes for the commit times are numbered after the transactions.
+    let commit_node = |rank: usize| ops.len() + rank;
+    for (rank, (_, txn)) in commits.iter().enumerate() {
+        edges.push(edge(*txn, commit_node(rank)));
+        if rank > 0 {
+            edges.push(edge(commit_node(rank - 1), commit_node(rank)));
         }
     }
-    for (at, op) in ops.iter().enumerate() {
+    for (txn, op) in ops.iter().enumerate() {
         let earlier_commits = commits.partition_point(|(end, _)| *end < op.start);
         if earlier_commits > 0 {
-            edges.push(edge(ops.len() + earlier_commits - 1, at));
+            edges.push(edge(commit_node(earlier_commits - 1), txn));
         }
     }
 }
 
 fn report_cycle(history: &History, cycle: &[Edge], report: &mut Report) {
     let count = |kind| cycle.iter().filter(|edge| edge.kind == kind).count();
-    let pairs = || cycle.iter().zip(cycle.iter().cycle().skip(1));
+    let consecutive_edges = || cycle.iter().zip(cycle.iter().cycle().skip(1));
+    // Adya's names classify a cycle by its read-write edges.
     let name = match count(Kind::ReadWrite) {
         0 if count(Kind::WriteRead) == 0 => "G0",
         0 => "G1c",
         1 => "G-single",
-        _ if pairs().any(|(a, b)| a.kind == Kind::ReadWrite && b.kind == Kind::ReadWrite) => "G2-item",
+        _ if consecutive_edges().any(|(a, b)| a.kind == Kind::ReadWrite && b.kind == Kind::ReadWrite) => {
+            "G2-item"
+        }
         _ => "G-nonadjacent",
     };
     let anomaly = Anomaly::Cycle {
@@ -98,17 +104,26 @@ fn report_cycle(history: &History, cycle: &[Edge], report: &mut Report) {
         return;
     }
 
-    let dependencies = pairs().map(|(edge, next)| {
+    let dependencies = consecutive_edges().map(|(edge, next)| {
         let (from, to) = (history.name(edge.from as usize), history.name(next.from as usize));
-        let what = format!(
+        let element_to_key = format!(
             "{} to key {}",
             history.symbols.show(edge.element),
             history.symbols.show(edge.key)
         );
         let (kind, reason) = match edge.kind {
-            Kind::WriteWrite => ("ww", format!("{from} appended {what} before {to} appended to it")),
-            Kind::WriteRead => ("wr", format!("{from}'s append of {what} was read by {to}")),
-            Kind::ReadWrite => ("rw", format!("{from} did not see {to}'s append of {what}")),
+            Kind::WriteWrite => (
+                "ww",
+                format!("{from} appended {element_to_key} before {to} appended to it"),
+            ),
+            Kind::WriteRead => (
+                "wr",
+                format!("{from}'s append of {element_to_key} was read by {to}"),
+            ),
+            Kind::ReadWrite => (
+                "rw",
+                format!("{from} did not see {to}'s append of {element_to_key}"),
+            ),
             Kind::RealTime => ("rt", format!("{from} committed before {to} began")),
         };
         Dependency {

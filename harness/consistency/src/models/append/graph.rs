@@ -53,14 +53,24 @@ pub(super) enum Rule {
 /// Twice the number of a node, plus 1 if it was reached by an rw edge and the rule depends on that.
 type Vertex = u32;
 
+/// The edges that the search for a shorter cycle may visit: this many, plus `EDGE_VISITS_PER_VERTEX` for each vertex.
+const BASE_EDGE_VISITS: usize = 200_000;
+const EDGE_VISITS_PER_VERTEX: usize = 50;
+
 impl Rule {
     /// The vertex that `edge` leads to, or none if the rule does not allow the edge after `from`.
     fn follow(self, from: Vertex, edge: &Edge) -> Option<Vertex> {
-        match (self, edge.kind) {
-            (Self::UpTo(last), kind) => (kind <= last).then_some(2 * edge.to),
-            (_, Kind::RealTime) => None,
-            (_, Kind::ReadWrite) => from.is_multiple_of(2).then_some(2 * edge.to + 1),
-            _ => Some(2 * edge.to),
+        let target = 2 * edge.to;
+        match self {
+            Self::UpTo(last) => (edge.kind <= last).then_some(target),
+            Self::NoAdjacentReadWrite => match edge.kind {
+                Kind::RealTime => None,
+                Kind::ReadWrite => {
+                    let follows_read_write = !from.is_multiple_of(2);
+                    (!follows_read_write).then_some(target + 1)
+                }
+                Kind::WriteWrite | Kind::WriteRead => Some(target),
+            },
         }
     }
 }
@@ -77,17 +87,17 @@ impl Component {
 
 /// Its nodes are the transactions, followed by at most as many points in time.
 pub(super) struct Graph {
-    transactions: u32,
+    transaction_count: u32,
     edges: Vec<Edge>,
     /// Where the edges from each node begin.
     offsets: Vec<usize>,
 }
 
 impl Graph {
-    pub(super) fn new(transactions: usize, mut edges: Vec<Edge>) -> Self {
+    pub(super) fn new(transaction_count: usize, mut edges: Vec<Edge>) -> Self {
         edges.retain(|edge| edge.from != edge.to);
         edges.sort_unstable_by_key(|edge| (edge.from, edge.kind, edge.to));
-        let mut offsets = vec![0; 2 * transactions + 1];
+        let mut offsets = vec![0; 2 * transaction_count + 1];
         for edge in &edges {
             offsets[edge.from as usize + 1] += 1;
         }
@@ -95,7 +105,7 @@ impl Graph {
             offsets[node] += offsets[node - 1];
         }
         Self {
-            transactions: transactions as u32,
+            transaction_count: transaction_count as u32,
             edges,
             offsets,
         }
@@ -108,17 +118,18 @@ impl Graph {
 
     /// The components that contain a cycle: Tarjan's algorithm, without recursion.
     pub(super) fn components(&self, rule: Rule) -> Vec<Component> {
+        const UNVISITED: u32 = 0;
         const DONE: u32 = u32::MAX;
-        // The lowest height of `stack` that each vertex reaches; 0 before it is visited. There are up to two nodes
+        // The lowest height of `stack` that each vertex reaches. There are up to two nodes
         // per transaction, and two vertices per node.
-        let mut low_link = vec![0; 4 * self.transactions as usize];
+        let mut low_link = vec![UNVISITED; 4 * self.transaction_count as usize];
         let mut components = Vec::new();
         let mut stack = Vec::new();
         // Replaces the call stack: each vertex being visited, its height in `stack`, and its remaining edges.
         let mut path = Vec::new();
 
-        for root in (0..self.transactions).map(|node| 2 * node) {
-            let mut entering = Some(root).filter(|root| low_link[*root as usize] == 0);
+        for root in (0..self.transaction_count).map(|node| 2 * node) {
+            let mut entering = Some(root).filter(|root| low_link[*root as usize] == UNVISITED);
             loop {
                 if let Some(vertex) = entering.take() {
                     stack.push(vertex);
@@ -132,7 +143,7 @@ impl Graph {
                 if let Some((edge, rest)) = edges.split_first() {
                     match rule.follow(*vertex, edge) {
                         // The edge is looked at again after the visit.
-                        Some(next) if low_link[next as usize] == 0 => entering = Some(next),
+                        Some(next) if low_link[next as usize] == UNVISITED => entering = Some(next),
                         next => {
                             low_link[*vertex as usize] = low_link[*vertex as usize]
                                 .min(next.map_or(DONE, |next| low_link[next as usize]));
@@ -142,6 +153,7 @@ impl Graph {
                     continue;
                 }
 
+                // A vertex that reaches nothing below itself forms a component with all above it on the stack.
                 if low_link[*vertex as usize] as usize == *height {
                     let members = &mut stack[*height - 1..];
                     for member in &*members {
@@ -164,22 +176,28 @@ impl Graph {
     /// The edges that leave the transactions of a cycle. It is the shortest one, unless the component is so large that only some of
     /// its transactions can be tried as a start.
     pub(super) fn short_cycle(&self, rule: Rule, component: &Component) -> Vec<Edge> {
-        let (mut best, mut edges_visited) = (Vec::new(), 0);
+        let (mut shortest, mut edges_visited) = (Vec::new(), 0);
         for start in component
             .0
             .iter()
-            .take_while(|vertex| **vertex / 2 < self.transactions)
+            .take_while(|vertex| **vertex / 2 < self.transaction_count)
         {
-            let limit = if best.is_empty() { usize::MAX } else { best.len() };
-            best = self
+            let limit = if shortest.is_empty() {
+                usize::MAX
+            } else {
+                shortest.len()
+            };
+            shortest = self
                 .cycle_through(rule, component, *start, limit, &mut edges_visited)
-                .unwrap_or(best);
+                .unwrap_or(shortest);
             // No cycle is shorter than two edges. The limit on visited edges keeps the time linear.
-            if best.len() == 2 || edges_visited > 200_000 + 50 * component.0.len() {
+            if shortest.len() == 2
+                || edges_visited > BASE_EDGE_VISITS + EDGE_VISITS_PER_VERTEX * component.0.len()
+            {
                 break;
             }
         }
-        best
+        shortest
     }
 
     /// Breadth-first search for a cycle of fewer than `limit` transactions.
@@ -191,6 +209,7 @@ impl Graph {
         limit: usize,
         edges_visited: &mut usize,
     ) -> Option<Vec<Edge>> {
+        // How each vertex was reached. `start` gets an entry only when the cycle closes.
         let mut parents = FxHashMap::<Vertex, (Vertex, Edge)>::default();
         let mut queue = VecDeque::from([(start, 1)]);
         while !parents.contains_key(&start) {
@@ -203,7 +222,7 @@ impl Graph {
                     continue;
                 };
                 parents.insert(next, (vertex, *edge));
-                if edge.to < self.transactions {
+                if edge.to < self.transaction_count {
                     queue.push_back((next, length + 1));
                 } else {
                     // A point in time is no transaction, so it adds nothing to the length.
@@ -211,16 +230,16 @@ impl Graph {
                 }
             }
         }
-        let back = std::iter::successors(parents.get(&start), |(vertex, _)| {
+        let path_backwards = std::iter::successors(parents.get(&start), |(vertex, _)| {
             if *vertex == start {
                 None
             } else {
                 parents.get(vertex)
             }
         });
-        let mut cycle: Vec<_> = back
+        let mut cycle: Vec<_> = path_backwards
             .map(|(_, edge)| *edge)
-            .filter(|edge| edge.from < self.transactions)
+            .filter(|edge| edge.from < self.transaction_count)
             .collect();
         cycle.reverse();
         Some(cycle)

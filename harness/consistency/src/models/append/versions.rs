@@ -23,7 +23,7 @@ struct Read<'a> {
     txn: usize,
     list: &'a [Symbol],
     /// The number of the key's appends that are listed before it.
-    position: usize,
+    appends_before: usize,
 }
 
 /// The operations on one key, by transaction and then in program order.
@@ -41,9 +41,9 @@ pub(super) fn dependencies(
     budget: &Budget<'_>,
     report: &mut Report,
 ) -> Vec<Edge> {
-    let keys = keys(history);
+    let keys = group_by_key(history);
     let orders: Vec<_> = keys.iter().map(|key| key.version_order(report)).collect();
-    let ordered = || {
+    let ordered_keys = || {
         keys.iter()
             .zip(&orders)
             .filter_map(|(key, order)| Some((key, order.as_ref()?)))
@@ -51,14 +51,14 @@ pub(super) fn dependencies(
 
     // A transaction without a response has committed if one of its appends was read.
     let mut committed: Vec<bool> = history.operations.iter().map(|op| op.is_ok()).collect();
-    for (key, order) in ordered() {
+    for (key, order) in ordered_keys() {
         for at in order {
             committed[key.appends[*at].txn] = true;
         }
     }
 
     let mut edges = Vec::new();
-    for (keys_done, (key, order)) in ordered().enumerate() {
+    for (keys_done, (key, order)) in ordered_keys().enumerate() {
         let unread = key.unread(order, &committed);
         let latest_reads = key
             .reads
@@ -88,7 +88,7 @@ pub(super) fn dependencies(
     edges
 }
 
-fn keys(history: &History) -> Vec<Key<'_>> {
+fn group_by_key(history: &History) -> Vec<Key<'_>> {
     let (mut keys, mut places) = (Vec::new(), FxHashMap::default());
     for (txn, op) in history.operations.iter().enumerate() {
         for step in op.micro_ops() {
@@ -111,7 +111,7 @@ fn keys(history: &History) -> Vec<Key<'_>> {
                 MicroOp::Read(_, list) if op.is_ok() => key.reads.push(Read {
                     txn,
                     list,
-                    position: key.appends.len(),
+                    appends_before: key.appends.len(),
                 }),
                 MicroOp::Read(..) => {}
             }
@@ -136,7 +136,7 @@ impl Key<'_> {
 
     /// What the transaction of `read` had appended before it.
     fn own_appends(&self, read: &Read<'_>) -> &[Append] {
-        let before = &self.appends[..read.position];
+        let before = &self.appends[..read.appends_before];
         &before[before.partition_point(|append| append.txn < read.txn)..]
     }
 
@@ -166,9 +166,10 @@ impl Key<'_> {
 
     /// The index of the append of each element; none if an element may have been appended more than once.
     fn appends_by_element(&self, report: &mut Report) -> Option<FxHashMap<Symbol, usize>> {
-        let mut writers = FxHashMap::default();
+        let mut append_of_element = FxHashMap::default();
         for (at, append) in self.appends.iter().enumerate() {
-            let writer = writers.entry(append.element).or_insert(at);
+            let writer = append_of_element.entry(append.element).or_insert(at);
+            // A failed append had no effect, so a later attempt takes its place.
             if self.has_failed(*writer) {
                 *writer = at;
             } else if *writer != at && !self.has_failed(at) {
@@ -181,14 +182,15 @@ impl Key<'_> {
                 return None;
             }
         }
-        Some(writers)
+        Some(append_of_element)
     }
 
     /// The appends that were read, in the order in which they took effect; none if the reads show no such order.
     fn version_order(&self, report: &mut Report) -> Option<Vec<usize>> {
         self.check_final_reads(report);
 
-        let writers = self.appends_by_element(report)?;
+        let append_of_element = self.appends_by_element(report)?;
+        // `min_by_key` picks the first of several longest reads; `max_by_key` would pick the last.
         let Some(longest) = self
             .reads
             .iter()
@@ -197,7 +199,7 @@ impl Key<'_> {
             return Some(Vec::new());
         };
 
-        let order = self.resolve(longest, &writers, report)?;
+        let order = self.appends_seen_by(longest, &append_of_element, report)?;
         for read in &self.reads {
             if let Some((own, other)) = read
                 .list
@@ -205,7 +207,8 @@ impl Key<'_> {
                 .zip(longest.list)
                 .find(|(own, other)| own != other)
             {
-                self.resolve(read, &writers, report)?;
+                // An impossible element is the more precise finding, so look for one first.
+                self.appends_seen_by(read, &append_of_element, report)?;
                 self.report_read(report, Anomaly::IncompatibleOrder, read, longest.txn, |name| {
                     format!(
                         "with {} in the place where {name} read {}",
@@ -221,16 +224,16 @@ impl Key<'_> {
     }
 
     /// The append of each element of `read`; none if one of them cannot be there.
-    fn resolve(
+    fn appends_seen_by(
         &self,
         read: &Read<'_>,
-        writers: &FxHashMap<Symbol, usize>,
+        append_of_element: &FxHashMap<Symbol, usize>,
         report: &mut Report,
     ) -> Option<Vec<usize>> {
         let mut seen = vec![false; self.appends.len()];
         let appends = read.list.iter().map(|element| {
             let shown = || self.show(*element);
-            let Some(&at) = writers.get(element) else {
+            let Some(&at) = append_of_element.get(element) else {
                 self.report_read(report, Anomaly::Unexpected, read, read.txn, |_| {
                     format!("but {} was never appended", shown())
                 });
@@ -265,7 +268,8 @@ impl Key<'_> {
     fn check_visibility(&self, read: &Read<'_>, order: &[usize], report: &mut Report) {
         let own = self.own_appends(read);
         let (others, tail) = order[..read.list.len()].split_at(read.list.len().saturating_sub(own.len()));
-        if !tail.iter().copied().eq(read.position - own.len()..read.position) {
+        let own_indices = read.appends_before - own.len()..read.appends_before;
+        if !tail.iter().copied().eq(own_indices) {
             self.report_read(report, Anomaly::Internal, read, read.txn, |_| {
                 "which does not end with its own appends".to_owned()
             });
@@ -303,11 +307,17 @@ impl Key<'_> {
             let seen: FxHashSet<_> = longest.iter().flat_map(|other| other.list).collect();
             let present: FxHashSet<_> = read.list.iter().collect();
             for Append { txn, element } in &self.appends {
-                let (witness, verb) = match longest {
-                    _ if present.contains(element) || ops[*txn].outcome == Outcome::Fail => continue,
-                    _ if is_earlier(*txn) => (*txn, "appended"),
-                    Some(other) if seen.contains(element) => (other.txn, "read"),
-                    _ => continue,
+                if present.contains(element) || ops[*txn].outcome == Outcome::Fail {
+                    continue;
+                }
+                let (witness, verb) = if is_earlier(*txn) {
+                    (*txn, "appended")
+                } else if let Some(other) = longest
+                    && seen.contains(element)
+                {
+                    (other.txn, "read")
+                } else {
+                    continue;
                 };
                 if lost.insert(element) {
                     self.report_read(report, Anomaly::Lost, read, witness, |name| {
@@ -351,6 +361,7 @@ impl Key<'_> {
             edges.extend(
                 last.map(|last| Edge::new(last.txn, read.txn, Kind::WriteRead, self.key, last.element)),
             );
+            // Missing a further append of the same writer is an intermediate read, which is reported apart.
             let missed =
                 successors(read.list.len()).filter(|next| last.is_none_or(|last| last.txn != next.txn));
             edges.extend(
@@ -361,9 +372,10 @@ impl Key<'_> {
 
     /// Finds a lost update among appends that were never read. Among the others, it is a G-single cycle.
     fn check_lost_update(&self, order: &[usize], report: &mut Report) {
+        // The reads of the latest version whose transaction then made its first append to the key.
         let mut updates = self.reads.iter().filter(|read| {
             read.list.len() == order.len()
-                && self.is_appended_by(read.position, read.txn)
+                && self.is_appended_by(read.appends_before, read.txn)
                 && self.own_appends(read).is_empty()
         });
         if let Some(first) = updates.next()

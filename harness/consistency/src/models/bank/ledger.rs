@@ -15,7 +15,7 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Enters a transfer, or the opening of an account.
+    /// Enters a transfer, `[amount, from, to]`, or the opening of an account, `[amount, account]`.
     pub(super) fn enter(&mut self, numbers: &[i64], is_certain: bool) {
         let changes = match *numbers {
             [amount, from, to] => vec![(from, -i128::from(amount)), (to, amount.into())],
@@ -23,6 +23,7 @@ impl Ledger {
             _ => return,
         };
         for (account, amount) in &changes {
+            // An account gets an entry even if only uncertain transfers touch it.
             *self.certain.entry(*account).or_default() += if is_certain { *amount } else { 0 };
         }
         if !is_certain {
@@ -31,11 +32,15 @@ impl Ledger {
     }
 
     /// Whether every combination of the uncertain transfers is tried. If not, they easily hide a lost one.
+    #[deprecated = "can_try_all_outcomes"]
     pub(super) fn is_exact(&self) -> bool {
-        (self.certain.len() as u128) << self.uncertain.len().min(64) <= MAX_BALANCES
+        // The cap on the exponent prevents an overflow.
+        let combinations = 1_u128 << self.uncertain.len().min(64);
+        self.certain.len() as u128 * combinations <= MAX_BALANCES
     }
 
     /// Why the accounts cannot have these `balances`, in any order.
+    #[deprecated = "discrepancy"]
     pub(super) fn objection(&self, balances: &[i64]) -> Option<String> {
         match self.out_of_range(balances) {
             Some((account, (low, high))) if low == high => {
@@ -61,9 +66,12 @@ impl Ledger {
             balances
         };
         let wanted = sorted(balances.iter().copied().map(i128::from).collect());
-        let (mut accounts, mut signs) = (self.certain.clone(), vec![-1; self.uncertain.len()]);
+        let mut accounts = self.certain.clone();
+        // For each uncertain transfer: 1 while it is applied to `accounts`, otherwise -1.
+        let mut signs = vec![-1; self.uncertain.len()];
         // In a Gray code, each combination differs from the last in one transfer.
         (0..1_u64 << signs.len()).any(|step| {
+            // Step 0 gives an index out of range, and so tries the combination without any transfer.
             let changed = step.trailing_zeros() as usize;
             if let Some(sign) = signs.get_mut(changed) {
                 *sign = -*sign;
@@ -89,6 +97,7 @@ impl Ledger {
             *low += amount.min(0);
             *high += amount.max(0);
         }
+        // The index keeps equal balances apart.
         let mut unmatched: BTreeSet<(i128, usize)> =
             balances.iter().copied().map(i128::from).zip(0..).collect();
         let mut accounts = Vec::from_iter(ranges);

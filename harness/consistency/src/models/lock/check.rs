@@ -28,11 +28,10 @@ pub(super) fn check(history: &History, lease: Option<u64>, report: &mut Report) 
     let mut is_tested = false;
     for indices in history.by_key() {
         let holds = holds(history, indices, lease);
-        is_tested |= holds
+        let comparable = holds
             .iter()
-            .filter(|hold| hold.is_certain() || hold.token.is_some())
-            .count()
-            > 1;
+            .filter(|hold| hold.is_certain() || hold.token.is_some());
+        is_tested |= comparable.count() > 1;
         check_exclusion(history, &holds, lease.is_some(), report);
         check_tokens(history, &holds, report);
     }
@@ -45,7 +44,7 @@ pub(super) fn check(history: &History, lease: Option<u64>, report: &mut Report) 
 fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<Hold> {
     let ops = &history.operations;
     indices.sort_by_key(|index| ops[*index].start);
-    let (mut holds, mut releases) = (Vec::new(), FxHashMap::default());
+    let (mut holds, mut next_releases) = (Vec::new(), FxHashMap::default());
     let mut next_acquires = FxHashMap::default();
     // Going backwards, the two maps have the next release and the next acquire of each client.
     for index in indices.into_iter().rev() {
@@ -55,17 +54,19 @@ fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<
         }
         match op.action {
             Action::Release if op.outcome != Outcome::Fail => {
-                releases.insert(op.client, (op.start, index));
+                next_releases.insert(op.client, (op.start, index));
             }
             // A client that asks for the lock again has given it up, although its release failed.
             Action::Release => {
-                if let Some(&again) = next_acquires.get(&op.client) {
-                    let end = releases.entry(op.client).or_insert((again, index));
-                    *end = (again, index).min(*end);
+                if let Some(&next_acquire_start) = next_acquires.get(&op.client) {
+                    let end = next_releases
+                        .entry(op.client)
+                        .or_insert((next_acquire_start, index));
+                    *end = (next_acquire_start, index).min(*end);
                 }
             }
             Action::Acquire(token) if op.is_ok() => {
-                let release = releases.get(&op.client).copied();
+                let release = next_releases.get(&op.client).copied();
                 let expiry = lease.map_or(i64::MAX, |lease| op.start.saturating_add_unsigned(lease));
                 let until = release.map_or(expiry, |(end, _)| end.min(expiry));
                 holds.push(Hold {
@@ -84,16 +85,17 @@ fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<
 }
 
 /// For each acquire that had to yield to another client: when that client was granted the lock, and when it was seen to hold it.
+#[deprecated = "contended_intervals"]
 pub(super) fn contention(history: &History, indices: &[usize], lease: Option<u64>) -> Vec<(i64, i64)> {
     let ops = &history.operations;
     let mut holds = holds(history, indices.to_vec(), lease);
     holds.retain(Hold::is_certain);
     let all = || indices.iter().map(|index| (*index, &ops[*index]));
-    let round_trip = all()
+    let round_trips = all()
         .filter(|(_, op)| op.is_ok())
         .map(|(_, op)| op.end - op.start);
     // A blocking acquire has waited only if even a lock that excludes nobody would have responded by then.
-    let margin = 2 * round_trip.min().unwrap_or(0);
+    let margin = 2 * round_trips.min().unwrap_or(0);
     let rivals =
         all().filter(|(_, op)| matches!(op.action, Action::Acquire(_)) && (op.is_ok() || op.is_declined));
     let yielded = rivals.filter_map(|(index, op)| {
@@ -101,6 +103,7 @@ pub(super) fn contention(history: &History, indices: &[usize], lease: Option<u64
         let hold = earlier.iter().rfind(|hold| hold.acquire != index)?;
         let (from, until) = (op.start.max(hold.from), op.end.min(hold.until));
         if op.is_declined {
+            // Adding 1 keeps the interval from being empty, in which case it would be dropped.
             (from <= until).then_some((hold.from, from + 1))
         } else {
             (from < until - margin).then_some((hold.from, until - margin))
@@ -133,9 +136,9 @@ fn check_exclusion(history: &History, holds: &[Hold], has_lease: bool, report: &
                 )
             });
         }
-        last_to_end = last_to_end
-            .filter(|other| other.until > hold.until)
-            .or(Some(hold));
+        if last_to_end.is_none_or(|other| other.until <= hold.until) {
+            last_to_end = Some(hold);
+        }
     }
 }
 
@@ -143,19 +146,21 @@ fn check_exclusion(history: &History, holds: &[Hold], has_lease: bool, report: &
 fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
     // The highest token of each prefix of `holds`, with its acquire.
     let mut highest: Vec<Option<(u64, usize)>> = vec![None];
-    let (mut previous, mut owners) = (None::<&Hold>, FxHashMap::default());
+    let (mut last_certain_hold, mut acquire_of_token) = (None::<&Hold>, FxHashMap::default());
     for (at, hold) in holds.iter().enumerate() {
         highest.push(highest[at].max(hold.token.map(|token| (token, hold.acquire))));
         let Some(token) = hold.token else { continue };
         let start = history.operations[hold.acquire].start;
         let granted_before_request = highest[holds[..at].partition_point(|other| other.from < start)];
-        let held_before_grant = previous.filter(|other| hold.is_certain() && other.until < hold.from);
+        let held_before_grant =
+            last_certain_hold.filter(|other| hold.is_certain() && other.until < hold.from);
         let held_before_grant = held_before_grant.and_then(|other| Some((other.token?, other.acquire)));
-        let duplicate = owners.insert(token, hold.acquire).map(|other| (token, other));
-        if let Some((earlier_token, other)) = granted_before_request
-            .max(held_before_grant)
-            .max(duplicate)
-            .filter(|(earlier_token, _)| *earlier_token >= token)
+        let duplicate = acquire_of_token
+            .insert(token, hold.acquire)
+            .map(|other| (token, other));
+        let highest_earlier = granted_before_request.max(held_before_grant).max(duplicate);
+        if let Some((earlier_token, other)) = highest_earlier
+            && earlier_token >= token
         {
             report.add(Anomaly::StaleToken, || {
                 let (name, lock) = (history.name(hold.acquire), history.subject(other));
@@ -167,7 +172,7 @@ fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
             });
         }
         if hold.is_certain() {
-            previous = Some(hold);
+            last_certain_hold = Some(hold);
         }
     }
 }

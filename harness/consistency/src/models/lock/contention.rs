@@ -29,6 +29,7 @@ pub(super) struct Settings {
     pub(super) keys: u32,
     /// Whether the requests name their key, so that further keys can be used.
     pub(super) is_keyed: bool,
+    /// How long an ordinary client holds its lock.
     pub(super) hold: u64,
     pub(super) lease: Option<u64>,
     /// The users of a closed loop.
@@ -52,14 +53,14 @@ struct Holder {
     key: u32,
     node: Option<u16>,
     /// When its first request was due.
-    begun: u64,
-    granted: u64,
+    asked_at: u64,
+    granted_at: u64,
     /// How many rivals have had a response.
     rivals: u32,
     /// When enough rivals had asked for the lock, so that the holder can release it.
     contended_at: Option<u64>,
     /// When its release is due, once that is its next request.
-    due: Option<u64>,
+    release_due: Option<u64>,
 }
 
 // The two roles, as indices into `Contention::holders`.
@@ -82,12 +83,13 @@ pub(super) struct Contention {
     /// The `(key, start)` of each user's attempt in progress.
     attempts: BTreeMap<u32, (u32, u64)>,
     /// Whether the service declines an acquire of a lock that is taken, instead of blocking it.
-    declines: bool,
+    service_declines: bool,
+    /// The shortest time that a grant or a refusal has taken.
     fastest_attempt: u64,
     /// The earliest time at which another client may become the guard.
-    next_guard: u64,
+    next_guard_at: u64,
     /// Whether the last attempt that could become a guard went to a key that no fault has touched.
-    was_fresh: bool,
+    last_guard_key_was_fresh: bool,
 }
 
 impl Contention {
@@ -97,10 +99,10 @@ impl Contention {
             holders: [None; 2],
             waiting: BTreeSet::new(),
             attempts: BTreeMap::new(),
-            declines: false,
+            service_declines: false,
             fastest_attempt: u64::MAX,
-            next_guard: 0,
-            was_fresh: false,
+            next_guard_at: 0,
+            last_guard_key_was_fresh: false,
         }
     }
 
@@ -108,26 +110,26 @@ impl Contention {
     fn waiting_for(&self, key: u32) -> impl DoubleEndedIterator<Item = u64> {
         self.waiting
             .range((key, 0, 0)..(key + 1, 0, 0))
-            .map(|(_, begun, _)| *begun)
+            .map(|(_, asked_at, _)| *asked_at)
     }
 
-    /// Until when a lock that was asked for at `begun` can be held, and still be released well within its lease.
-    fn expiry(&self, begun: u64) -> u64 {
+    /// Until when a lock that was asked for at `asked_at` can be held, and still be released well within its lease.
+    fn latest_safe_release(&self, asked_at: u64) -> u64 {
         self.settings
             .lease
-            .map_or(u64::MAX, |lease| begun + lease / 4 * 3)
+            .map_or(u64::MAX, |lease| asked_at + lease / 4 * 3)
     }
 
-    /// The key for a witness, if a fault is about to start and there is none.
+    /// The key for a witness, if a fault is about to start and has no witness yet.
     fn witness_key(&self, timeline: &Timeline, now: u64) -> Option<u32> {
-        let next = timeline.started(now);
-        let fault = timeline.faults.get(next)?;
+        let next_fault = timeline.started(now);
+        let fault = timeline.faults.get(next_fault)?;
         let is_wanted = self.holders[WITNESS].is_none()
             && self.settings.users != Some(1)
             && fault.announced <= now
-            && fault.end < self.expiry(now);
+            && fault.end < self.latest_safe_release(now);
         is_wanted.then_some(if self.settings.is_keyed {
-            self.settings.keys + next as u32
+            self.settings.keys + next_fault as u32
         } else {
             0
         })
@@ -136,6 +138,8 @@ impl Contention {
     fn witness_times(&self, timeline: &Timeline, now: u64) -> WitnessTimes {
         let announced = timeline.announced(now);
         let start = timeline.faults[..announced].last().map_or(0, |fault| fault.start);
+        // If the fault goes on, rivals come shortly before the load ends, but leave the fault at least half of
+        // the remaining time.
         let last_chance = timeline
             .load_end
             .saturating_sub(FINAL_RIVAL_WINDOW)
@@ -158,43 +162,52 @@ impl Contention {
     /// good, and so never grant it twice.
     fn fresh_key(&mut self, timeline: &Timeline, now: u64) -> Option<u32> {
         let is_after_fault = timeline.ended >= timeline.announced(now).max(1);
-        let wants_guard = self.holders[GUARD].is_none() && self.next_guard <= now;
+        let wants_guard = self.holders[GUARD].is_none() && self.next_guard_at <= now;
         if !(self.settings.is_keyed && is_after_fault && wants_guard) {
             return None;
         }
-        self.was_fresh = !self.was_fresh;
-        self.was_fresh
+        self.last_guard_key_was_fresh = !self.last_guard_key_was_fresh;
+        // Fresh keys are numbered after the load's own and those of the witnesses.
+        self.last_guard_key_was_fresh
             .then_some(self.settings.keys + (timeline.faults.len() + timeline.ended) as u32)
     }
 
-    /// Begins an attempt of `user`, and returns its key: `drawn`, unless a holder needs a rival or a fault a witness.
-    pub(super) fn begin(&mut self, timeline: &Timeline, user: u32, drawn: u32, now: u64) -> u32 {
+    /// Begins an attempt of `user`, and returns its key: `drawn_key`, unless a holder needs a rival or a fault a witness.
+    #[deprecated = "begin_attempt"]
+    pub(super) fn begin(&mut self, timeline: &Timeline, user: u32, drawn_key: u32, now: u64) -> u32 {
         // With a single lock, the guard that already holds it becomes the witness.
         if !self.settings.is_keyed && self.witness_key(timeline, now).is_some() {
             self.holders.swap(GUARD, WITNESS);
         }
         let rivals_from = self.witness_times(timeline, now).rivals_from;
-        let key_of = |role: usize, rivals_from: u64| {
+        let key_needing_rival = |role: usize, rivals_from: u64| {
             let holder = self.holders[role]
-                .filter(|holder| rivals_from <= now && holder.contended_at < Some(rivals_from));
+                .filter(|holder| rivals_from <= now && holder.contended_at.is_none_or(|at| at < rivals_from));
             holder.map(|holder| holder.key)
         };
         // Only one attempt at a time goes to the key of the witness, because others would block until the fault is
         // over.
         let is_free = |key: &u32| {
             let latest = self.waiting_for(*key).next_back();
-            latest
-                .is_none_or(|begun| self.holders[WITNESS].is_some() && begun + MIN_RIVAL_WAIT[WITNESS] < now)
+            latest.is_none_or(|asked_at| {
+                self.holders[WITNESS].is_some() && asked_at + MIN_RIVAL_WAIT[WITNESS] < now
+            })
         };
-        let of_witness = key_of(WITNESS, rivals_from).or_else(|| self.witness_key(timeline, now));
-        let wanted = of_witness.filter(is_free).or_else(|| key_of(GUARD, 0));
-        let key = wanted.or_else(|| self.fresh_key(timeline, now)).unwrap_or(drawn);
+        let key_for_witness =
+            key_needing_rival(WITNESS, rivals_from).or_else(|| self.witness_key(timeline, now));
+        let wanted = key_for_witness
+            .filter(is_free)
+            .or_else(|| key_needing_rival(GUARD, 0));
+        let key = wanted
+            .or_else(|| self.fresh_key(timeline, now))
+            .unwrap_or(drawn_key);
         self.waiting.insert((key, now, user));
         self.attempts.insert(user, (key, now));
         key
     }
 
     /// Ends the attempt of `user`, which went to `node`.
+    #[deprecated = "end_attempt"]
     pub(super) fn end(
         &mut self,
         timeline: &Timeline,
@@ -203,19 +216,19 @@ impl Contention {
         node: Option<u16>,
         now: u64,
     ) {
-        let Some((key, begun)) = self.attempts.remove(&user) else {
+        let Some((key, asked_at)) = self.attempts.remove(&user) else {
             return;
         };
-        self.waiting.remove(&(key, begun, user));
+        self.waiting.remove(&(key, asked_at, user));
         if attempt == Attempt::Failed {
             return;
         }
 
-        self.declines |= attempt == Attempt::Declined;
-        self.fastest_attempt = self.fastest_attempt.min(now.saturating_sub(begun));
+        self.service_declines |= attempt == Attempt::Declined;
+        self.fastest_attempt = self.fastest_attempt.min(now.saturating_sub(asked_at));
 
         let times = self.witness_times(timeline, now);
-        let is_rival_of_witness = times.fault_start < begun && times.rivals_from <= now;
+        let is_rival_of_witness = times.fault_start < asked_at && times.rivals_from <= now;
         for (role, holder) in self.holders.iter_mut().enumerate() {
             let is_rival = role == GUARD || is_rival_of_witness;
             if let Some(holder) = holder.as_mut().filter(|holder| holder.key == key) {
@@ -230,24 +243,24 @@ impl Contention {
         }
 
         if attempt == Attempt::Granted
-            && let Some(role) = self.role_for_grant(timeline, key, begun, now)
+            && let Some(role) = self.role_for_grant(timeline, key, asked_at, now)
         {
             self.holders[role].get_or_insert(Holder {
                 user,
                 key,
                 node,
-                begun,
-                granted: now,
+                asked_at,
+                granted_at: now,
                 rivals: 0,
                 contended_at: None,
-                due: None,
+                release_due: None,
             });
         }
     }
 
-    /// The role, if any, for a client that asked for `key` at `begun` and was granted it at `now`.
-    fn role_for_grant(&self, timeline: &Timeline, key: u32, begun: u64, now: u64) -> Option<usize> {
-        if self.witness_key(timeline, begun) == Some(key) || self.witness_key(timeline, now) == Some(key) {
+    /// The role, if any, for a client that asked for `key` at `asked_at` and was granted it at `now`.
+    fn role_for_grant(&self, timeline: &Timeline, key: u32, asked_at: u64, now: u64) -> Option<usize> {
+        if self.witness_key(timeline, asked_at) == Some(key) || self.witness_key(timeline, now) == Some(key) {
             return Some(WITNESS);
         }
 
@@ -256,7 +269,7 @@ impl Contention {
         // A guard needs another user as its rival, besides the witness.
         let witnesses = u32::from(self.holders[WITNESS].is_some());
         let has_spare_user = self.settings.users.is_none_or(|users| users > witnesses + 1);
-        if !witness_keys.contains(&key) && self.next_guard <= now && has_spare_user {
+        if !witness_keys.contains(&key) && self.next_guard_at <= now && has_spare_user {
             Some(GUARD)
         } else {
             None
@@ -268,10 +281,11 @@ impl Contention {
         let (rivals_from, limit) = if role == WITNESS {
             (self.witness_times(timeline, now).rivals_from, u64::MAX)
         } else {
-            (0, holder.granted + GUARD_TIMEOUT)
+            (0, holder.granted_at + GUARD_TIMEOUT)
         };
+        // A wait of several round trips shows that the rival is blocked, not just slow.
         let rival_wait = MIN_RIVAL_WAIT[role].max(self.fastest_attempt.saturating_mul(4));
-        let blocked_since = if self.declines {
+        let blocked_since = if self.service_declines {
             None
         } else {
             self.waiting_for(holder.key).next()
@@ -281,28 +295,29 @@ impl Contention {
             .filter(|at| *at >= rivals_from)
             // Only a release that is sent strictly later proves a second grant wrong.
             .map(|at| at + MILLISECOND)
-            .or_else(|| Some(blocked_since?.max(holder.granted).max(rivals_from) + rival_wait));
+            .or_else(|| Some(blocked_since?.max(holder.granted_at).max(rivals_from) + rival_wait));
         let limit = limit
-            .min(self.expiry(holder.begun))
+            .min(self.latest_safe_release(holder.asked_at))
             .min(timeline.load_end.saturating_sub(1));
         wanted
             .map_or(limit, |at| at.min(limit))
-            .max(holder.granted + self.settings.hold)
+            .max(holder.granted_at + self.settings.hold)
     }
 
     /// The next request of `user` is its release. Returns when that is due, if the user is to wait for a rival.
+    #[deprecated = "schedule_release"]
     pub(super) fn hold(&mut self, timeline: &Timeline, user: u32, now: u64) -> Option<u64> {
         let role = self.role_of(user)?;
-        let due = self.release_time(timeline, role, self.holders[role].as_ref()?, now);
-        self.holders[role].as_mut()?.due = Some(due);
-        Some(due.max(now))
+        let release_due = self.release_time(timeline, role, self.holders[role].as_ref()?, now);
+        self.holders[role].as_mut()?.release_due = Some(release_due);
+        Some(release_due.max(now))
     }
 
     /// A waiting user whose release has become due at another time, and that time.
     pub(super) fn reschedule(&mut self, timeline: &Timeline, now: u64) -> Option<(u32, u64)> {
         let user = [GUARD, WITNESS].into_iter().find_map(|role| {
             let holder = self.holders[role].as_ref()?;
-            (holder.due? != self.release_time(timeline, role, holder, now)).then_some(holder.user)
+            (holder.release_due? != self.release_time(timeline, role, holder, now)).then_some(holder.user)
         })?;
         Some((user, self.hold(timeline, user, now)?))
     }
@@ -312,7 +327,7 @@ impl Contention {
         if let Some(role) = self.role_of(user) {
             self.holders[role] = None;
             if role == GUARD {
-                self.next_guard = now + GUARD_INTERVAL;
+                self.next_guard_at = now + GUARD_INTERVAL;
             }
         }
     }

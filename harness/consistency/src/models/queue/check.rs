@@ -20,7 +20,7 @@ struct Element {
     /// The enqueues that took effect or may have.
     enqueues: Vec<usize>,
     /// An enqueue that certainly had no effect.
-    failed: Option<usize>,
+    failed_enqueue: Option<usize>,
     dequeues: Vec<usize>,
 }
 
@@ -35,13 +35,14 @@ struct Queue<'a> {
     history: &'a History,
     elements: BTreeMap<Symbol, Element>,
     /// Dequeues and drains whose outcome is unknown.
-    unknown: Vec<usize>,
+    unknown_dequeues: Vec<usize>,
     /// The drains that completed.
     drains: Vec<usize>,
 }
 
 pub(super) fn check(history: &History, promise: Promise, report: &mut Report) {
-    let (mut has_delivered, mut is_plausible) = (false, true);
+    let mut has_delivered = false;
+    let mut are_excuses_plausible = true;
     for indices in history.by_key() {
         let queue = Queue::new(history, indices);
         has_delivered |= queue
@@ -50,7 +51,7 @@ pub(super) fn check(history: &History, promise: Promise, report: &mut Report) {
             .any(|element| !element.dequeues.is_empty());
         queue.check_deliveries(promise, report);
         if promise.delivery != Delivery::AtMostOnce {
-            is_plausible &= queue.check_losses(promise, report);
+            are_excuses_plausible &= queue.check_losses(promise, report);
         }
         if promise.fifo {
             queue.check_order(promise, report);
@@ -58,7 +59,7 @@ pub(super) fn check(history: &History, promise: Promise, report: &mut Report) {
         }
     }
     let acknowledged = history.operations.iter().filter(|op| op.is_acknowledged_write());
-    if !is_plausible || report.undelivered * UNDELIVERED_ONE_IN > acknowledged.count() as u64 {
+    if !are_excuses_plausible || report.undelivered * UNDELIVERED_ONE_IN > acknowledged.count() as u64 {
         report.unexplained = Some(Undecided {
             cause: format!(
                 "{} acknowledged element(s) were never delivered; they are lost, unless dequeues with an unknown outcome took them",
@@ -76,15 +77,16 @@ impl<'a> Queue<'a> {
     fn new(history: &'a History, mut indices: Vec<usize>) -> Self {
         let ops = &history.operations;
         indices.sort_by_key(|index| ops[*index].start);
-        let (mut elements, mut unknown, mut drains) =
-            (BTreeMap::<Symbol, Element>::new(), Vec::new(), Vec::new());
+        let mut elements = BTreeMap::<Symbol, Element>::new();
+        let mut unknown_dequeues = Vec::new();
+        let mut drains = Vec::new();
         for index in indices {
             match (&ops[index].action, ops[index].outcome) {
                 (Action::Enqueue(value), Outcome::Fail) => {
-                    elements.entry(*value).or_default().failed = Some(index);
+                    elements.entry(*value).or_default().failed_enqueue = Some(index);
                 }
                 (Action::Enqueue(value), _) => elements.entry(*value).or_default().enqueues.push(index),
-                (_, Outcome::Unknown) => unknown.push(index),
+                (_, Outcome::Unknown) => unknown_dequeues.push(index),
                 (Action::Dequeue(value), Outcome::Ok) if *value != Symbol::NIL => {
                     elements.entry(*value).or_default().dequeues.push(index);
                 }
@@ -100,7 +102,7 @@ impl<'a> Queue<'a> {
         Self {
             history,
             elements,
-            unknown,
+            unknown_dequeues,
             drains,
         }
     }
@@ -119,10 +121,11 @@ impl<'a> Queue<'a> {
             let Some(first) = self.first_delivery(element) else {
                 continue;
             };
-            let (enqueue, copies) = (element.enqueues.first().copied(), element.enqueues.len());
+            let enqueue = element.enqueues.first().copied();
+            let copies = element.enqueues.len();
             if enqueue.is_none_or(|enqueue| ops[first].end < ops[enqueue].start) {
                 report.add(Anomaly::Unexpected, || {
-                    history.unexpected(first, *value, enqueue.or(element.failed))
+                    history.unexpected(first, *value, enqueue.or(element.failed_enqueue))
                 });
             } else if promise.delivery != Delivery::AtLeastOnce && element.dequeues.len() > copies {
                 report.add(Anomaly::Duplicated, || {
@@ -147,8 +150,8 @@ impl<'a> Queue<'a> {
     fn undelivered(&self, report: &mut Report) -> Vec<Undelivered> {
         let (history, ops) = (self.history, &self.history.operations);
         // A drain without a response may have taken any number of elements.
-        let is_bounded = self
-            .unknown
+        let has_no_unknown_drain = self
+            .unknown_dequeues
             .iter()
             .all(|index| matches!(ops[*index].action, Action::Dequeue(_)));
 
@@ -161,7 +164,7 @@ impl<'a> Queue<'a> {
                 .filter(|index| ops[*index].is_ok());
             for enqueue in acknowledged.skip(element.dequeues.len()) {
                 match self.drains.last().copied() {
-                    Some(drain) if is_bounded && ops[enqueue].end < ops[drain].start => {
+                    Some(drain) if has_no_unknown_drain && ops[enqueue].end < ops[drain].start => {
                         missing.push(Undelivered { value: *value, enqueue, drain });
                     }
                     _ => report.cannot_tell(
@@ -179,7 +182,11 @@ impl<'a> Queue<'a> {
     fn check_losses(&self, promise: Promise, report: &mut Report) -> bool {
         let (history, ops) = (self.history, &self.history.operations);
         let mut missing = self.undelivered(report);
-        let excused = if promise.redelivers { 0 } else { self.unknown.len() };
+        let excused = if promise.redelivers {
+            0
+        } else {
+            self.unknown_dequeues.len()
+        };
         for Undelivered {
             value,
             enqueue,
@@ -199,15 +206,20 @@ impl<'a> Queue<'a> {
         }
         report.undelivered += missing.len().min(excused) as u64;
 
+        // Pair the latest missing elements with the latest dequeues, which is the most favourable matching.
         missing.sort_by_key(|element| ops[element.enqueue].start);
-        let mut pairs = missing.iter().rev().zip(self.unknown.iter().rev().take(excused));
+        let mut pairs = missing
+            .iter()
+            .rev()
+            .zip(self.unknown_dequeues.iter().rev().take(excused));
         pairs.all(|(element, dequeue)| ops[element.enqueue].start <= ops[*dequeue].start)
     }
 
-    /// Until when every first delivery is known. Where duplicates are allowed, a dequeue without a response may have been one.
+    /// The time up to which the first delivery of every element is known. Where duplicates are allowed, a dequeue
+    /// without a response may have been a first delivery, and the one that was seen only a repeat.
     fn certain_until(&self, promise: Promise) -> i64 {
         if promise.delivery == Delivery::AtLeastOnce
-            && let Some(index) = self.unknown.first()
+            && let Some(index) = self.unknown_dequeues.first()
         {
             return self.history.operations[*index].start;
         }
@@ -281,14 +293,16 @@ impl<'a> Queue<'a> {
         let mut by_end = by_start.clone();
         by_end.sort_by_key(|(_, element)| ops[element.enqueues[0]].end);
         // `slowest` is the older element whose first dequeue began last: `(start of the dequeue, element, dequeue)`.
-        let (mut older, mut slowest) = (by_end.into_iter().peekable(), None);
+        let mut slowest = None;
+        let mut older = by_end.into_iter().peekable();
         for (value, element) in by_start {
             let start = ops[element.enqueues[0]].start;
             while let Some((value, old)) = older.next_if(|(_, old)| ops[old.enqueues[0]].end < start) {
                 slowest = slowest.max(Some((ops[old.dequeues[0]].start, *value, old.dequeues[0])));
             }
-            if let (Some((taken, old, dequeue)), Some(first)) = (slowest, self.first_delivery(element))
-                && ops[first].end < taken
+            if let (Some((dequeue_start, old, dequeue)), Some(first)) =
+                (slowest, self.first_delivery(element))
+                && ops[first].end < dequeue_start
             {
                 self.report_overtaking(promise, (*value, first), (old, dequeue), report);
             }

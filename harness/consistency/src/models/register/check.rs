@@ -32,7 +32,10 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
 
     // Every key gets a short search first, so that a hard one cannot use up the time of the others.
     for indices in &keys {
-        let calls: Vec<Call> = indices.iter().filter_map(|index| call(history, *index)).collect();
+        let calls: Vec<Call> = indices
+            .iter()
+            .filter_map(|index| to_call(history, *index))
+            .collect();
         is_tested |= has_read_after_write(&calls);
 
         if history.declared.is_some() || has_unique_values(history, &calls) {
@@ -83,7 +86,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
 }
 
 /// The operation at `index` as the search sees it. None if it neither changed the register nor revealed its value.
-fn call(history: &History, index: usize) -> Option<Call> {
+fn to_call(history: &History, index: usize) -> Option<Call> {
     let op = &history.operations[index];
     let effect = match (&op.action, op.outcome) {
         (_, Outcome::Fail) => return None,
@@ -117,6 +120,7 @@ fn has_read_after_write(calls: &[Call]) -> bool {
     })
 }
 
+/// Whether there are only reads and plain writes, and each write stores a value that is new to the key.
 fn has_unique_values(history: &History, calls: &[Call]) -> bool {
     let mut written = FxHashSet::from_iter([history.initial]);
     calls.iter().all(|call| match call.effect {
@@ -156,10 +160,10 @@ fn check_unique(
         FxHashSet::default()
     };
     calls.sort_by_key(|call| call.end);
+    // The initial value stands for an absent key, which has no mark.
     let mark = |value: Symbol| (value != history.initial).then(|| u128::from(value.0).to_le_bytes());
     let accesses = calls.iter().zip(0..).map(|(call, id)| unique::Access {
         id,
-
         value: call.effect.needs().or(call.effect.stores()).and_then(mark),
         kind: if call.effect.is_pure() {
             unique::Kind::Read
@@ -184,6 +188,7 @@ fn check_unique(
             continue;
         }
         report.add(Anomaly::Nonlinearizable, || {
+            // `describe` blames the last read. For an early read, it finds the write by itself.
             let others = violation
                 .ops
                 .iter()

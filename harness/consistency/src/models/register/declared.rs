@@ -11,9 +11,8 @@ use crate::symbol::Symbol;
 
 /// The key and the value of an operation, in backticks.
 fn quoted_key_and_value(history: &History, index: usize) -> (String, String) {
-    let (op, quoted) = (&history.operations[index], |symbol| {
-        format!("`{}`", history.symbols.text(symbol))
-    });
+    let op = &history.operations[index];
+    let quoted = |symbol| format!("`{}`", history.symbols.text(symbol));
     let value = match op.action {
         Action::Read(value) | Action::Write(value) if value != Symbol::NIL => quoted(value),
         _ => "nothing".to_owned(),
@@ -48,33 +47,32 @@ pub(super) fn report_violations(
 fn report_violation(history: &History, violation: &unique::Violation, report: &mut Report) {
     let index = |at: &u64| *at as usize;
     let is_stale = matches!(violation.anomaly, unique::Anomaly::Stale { .. });
-    report.add(
-        if is_stale {
-            Anomaly::Nonlinearizable
-        } else {
-            Anomaly::Unexpected
-        },
-        || {
-            let why = match violation.anomaly {
-                unique::Anomaly::Unwritten => "which no write of this trial can have stored".to_owned(),
-                unique::Anomaly::Early => "before that value was written".to_owned(),
-                unique::Anomaly::Stale { newer } => format!(
-                    "although the key had since held {}: a stale read, or a lost write",
-                    quoted_key_and_value(history, index(&newer)).1
-                ),
-            };
-            let (key, value) = quoted_key_and_value(history, index(&violation.read));
-            let cited = [&violation.read].into_iter().chain(&violation.ops);
-            (
-                format!("a read of key {key} returned {value}, {why}"),
-                cited.map(index).collect(),
-            )
-        },
-    );
+    let anomaly = if is_stale {
+        Anomaly::Nonlinearizable
+    } else {
+        Anomaly::Unexpected
+    };
+    report.add(anomaly, || {
+        let why = match violation.anomaly {
+            unique::Anomaly::Unwritten => "which no write of this trial can have stored".to_owned(),
+            unique::Anomaly::Early => "before that value was written".to_owned(),
+            unique::Anomaly::Stale { newer } => {
+                let (_, newer_value) = quoted_key_and_value(history, index(&newer));
+                format!("although the key had since held {newer_value}: a stale read, or a lost write")
+            }
+        };
+        let (key, value) = quoted_key_and_value(history, index(&violation.read));
+        let cited = [&violation.read].into_iter().chain(&violation.ops);
+        (
+            format!("a read of key {key} returned {value}, {why}"),
+            cited.map(index).collect(),
+        )
+    });
 }
 
 pub(super) fn report_doubt(history: &History, index: usize, problem: Problem, report: &mut Report) {
-    let ((key, value), id) = (quoted_key_and_value(history, index), history.operations[index].id);
+    let (key, value) = quoted_key_and_value(history, index);
+    let id = history.operations[index].id;
     let (cause, remedy) = match problem {
         Problem::RepeatedValue => (
             format!(

@@ -22,13 +22,13 @@ struct Shrinker<'a> {
     core: Vec<Call>,
     /// The writes that may or may not have taken effect.
     optional: Vec<Call>,
-    undecided: u32,
+    undecided_searches: u32,
 }
 
 impl Shrinker<'_> {
     /// Weakens the operations at the positions that `keep` rejects, if the violation remains.
     fn try_keeping(&mut self, keep: impl Fn(usize) -> bool) -> bool {
-        if self.undecided == MAX_UNDECIDED || (self.solver.budget.is_expired)() {
+        if self.undecided_searches == MAX_UNDECIDED || (self.solver.budget.is_expired)() {
             return false;
         }
         let (mut core, mut optional) = (Vec::new(), self.optional.clone());
@@ -42,12 +42,13 @@ impl Shrinker<'_> {
                 });
             }
         }
+        // A write that starts after the whole core has ended cannot affect it.
         optional.retain(|call| core.last().is_some_and(|last| call.start <= last.end));
         let all = [&core[..], &optional].concat();
         let decision = self.solver.decide(&all, short_step_limit(all.len()));
         match decision {
             Decision::Violated => (self.core, self.optional) = (core, optional),
-            Decision::Stopped { .. } => self.undecided += 1,
+            Decision::Stopped { .. } => self.undecided_searches += 1,
             Decision::Linearizable => {}
         }
         decision == Decision::Violated
@@ -62,7 +63,7 @@ pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
         solver,
         core,
         optional,
-        undecided: 0,
+        undecided_searches: 0,
     };
     // The shortest prefix with a violation ends with the operation to blame.
     let mut valid_length = 0;
@@ -72,23 +73,24 @@ pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
             valid_length = length;
         }
     }
+    let blamed = valid_length;
     // Most violations need only one operation besides the blamed one, its partner, which halving could miss. A write
     // is the clearest partner.
-    let mut partners: Vec<_> = (0..valid_length).rev().take(MAX_PARTNERS).collect();
+    let mut partners: Vec<_> = (0..blamed).rev().take(MAX_PARTNERS).collect();
     partners.sort_by_key(|at| shrinker.core[*at].effect.is_pure());
     for partner in partners {
-        if shrinker.try_keeping(|at| at == partner || at == valid_length) {
+        if shrinker.try_keeping(|at| at == partner || at == blamed) {
             break;
         }
     }
     // Weaken runs of operations, halving their length each round.
-    let mut size = shrinker.core.len();
-    while size > 1 {
-        size = size.min(shrinker.core.len()).div_ceil(2);
+    let mut run_length = shrinker.core.len();
+    while run_length > 1 {
+        run_length = run_length.min(shrinker.core.len()).div_ceil(2);
         let mut from = 0;
         while from < shrinker.core.len() {
-            if !shrinker.try_keeping(|at| !(from..from + size).contains(&at)) {
-                from += size;
+            if !shrinker.try_keeping(|at| !(from..from + run_length).contains(&at)) {
+                from += run_length;
             }
         }
     }
@@ -112,25 +114,28 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     }
 
     let show = |value| history.symbols.show(value);
-    let found = if is_mismatch { "something other than " } else { "" };
+    let negation = if is_mismatch { "something other than " } else { "" };
     let mut sentence = format!(
-        "{} found {found}{} in {}",
+        "{} found {negation}{} in {}",
         history.name(blamed.index),
         show(value),
         history.subject(blamed.index)
     );
 
     let earlier = core.iter().filter(|call| call.end < blamed.start);
-    let contrary =
+    let contradicting =
         earlier.filter(|call| is_mismatch || call.effect.stores().or(call.effect.needs()) != Some(value));
-    let rival = core.iter().find(|call| {
+    let competing_cas = core.iter().find(|call| {
         call.index != blamed.index && matches!(call.effect, Effect::Cas(expected, _) if expected == value)
     });
-    if let Some(call) = contrary.max_by_key(|call| call.end) {
+    if let Some(call) = contradicting.max_by_key(|call| call.end) {
         let what = describe_effect(history, call.effect);
         sentence += &format!(" after {} had {what}", history.name(call.index));
-    } else if let Some(rival) = rival {
-        sentence += &format!(" although {} replaced that value", history.name(rival.index));
+    } else if let Some(competing_cas) = competing_cas {
+        sentence += &format!(
+            " although {} replaced that value",
+            history.name(competing_cas.index)
+        );
     }
     sentence += ", and no order of the operations explains that";
 
@@ -176,6 +181,7 @@ fn likeliest_source(history: &History, reader: &Call, value: Symbol) -> (Option<
     });
     match possible.max_by_key(|at| ops[*at].start) {
         Some(write) => (Some(write), true),
+        // The value needs no write if it is the initial one, or if appends may have built it.
         None if value == history.initial
             || others().any(|at| matches!(ops[at].action, Action::Concat(_))) =>
         {

@@ -28,6 +28,10 @@ use crate::symbol::{Symbol, Symbols};
 const POLL_INTERVAL: u64 = 1 << 14;
 /// Bytes per cached configuration, including the old and the new table while the cache grows.
 const ENTRY_SIZE: usize = 160;
+/// `Search::by_start` and `Search::by_end` each hold a single list, which has this number.
+const ONLY_LIST: usize = 0;
+/// The root of `Search::usages`, which stands for no use of an optional operation.
+const UNUSED: usize = 0;
 
 /// An operation on the register.
 #[derive(Clone, Copy, Debug)]
@@ -85,13 +89,18 @@ impl Solver<'_> {
         let run = |mode| Search::new(self, calls, mode).run(self.budget, steps);
         let has_mismatches = calls.iter().any(|call| matches!(call.effect, Effect::Differs(_)));
         let can_relax = has_mismatches || calls.iter().any(|call| !call.is_required);
-        if can_relax
-            && let decision @ (Decision::Violated
-            | Decision::Stopped {
-                limit: Limit::Time, ..
-            }) = run(Mode::Relaxed)
-        {
-            return decision;
+        if can_relax {
+            let decision = run(Mode::Relaxed);
+            if matches!(
+                decision,
+                Decision::Violated
+                    | Decision::Stopped {
+                        limit: Limit::Time,
+                        ..
+                    }
+            ) {
+                return decision;
+            }
         }
         match run(Mode::Greedy) {
             Decision::Violated if has_mismatches => run(Mode::Exhaustive),
@@ -113,11 +122,11 @@ enum Move {
 struct Configuration {
     state: State,
     /// The length of [`Search::taken`].
-    taken: usize,
+    taken_count: usize,
     /// The Zobrist hash of the taken operations. With 128 bits, a collision is far less likely than a hardware error.
     hash: u128,
     /// The latest start of a taken operation. An optional operation that ended earlier can no longer be used.
-    now: i64,
+    latest_start: i64,
     /// The optional operations that were used, as a node of [`Search::usages`].
     usage: usize,
     /// The last move was optional, and nothing has observed it yet.
@@ -150,16 +159,16 @@ struct Search<'a> {
     /// In the order of their effects, then of their ends.
     optional: Vec<Call<State>>,
     /// Ranges of `optional` with one effect, by the state that they need.
-    classes: BTreeMap<Option<State>, Vec<std::ops::Range<usize>>>,
+    optional_classes: BTreeMap<Option<State>, Vec<std::ops::Range<usize>>>,
     optional_producers: Lists,
     /// The ends of the optional operations that have one, in ascending order.
-    expiries: Vec<i64>,
+    optional_ends: Vec<i64>,
     /// A tree of the sets of used operations: each node has its parent and one operation. Node 0 is the empty set.
     usages: Vec<(usize, usize)>,
-    /// For each optional operation, the node that added it to the current set, or 0.
-    used: Vec<usize>,
+    /// For each optional operation, the node that added it to the current set, or `UNUSED`.
+    added_by_node: Vec<usize>,
     /// For each configuration, its latest entry in `visits`.
-    visited: FxHashMap<u128, usize>,
+    latest_visits: FxHashMap<u128, usize>,
     visits: Vec<Visit>,
     current: Configuration,
     steps: u64,
@@ -184,15 +193,15 @@ fn order_by_start(calls: &[Call<State>]) -> Vec<usize> {
 
 /// Splits the sorted `optional` operations into ranges with the same effect, grouped by the state that they need.
 fn effect_classes(optional: &[Call<State>]) -> BTreeMap<Option<State>, Vec<std::ops::Range<usize>>> {
-    let (mut classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
+    let (mut optional_classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
     for class in optional.chunk_by(|a, b| a.effect == b.effect) {
-        classes
+        optional_classes
             .entry(class[0].effect.needs())
             .or_default()
             .push(first..first + class.len());
         first += class.len();
     }
-    classes
+    optional_classes
 }
 
 /// For each of the `required` operations, whether it is a read that overlaps none of the others. They are in the order
@@ -217,27 +226,19 @@ impl<'a> Search<'a> {
             .iter()
             .filter(|call| mode != Mode::Relaxed || !matches!(call.effect, Effect::Differs(_)));
         let mut states = States::new(solver.symbols, calls.clone().map(|call| call.effect));
-        let calls = calls.map(
-            |&Call {
-                 index,
-                 start,
-                 end,
-                 effect,
-                 is_required,
-             }| Call {
-                index,
-                start,
-                end,
-                effect: states.effect(effect),
-                is_required,
-            },
-        );
+        let calls = calls.map(|call| Call {
+            index: call.index,
+            start: call.start,
+            end: call.end,
+            effect: states.effect(call.effect),
+            is_required: call.is_required,
+        });
 
         let (mut required, mut optional): (Vec<_>, Vec<_>) = calls.partition(|call| call.is_required);
         required.sort_by_key(|call| call.end);
         optional.sort_by_key(|call| (call.effect, call.end, call.start));
 
-        let classes = effect_classes(&optional);
+        let optional_classes = effect_classes(&optional);
         let state = states.state_of(solver.initial);
         let count = required.len();
         let starts = order_by_start(&required);
@@ -253,19 +254,19 @@ impl<'a> Search<'a> {
             )
         };
 
-        let mut expiries: Vec<_> = optional
+        let mut optional_ends: Vec<_> = optional
             .iter()
             .map(|call| call.end)
             .filter(|end| *end < i64::MAX)
             .collect();
-        expiries.sort_unstable();
+        optional_ends.sort_unstable();
 
         Self {
             mode,
-            expiries,
+            optional_ends,
             is_isolated_read,
-            by_start: Lists::new(1, count, starts.iter().map(|at| (0, *at))),
-            by_end: Lists::new(1, count, (0..count).map(|at| (0, at))),
+            by_start: Lists::new(1, count, starts.iter().map(|at| (ONLY_LIST, *at))),
+            by_end: Lists::new(1, count, (0..count).map(|at| (ONLY_LIST, at))),
             consumers: Lists::new(
                 states.count(),
                 count,
@@ -275,28 +276,28 @@ impl<'a> Search<'a> {
             optional_producers: producers(&optional, &order_by_start(&optional)),
             taken: Vec::new(),
             usages: vec![(0, 0)],
-            used: vec![0; optional.len()],
-            visited: FxHashMap::default(),
+            added_by_node: vec![UNUSED; optional.len()],
+            latest_visits: FxHashMap::default(),
             visits: Vec::new(),
             current: Configuration {
                 state,
-                now: i64::MIN,
+                latest_start: i64::MIN,
                 ..Configuration::default()
             },
             steps: 0,
             states,
             required,
             optional,
-            classes,
+            optional_classes,
         }
     }
 
     fn run(mut self, budget: &Budget<'_>, max_steps: u64) -> Decision {
         let mut stack = Vec::new();
         self.take_reads();
-        self.list_required(&mut stack);
+        self.push_required_moves(&mut stack);
 
-        let mut ordered = self.current.taken;
+        let mut ordered = self.current.taken_count;
         let mut next_poll = POLL_INTERVAL;
         while ordered < self.required.len() {
             let Some((from, next)) = stack.pop() else {
@@ -316,7 +317,7 @@ impl<'a> Search<'a> {
                 Move::Required(at) => self.required[at].effect,
                 Move::Optional(at) => self.optional[at].effect,
                 Move::ListOptional => {
-                    self.list_optional(&mut stack);
+                    self.push_optional_moves(&mut stack);
                     continue;
                 }
             };
@@ -325,18 +326,18 @@ impl<'a> Search<'a> {
             }
 
             // Past a read that overlaps nothing, with no optional operation used up, no other path can do better.
-            if self.current.usage == 0
-                && self.taken[from.taken..]
+            if self.current.usage == UNUSED
+                && self.taken[from.taken_count..]
                     .iter()
                     .any(|at| self.is_isolated_read[*at])
             {
                 stack.clear();
                 self.visits.clear();
-                self.visited = FxHashMap::default();
+                self.latest_visits = FxHashMap::default();
             }
             if self.record_visit() {
-                ordered = ordered.max(self.current.taken);
-                self.list_required(&mut stack);
+                ordered = ordered.max(self.current.taken_count);
+                self.push_required_moves(&mut stack);
             }
         }
         Decision::Linearizable
@@ -359,17 +360,19 @@ impl<'a> Search<'a> {
 
     /// An operation can come next only if it has started by this time.
     fn deadline(&self) -> i64 {
-        self.by_end.first(0).map_or(i64::MAX, |at| self.required[at].end)
+        self.by_end
+            .first(ONLY_LIST)
+            .map_or(i64::MAX, |at| self.required[at].end)
     }
 
     fn started_by(&self, time: i64) -> impl Iterator<Item = usize> {
         self.by_start
-            .iter(0)
+            .iter(ONLY_LIST)
             .take_while(move |at| self.required[*at].start <= time)
     }
 
     /// Pushes the moves from the current configuration, the most urgent last.
-    fn list_required(&mut self, stack: &mut Vec<(Configuration, Move)>) {
+    fn push_required_moves(&mut self, stack: &mut Vec<(Configuration, Move)>) {
         let mut moves: Vec<_> = self
             .started_by(self.deadline())
             .map(|at| (self.required[at].effect, at))
@@ -380,7 +383,10 @@ impl<'a> Search<'a> {
         }
         moves.retain(|(effect, _)| self.allows(*effect));
         moves.sort_unstable();
-        moves.dedup_by(|later, first| later.0 == first.0 && self.keeps_options(first.1));
+        // Of the operations with one effect, keep the one that ends first.
+        moves.dedup_by(|(effect, _), (kept_effect, kept)| {
+            effect == kept_effect && self.keeps_optional_usable(*kept)
+        });
         moves.sort_unstable_by_key(|(_, at)| std::cmp::Reverse(*at));
         stack.extend(
             moves
@@ -390,9 +396,11 @@ impl<'a> Search<'a> {
     }
 
     /// Whether taking this operation leaves all optional ones usable. Otherwise it is a real choice, and no shortcut applies.
-    fn keeps_options(&self, at: usize) -> bool {
-        let next = self.expiries.partition_point(|end| *end < self.current.now);
-        self.expiries
+    fn keeps_optional_usable(&self, at: usize) -> bool {
+        let next = self
+            .optional_ends
+            .partition_point(|end| *end < self.current.latest_start);
+        self.optional_ends
             .get(next)
             .is_none_or(|end| self.required[at].start <= *end)
     }
@@ -402,8 +410,10 @@ impl<'a> Search<'a> {
             && !(self.current.is_speculative && effect.is_write())
     }
 
-    fn list_optional(&mut self, stack: &mut Vec<(Configuration, Move)>) {
+    fn push_optional_moves(&mut self, stack: &mut Vec<(Configuration, Move)>) {
         let deadline = self.deadline();
+        // The classes under `None` need no particular state: writes and appends. Only an append can usefully follow
+        // a speculative move, since a write would hide it.
         let unconditional = (!self.current.is_speculative || self.states.has_appends()).then_some(None);
         let needs = unconditional.into_iter().chain([Some(self.current.state)]);
         let wanted: Vec<_> = self
@@ -411,12 +421,16 @@ impl<'a> Search<'a> {
             .filter_map(|at| self.required[at].effect.needs())
             .collect();
         let first = stack.len();
-        for class in needs.filter_map(|state| self.classes.get(&state)).flatten() {
+        for class in needs
+            .filter_map(|state| self.optional_classes.get(&state))
+            .flatten()
+        {
             self.steps += class.len() as u64;
             let usable = class.clone().find(|at| self.is_usable(*at, deadline));
             let usable = usable.filter(|at| self.allows(self.optional[*at].effect));
             stack.extend(usable.map(|at| (self.current, Move::Optional(at))));
         }
+        // Moves that store a wanted state go on top, to be tried first.
         // A detour would use up operations that may be needed later.
         stack[first..].sort_by_key(|(_, next)| {
             matches!(next, Move::Optional(at) if self.optional[*at].effect.stores().is_some_and(|state| wanted.contains(&state)))
@@ -424,7 +438,9 @@ impl<'a> Search<'a> {
     }
 
     fn is_usable(&self, at: usize, deadline: i64) -> bool {
-        self.used[at] == 0 && self.optional[at].start <= deadline && self.current.now <= self.optional[at].end
+        self.added_by_node[at] == UNUSED
+            && self.optional[at].start <= deadline
+            && self.current.latest_start <= self.optional[at].end
     }
 
     /// Makes a move, and returns whether a linearization may still follow.
@@ -440,17 +456,18 @@ impl<'a> Search<'a> {
                 }
                 self.take(at);
             }
+            // An optional operation that changes nothing is of no use.
             _ if state == before.state => return false,
             Move::Optional(at) if self.mode != Mode::Relaxed => {
                 self.current.usage = self.usages.len();
-                self.used[at] = self.current.usage;
+                self.added_by_node[at] = self.current.usage;
                 self.usages.push((before.usage, at));
             }
             _ => {}
         }
         self.current.state = state;
         self.take_reads();
-        self.current.is_speculative = self.current.taken == before.taken;
+        self.current.is_speculative = self.current.taken_count == before.taken_count;
         if self.states.has_appends() {
             self.can_reach_next_read()
         } else {
@@ -468,13 +485,13 @@ impl<'a> Search<'a> {
             list.remove(at);
         }
         self.taken.push(at);
-        self.current.taken += 1;
+        self.current.taken_count += 1;
         self.current.hash ^= zobrist(at);
-        self.current.now = self.current.now.max(self.required[at].start);
+        self.current.latest_start = self.current.latest_start.max(self.required[at].start);
     }
 
     fn return_to(&mut self, earlier: Configuration) {
-        for at in self.taken.drain(earlier.taken..).rev() {
+        for at in self.taken.drain(earlier.taken_count..).rev() {
             for list in [
                 &mut self.by_start,
                 &mut self.by_end,
@@ -486,18 +503,20 @@ impl<'a> Search<'a> {
         }
         while self.current.usage != earlier.usage {
             let (parent, at) = self.usages[self.current.usage];
-            (self.current.usage, self.used[at]) = (parent, 0);
+            self.current.usage = parent;
+            self.added_by_node[at] = UNUSED;
         }
         self.current = earlier;
     }
 
+    /// Takes the available reads and mismatches that fit the current state.
     fn take_reads(&mut self) {
-        let mut next = self.by_start.first(0);
+        let mut next = self.by_start.first(ONLY_LIST);
         while let Some(at) = next.filter(|at| self.required[*at].start <= self.deadline()) {
             let effect = self.required[at].effect;
             if effect.is_pure()
                 && self.states.step(self.current.state, effect).is_some()
-                && self.keeps_options(at)
+                && self.keeps_optional_usable(at)
             {
                 self.take(at);
             }
@@ -521,11 +540,11 @@ impl<'a> Search<'a> {
             let is_available = |read: usize| {
                 self.required[read].effect.is_pure()
                     && self.required[read].start <= deadline
-                    && self.keeps_options(read)
+                    && self.keeps_optional_usable(read)
             };
-            if self.keeps_options(at)
+            if self.keeps_optional_usable(at)
                 && self.consumers.iter(state).all(is_available)
-                && !self.classes.contains_key(&Some(state))
+                && !self.optional_classes.contains_key(&Some(state))
             {
                 self.take(at);
                 while let Some(read) = self.consumers.first(state) {
@@ -552,7 +571,11 @@ impl<'a> Search<'a> {
     /// Whether the text that the next read returns begins with the current one, or with one that can be stored in time.
     fn can_reach_next_read(&self) -> bool {
         const LOOKAHEAD: usize = 64;
-        let mut remaining = self.by_end.iter(0).take(LOOKAHEAD).map(|at| &self.required[at]);
+        let mut remaining = self
+            .by_end
+            .iter(ONLY_LIST)
+            .take(LOOKAHEAD)
+            .map(|at| &self.required[at]);
         remaining
             .find_map(|call| Some((call.effect.needs()?, call.end)))
             .is_none_or(|(wanted, deadline)| {
@@ -570,25 +593,28 @@ impl<'a> Search<'a> {
     /// Records the current configuration, and returns whether it has to be explored. It does not if an earlier visit
     /// had used only a subset of the optional operations that are used now.
     fn record_visit(&mut self) -> bool {
+        // The numbers below `required.len()` stand for operations. Each state has two of those that follow.
         let key = self.current.hash
             ^ zobrist(
                 self.required.len() + 2 * self.current.state + usize::from(self.current.is_speculative),
             );
-        let latest = self.visited.get(&key).copied();
+        let latest = self.latest_visits.get(&key).copied();
         for visit in std::iter::successors(latest, |visit| self.visits[*visit].previous) {
+            // Walk up that visit's set. It is a subset if the walk joins the current set's path before it meets an
+            // operation that is unused now.
             let mut node = self.visits[visit].usage;
             loop {
                 self.steps += 1;
                 let (parent, at) = self.usages[node];
-                if node == 0 || self.used[at] == node {
+                if node == UNUSED || self.added_by_node[at] == node {
                     return false;
-                } else if self.used[at] == 0 {
+                } else if self.added_by_node[at] == UNUSED {
                     break;
                 }
                 node = parent;
             }
         }
-        self.visited.insert(key, self.visits.len());
+        self.latest_visits.insert(key, self.visits.len());
         self.visits.push(Visit {
             usage: self.current.usage,
             previous: latest,

@@ -11,12 +11,15 @@ pub(super) enum Effect<V> {
     /// A compare-and-set found another value than this.
     Differs(V),
     Write(V),
+    /// The expected value, and the new one.
     Cas(V, V),
+    /// Appends this text to the value.
     Concat(Symbol),
 }
 
 impl<V: Copy> Effect<V> {
     /// Whether the operation leaves the register unchanged.
+    #[deprecated = "is_read_only"]
     pub(super) const fn is_pure(self) -> bool {
         matches!(self, Self::Read(_) | Self::Differs(_))
     }
@@ -26,6 +29,7 @@ impl<V: Copy> Effect<V> {
     }
 
     /// The value that the register must hold before the operation.
+    #[deprecated = "needed_value"]
     pub(super) const fn needs(self) -> Option<V> {
         match self {
             Self::Read(value) | Self::Cas(value, _) => Some(value),
@@ -34,6 +38,7 @@ impl<V: Copy> Effect<V> {
     }
 
     /// The value that the operation found the register to hold, or not to hold.
+    #[deprecated = "compared_value"]
     pub(super) const fn compared(self) -> Option<V> {
         match self {
             Self::Differs(value) => Some(value),
@@ -41,6 +46,7 @@ impl<V: Copy> Effect<V> {
         }
     }
 
+    #[deprecated = "stored_value"]
     pub(super) const fn stores(self) -> Option<V> {
         match self {
             Self::Write(value) | Self::Cas(_, value) => Some(value),
@@ -68,7 +74,8 @@ struct Prefixes {
     /// For each state after [`UNOBSERVED`]: the first text with this prefix, and the length of the prefix.
     places: Vec<(usize, usize)>,
     by_place: FxHashMap<(usize, usize), State>,
-    appended: FxHashMap<(State, Symbol), State>,
+    /// Caches the state that results from appending a suffix in a state.
+    transitions: FxHashMap<(State, Symbol), State>,
 }
 
 impl Prefixes {
@@ -109,7 +116,7 @@ impl<'a> States<'a> {
                 texts,
                 places: Vec::new(),
                 by_place: FxHashMap::default(),
-                appended: FxHashMap::default(),
+                transitions: FxHashMap::default(),
             }
         });
         Self {
@@ -132,10 +139,11 @@ impl<'a> States<'a> {
     }
 
     /// The number of cached transitions.
+    #[deprecated = "cached_transitions"]
     pub(super) fn cached(&self) -> usize {
         self.prefixes
             .as_ref()
-            .map_or(0, |prefixes| prefixes.appended.len())
+            .map_or(0, |prefixes| prefixes.transitions.len())
     }
 
     pub(super) fn state_of(&mut self, value: Symbol) -> State {
@@ -164,14 +172,15 @@ impl<'a> States<'a> {
             Effect::Cas(expected, new) => (state == expected).then_some(new),
             Effect::Concat(suffix) => {
                 let prefixes = self.prefixes.as_mut()?;
-                prefixes.appended.get(&(state, suffix)).copied().or_else(|| {
-                    let text = prefixes
-                        .text(state)
-                        .map(|text| [text, &self.symbols.text(suffix)].concat());
-                    let next = text.map_or(UNOBSERVED, |text| prefixes.state(&text));
-                    prefixes.appended.insert((state, suffix), next);
-                    Some(next)
-                })
+                if let Some(&next) = prefixes.transitions.get(&(state, suffix)) {
+                    return Some(next);
+                }
+                let text = prefixes
+                    .text(state)
+                    .map(|text| [text, &self.symbols.text(suffix)].concat());
+                let next = text.map_or(UNOBSERVED, |text| prefixes.state(&text));
+                prefixes.transitions.insert((state, suffix), next);
+                Some(next)
             }
         }
     }

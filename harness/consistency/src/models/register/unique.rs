@@ -1,7 +1,7 @@
 //! Decides in O(n log n) whether the reads and writes of one key are linearizable, if every written value is unique.
 //!
-//! After Gibbons and Korach (*Testing Shared Memories*, 1997). A write and the reads of its value form a *group*; `first` is when
-//! the earliest of them ended, `last` when the latest began. If `A.first < B.last`, group A must be ordered before group B. The
+//! After Gibbons and Korach (*Testing Shared Memories*, 1997). A write and the reads of its value form a *group*; `first_end` is when
+//! the earliest of them ended, `last_start` when the latest began. If `A.first_end < B.last_start`, group A must be ordered before group B. The
 //! history is linearizable exactly if no two groups must each precede the other, and no read returns a value that was not written
 //! yet.
 //!
@@ -14,6 +14,9 @@ use crate::history::InitialState;
 
 /// Stands for a value; equal values have equal marks.
 pub(super) type Mark = [u8; 16];
+
+/// The index of the group of the initial value.
+const INITIAL_GROUP: usize = 0;
 
 /// What an access does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +84,7 @@ pub(super) enum Problem {
 pub(super) struct Checked {
     /// In the order in which the reads ended.
     pub(super) violations: Vec<Violation>,
-    /// With an operation that shows it.
+    /// The first broken precondition, with the id of an operation that shows it.
     pub(super) problem: Option<(u64, Problem)>,
     /// Some read began after a write had been acknowledged.
     pub(super) is_tested: bool,
@@ -94,6 +97,7 @@ struct Source {
     write: Option<Access>,
     /// The value may have been stored more than once, so its reads need not be adjacent.
     is_ambiguous: bool,
+    /// The index of its group, once it has one.
     group: Option<usize>,
 }
 
@@ -119,13 +123,13 @@ impl Endpoint {
 #[derive(Clone, Copy, Debug)]
 struct Group {
     /// The earliest end in the group.
-    first: Endpoint,
+    first_end: Endpoint,
     /// The latest start in the group.
-    last: Endpoint,
+    last_start: Endpoint,
     write: Option<u64>,
 }
 
-/// The groups in the order of `first`, with a segment tree that finds the latest `last` in a range.
+/// The groups in the order of `first_end`, with a segment tree that finds the latest `last_start` in a range.
 #[derive(Debug)]
 struct Groups {
     all: Vec<Group>,
@@ -145,15 +149,15 @@ impl Groups {
 
     fn push(&mut self, group: Group) -> usize {
         self.all.push(group);
-        self.extend(self.all.len() - 1, group.last);
+        self.set_last_start(self.all.len() - 1, group.last_start);
         self.all.len() - 1
     }
 
-    fn extend(&mut self, index: usize, last: Endpoint) {
-        self.all[index].last = last;
+    fn set_last_start(&mut self, index: usize, last_start: Endpoint) {
+        self.all[index].last_start = last_start;
         let mut node = index + self.tree.len() / 2;
         while node > 0 {
-            self.tree[node] = self.tree[node].max((last.time, index));
+            self.tree[node] = self.tree[node].max((last_start.time, index));
             node /= 2;
         }
     }
@@ -176,9 +180,11 @@ impl Groups {
 
     /// Another group that must follow group `own`, and also precede an operation that begins at `start`.
     fn between(&self, own: usize, start: i64) -> Option<Group> {
-        let before = self.all.partition_point(|group| group.first.time < start);
-        let (last, index) = self.latest(0, before.min(own)).max(self.latest(own + 1, before));
-        (last > self.all[own].first.time).then(|| self.all[index])
+        let ended_before = self.all.partition_point(|group| group.first_end.time < start);
+        let (start_time, index) = self
+            .latest(0, ended_before.min(own))
+            .max(self.latest(own + 1, ended_before));
+        (start_time > self.all[own].first_end.time).then(|| self.all[index])
     }
 }
 
@@ -213,20 +219,20 @@ fn sources(
             && read.start <= first_acknowledged
             && write.is_none_or(|write| read.end < write.start)
     };
-    let first = accesses.iter().find(is_unexplained);
-    let first = first.filter(|read| initial != InitialState::Empty && read.value.is_some());
-    if let Some(read) = first
+    let initial_read = accesses.iter().find(is_unexplained);
+    let initial_read = initial_read.filter(|read| initial != InitialState::Empty && read.value.is_some());
+    if let Some(read) = initial_read
         && initial == InitialState::PresumedEmpty
     {
         problem = problem.or(Some((read.id, Problem::NotEmpty)));
     }
 
     let source = sources
-        .entry(first.and_then(|read| read.value))
+        .entry(initial_read.and_then(|read| read.value))
         .or_insert(Source {
             write: None,
             is_ambiguous: false,
-            group: Some(0),
+            group: Some(INITIAL_GROUP),
         });
     if let Some(write) = source.write.take() {
         problem = problem.or(Some((write.id, Problem::RepeatedValue)));
@@ -245,8 +251,8 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
 
     let mut groups = Groups::with_capacity(accesses.len() + 1);
     groups.push(Group {
-        first: Endpoint::INITIAL,
-        last: Endpoint::INITIAL,
+        first_end: Endpoint::INITIAL,
+        last_start: Endpoint::INITIAL,
         write: None,
     });
 
@@ -271,9 +277,9 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
 
         let Some(source) = sources.get_mut(&access.value) else {
             // The key has vanished, or has a value out of nowhere.
-            match groups.between(0, access.start) {
+            match groups.between(INITIAL_GROUP, access.start) {
                 Some(Group {
-                    first: Endpoint { op: Some(newer), .. },
+                    first_end: Endpoint { op: Some(newer), .. },
                     ..
                 }) if access.value.is_none() => blame(Anomaly::Stale { newer }, &[Some(newer)]),
                 _ => blame(Anomaly::Unwritten, &[]),
@@ -286,39 +292,40 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             continue;
         }
 
-        let own_first = Endpoint::new(access.end, access.id);
-        let own_last = Endpoint::new(access.start, access.id);
+        let own_end = Endpoint::new(access.end, access.id);
+        let own_start = Endpoint::new(access.start, access.id);
         match source.group {
             // Each operation on an ambiguous value is a group of its own: it shows only that the value was there at some moment.
             _ if source.is_ambiguous => {
                 groups.push(Group {
-                    first: own_first,
-                    last: own_last,
+                    first_end: own_end,
+                    last_start: own_start,
                     write: None,
                 });
             }
             None => {
-                let written = source
+                let write_start = source
                     .write
-                    .map_or(own_last, |write| Endpoint::new(write.start, write.id));
+                    .map_or(own_start, |write| Endpoint::new(write.start, write.id));
                 source.group = Some(groups.push(Group {
-                    first: own_first,
-                    last: own_last.max(written),
+                    first_end: own_end,
+                    last_start: own_start.max(write_start),
                     write,
                 }));
             }
-            Some(index) if access.start <= groups.all[index].last.time => {}
+            // The latest start of the group stays the same, so no new conflict can arise.
+            Some(index) if access.start <= groups.all[index].last_start.time => {}
             Some(index) => match groups.between(index, access.start) {
-                None => groups.extend(index, own_last),
+                None => groups.set_last_start(index, own_start),
                 Some(other) => {
-                    let newer = other.first.op.unwrap_or(access.id);
+                    let newer = other.first_end.op.unwrap_or(access.id);
                     let own = groups.all[index];
                     let ops = [
                         own.write,
-                        own.first.op,
+                        own.first_end.op,
                         other.write,
-                        other.first.op,
-                        other.last.op,
+                        other.first_end.op,
+                        other.last_start.op,
                     ];
                     blame(Anomaly::Stale { newer }, &ops);
                 }
