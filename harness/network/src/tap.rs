@@ -126,7 +126,7 @@ impl Tap {
     }
 
     /// Ends the fault, and returns when the kernel has confirmed that its rules are gone. Held packets are delivered, except
-    /// those to `stale_addresses` addresses.
+    /// those to `stale_addresses`.
     ///
     /// # Errors
     /// If it failed before its end.
@@ -228,7 +228,7 @@ impl Worker {
                 return Ok(false);
             };
             let mut frame = framed(packet);
-            // A tap does not use the offload header, so it carries the id to `RawSockets::send`.
+            // The offload header is unused in a tap, so it carries the id to `RawSockets::send`.
             frame[..id.len()].copy_from_slice(&id);
             if let Some(packet) = Packet::parse(&frame)
                 && let Some(from) = self.sending_node(&packet.flow)
