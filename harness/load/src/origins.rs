@@ -35,9 +35,9 @@ pub(crate) fn check(service: &Service, urls: &[Url]) -> Result<(), TrialError> {
 
 /// The other origins of the target at `url`. Those that steps name have the indices that [`requests::origins::urls`] gives them.
 pub(crate) fn resolve(service: &Service, url: &Url, scope: &Scope) -> Result<Origins, TrialError> {
-    let foreign = &without_target_settings(service);
+    let foreign_service = &without_target_settings(service);
     let named = requests::origins::urls(service, scope)?.into_iter();
-    let named = named.map(|url| Ok((origin_of(&url), reachable_endpoint(foreign, &url)?)));
+    let named = named.map(|url| Ok((origin_of(&url), reachable_endpoint(foreign_service, &url)?)));
     let named = named.collect::<Result<_, TrialError>>()?;
 
     let mut allowed = Vec::new();
@@ -46,9 +46,9 @@ pub(crate) fn resolve(service: &Service, url: &Url, scope: &Scope) -> Result<Ori
             service
                 .hosts
                 .iter()
-                .filter_map(|host| allowed_host(foreign, host)),
+                .filter_map(|host| allowed_host(foreign_service, host)),
         );
-        allowed.extend(own_programs(foreign, scope));
+        allowed.extend(own_programs(foreign_service, scope));
     }
     Ok(Origins::new(target_origin(service, url, scope), named, allowed))
 }
@@ -65,20 +65,20 @@ fn origin_of(url: &Url) -> Origin {
 fn reachable_endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialError> {
     let accepts =
         |address: &SocketAddr| TcpStream::connect_timeout(address, service.connection.deadline()).is_ok();
-    let found = address::addresses(service, url)?.into_iter().find(accepts);
-    let found = found
+    let reachable = address::addresses(service, url)?.into_iter().find(accepts);
+    let reachable = reachable
         .ok_or_else(|| TrialError::Setup(format!("{url}, which a step sends to, accepts no connection")))?;
-    address::endpoint(service, url, found, &Scope::default())
+    address::endpoint(service, url, reachable, &Scope::default())
 }
 
 /// The target's names, and the headers for a redirect that leads to it: only those whose value is the same in all
 /// requests.
 fn target_origin(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
-    let fixed = service.headers.iter().filter_map(|(name, value)| {
+    let fixed_headers = service.headers.iter().filter_map(|(name, value)| {
         let value = value.bind(scope, Within::Header).ok()?.fixed()?.to_owned();
         (!value.is_empty()).then(|| (name.clone(), value))
     });
-    let headers: Vec<(String, String)> = fixed.collect();
+    let headers: Vec<(String, String)> = fixed_headers.collect();
     let hosts = headers
         .iter()
         .filter(|(name, _)| name.eq_ignore_ascii_case("host"));
@@ -92,6 +92,7 @@ fn target_origin(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
 /// Resolves a host that responses may lead to. A host without an address gives `None` and no error, because it may
 /// never be needed.
 fn allowed_host(service: &Service, host: &str) -> Option<AllowedHost> {
+    // This URL only serves to look up addresses and TLS settings. Any port of the host is allowed.
     let url = Url {
         secure: true,
         host: host.to_owned(),
@@ -108,8 +109,11 @@ fn allowed_host(service: &Service, host: &str) -> Option<AllowedHost> {
 
 /// This machine by both its names, with the ports of the programs beside the target.
 fn own_programs(service: &Service, scope: &Scope) -> Vec<AllowedHost> {
-    let keys = service.side_ports();
-    let ports: Vec<u16> = keys.iter().filter_map(|key| scope::port(scope, key)).collect();
+    let port_keys = service.side_ports();
+    let ports: Vec<u16> = port_keys
+        .iter()
+        .filter_map(|key| scope::port(scope, key))
+        .collect();
     if ports.is_empty() {
         return Vec::new();
     }

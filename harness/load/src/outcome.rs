@@ -92,22 +92,20 @@ pub(crate) fn completion(
 ) -> (Completion, String) {
     let sent = &exchange.sent;
     let response = exchange.response.as_ref();
-    let (mut done, captured) = match response {
-        _ if let Some(why) = load
-            .stream
-            .as_ref()
-            .and_then(|end| stream::cut_short(end, exchange)) =>
-        {
-            (
-                Completion {
-                    reason: Some(why),
-                    ..without_response(sent)
-                },
-                String::new(),
-            )
-        }
-        Some(response) => with_response(loads, load, request, sent, response, values),
-        None => (without_response(sent), String::new()),
+    let why_cut_short = load
+        .stream
+        .as_ref()
+        .and_then(|end| stream::cut_short(end, exchange));
+    let (mut done, captured) = if let Some(why) = why_cut_short {
+        let done = Completion {
+            reason: Some(why),
+            ..without_response(sent)
+        };
+        (done, String::new())
+    } else if let Some(response) = response {
+        with_response(loads, load, request, sent, response, values)
+    } else {
+        (without_response(sent), String::new())
     };
 
     if done.cause == Some(Cause::Timeout)
@@ -174,6 +172,7 @@ fn without_response(sent: &Sent) -> Completion {
     let timing = Timing {
         sent: sent.sent_ns,
         gave_up: sent.sent_ns.map(|_| sent.last_byte_ns),
+        // Zero means that no byte arrived.
         first_byte: Some(sent.first_byte_ns).filter(|at| (1..=sent.last_byte_ns).contains(at)),
         ..Timing::default()
     };
@@ -197,8 +196,8 @@ fn with_response(
     response: &Response,
     values: &Values<'_>,
 ) -> (Completion, String) {
-    let classified = request.try_status(response);
-    let status = classified
+    let status_or_doubt = request.try_status(response);
+    let status = status_or_doubt
         .clone()
         .unwrap_or_else(|_| request.protocol.status(response));
     let is_expected = is_expected_status(load, status, values);
@@ -222,7 +221,7 @@ fn with_response(
         Err(Objection::Status)
     } else if let Some((sign_in, Intent::Unclear)) = &sign_in {
         Err(Objection::Undecided(sign_in.reason_with_remedy()))
-    } else if let Err(why) = classified {
+    } else if let Err(why) = status_or_doubt {
         Err(Objection::Undecided(why))
     } else if let Some(why) = stream::doubt(loads, load, sent, response) {
         Err(Objection::Undecided(why))
@@ -377,9 +376,9 @@ fn failed_status_check(
     let mut checks = load.checks.iter().filter(|(_, check)| check.asks_status());
     let failed = checks.find(|(_, check)| {
         let judged = request.decode(response, Duration::ZERO, |decoded| check.judge(decoded, values));
-        !matches!(
+        matches!(
             judged,
-            Ok(CheckOutcome::Passed | CheckOutcome::Undecided(_)) | Err(_)
+            Ok(CheckOutcome::Gone(_) | CheckOutcome::Failed(_) | CheckOutcome::NotJson(_))
         )
     });
     failed.map(|(name, _)| name.clone())
@@ -421,16 +420,18 @@ fn examine(
             Some(value) => Observed::Value(canonical(&value).into_owned()),
             None => Observed::Absent,
         });
-        match load.capture.as_ref().map(extract).transpose()? {
-            None => Ok((String::new(), observed)),
-            Some(None) => Err(Objection::Check {
+        let Some(capture) = &load.capture else {
+            return Ok((String::new(), observed));
+        };
+        match extract(capture)? {
+            None => Err(Objection::Check {
                 name: "capture".to_owned(),
                 why: "the response has nothing to capture".to_owned(),
             }),
-            Some(Some(value)) if value.chars().count() > MAX_CAPTURE_CHARS => Err(Objection::Undecided(
-                format!("the value to capture has more than {MAX_CAPTURE_CHARS} characters"),
-            )),
-            Some(Some(value)) => Ok((value, observed)),
+            Some(value) if value.chars().count() > MAX_CAPTURE_CHARS => Err(Objection::Undecided(format!(
+                "the value to capture has more than {MAX_CAPTURE_CHARS} characters"
+            ))),
+            Some(value) => Ok((value, observed)),
         }
     });
     examined.unwrap_or_else(|why| Err(Objection::Undecided(why)))
@@ -485,28 +486,35 @@ fn redirect_objection(
     })
 }
 
-/// What the response to a read-back shows about the write, and why. `missing` is the kind of empty reply that an
+/// What the response to a read-back shows about the write, and why. `unwritten_reply` is the kind of empty reply that an
 /// unwritten item gets: such a reply means that the write is gone, even if it passes the check.
 pub(crate) fn found(
     loads: &BoundLoads,
     check: &ReadBackCheck,
     exchange: &Exchange,
     values: &Values<'_>,
-    missing: Option<Empty>,
+    unwritten_reply: Option<Empty>,
 ) -> (Found, String) {
     if let Some(response) = &exchange.response
         && let Some(sign_in) = SignIn::of(loads, &check.request, response)
     {
         return (Found::Unknown, sign_in.reason());
     }
+    // A failed check is `Changed` at first, but the reply may show that there is no item at all.
     match found_by_check(check, exchange, values) {
         (Found::Changed, why) if Empty::of(&check.request, exchange).is_some() => (Found::Gone, why),
-        (Found::Changed, why) if has_other_success(check, exchange, values) => (Found::Unknown, why),
+        (Found::Changed, why) if has_unexpected_success_status(check, exchange, values) => {
+            (Found::Unknown, why)
+        }
         (Found::Changed, why) if check.is_listing || looks_unwritten(check, exchange) => (Found::Gone, why),
-        (Found::Kept, _) if missing.is_some() && Empty::of(&check.request, exchange) == missing => (
-            Found::Gone,
-            "the reply is empty, as for an item that was never written".to_owned(),
-        ),
+        (Found::Kept, _)
+            if unwritten_reply.is_some() && Empty::of(&check.request, exchange) == unwritten_reply =>
+        {
+            (
+                Found::Gone,
+                "the reply is empty, as for an item that was never written".to_owned(),
+            )
+        }
         checked => checked,
     }
 }
@@ -552,7 +560,7 @@ pub(crate) fn mismatch(
 }
 
 /// Whether the check expects one status of success and got another, such as 207 for 200. That shows no wrong value.
-fn has_other_success(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> bool {
+fn has_unexpected_success_status(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> bool {
     let expects = |code| check.that.expects_for(Status::Http(code), values);
     let status = exchange
         .response
@@ -603,14 +611,14 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
 /// Evaluates the condition of a read-back. A missing header counts against the write only if the service has been seen
 /// to send that header.
 fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
-    let mut unseen = check
+    let mut unseen_headers = check
         .unseen_headers
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
-    unseen.retain(|name| view.header(name).is_none());
-    match (check.that.judge(view, values), unseen.first()) {
+    unseen_headers.retain(|name| view.header(name).is_none());
+    match (check.that.judge(view, values), unseen_headers.first()) {
         (CheckOutcome::Gone(_) | CheckOutcome::Failed(_), Some(name))
-            if !check.that.fails_regardless(&unseen, view, values) =>
+            if !check.that.fails_regardless(&unseen_headers, view, values) =>
         {
             CheckOutcome::Undecided(format!("no response has had the header `{name}`"))
         }
@@ -619,7 +627,8 @@ fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Valu
     }
 }
 
-/// Combines the condition of a read-back with its `count`, if it has one.
+/// Combines the condition of a read-back with its `count`. That is `None` if the check does not count, `Err` if the
+/// expression cannot be evaluated, and `Ok(None)` if the response has no value for it.
 fn combine_with_count(verdict: CheckOutcome, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
     match (verdict, count) {
         (_, Some(Ok(Some(count)))) if count > 1.0 => (Found::Doubled, format!("there are {count}")),

@@ -18,32 +18,34 @@ const SECOND: u64 = 1_000_000_000;
 /// The time from which a recovery is overdue: `deadline` nanoseconds (or the plan's default) after the last fault ended,
 /// but not before the overtime `began`.
 pub(crate) fn overdue_from(plan: &Plan, faults: &[FaultRecord], deadline: Option<u64>, began: u64) -> u64 {
-    let healed = faults.iter().filter_map(FaultRecord::end).max().unwrap_or(0);
-    let deadline = healed.saturating_add(deadline.unwrap_or_else(|| nanos(plan.default_deadline())));
-    deadline.max(began)
+    let last_fault_end = faults.iter().filter_map(FaultRecord::end).max().unwrap_or(0);
+    let recover_by =
+        last_fault_end.saturating_add(deadline.unwrap_or_else(|| nanos(plan.default_deadline())));
+    recover_by.max(began)
 }
 
 /// The next unused request number of the trial, and the next unused ordinal (index of a request or iteration) of each
 /// load.
 #[derive(Debug)]
 pub(crate) struct Unused {
-    number: AtomicU32,
-    ordinals: Vec<AtomicU32>,
+    next_number: AtomicU32,
+    next_ordinals: Vec<AtomicU32>,
 }
 
 impl Unused {
     pub(crate) fn of(plan: &Plan) -> Self {
         Self {
-            number: AtomicU32::new(plan.schedule.len() as u32),
-            ordinals: plan.loads.iter().map(|_| AtomicU32::new(0)).collect(),
+            next_number: AtomicU32::new(plan.schedule.len() as u32),
+            next_ordinals: plan.loads.iter().map(|_| AtomicU32::new(0)).collect(),
         }
     }
 
     /// Marks everything up to `position` as used.
+    #[deprecated = "mark_used"]
     pub(crate) fn note(&self, position: RequestPosition) {
-        self.number
+        self.next_number
             .fetch_max(position.n.saturating_add(1), Ordering::Relaxed);
-        self.ordinals[usize::from(position.load)]
+        self.next_ordinals[usize::from(position.load)]
             .fetch_max(position.ordinal.saturating_add(1), Ordering::Relaxed);
     }
 }
@@ -80,14 +82,15 @@ impl<'a> Overtime<'a> {
             }
             _ => peak_users,
         });
+        let average_interval = plan.measure_end() / planned.requests.max(1);
+        let shortest_interval = SECOND / u64::from(MAX_OVERTIME_PACE);
         Self {
             load,
             from,
             until,
             users: users.map(|users| users.clamp(1, MAX_OVERTIME_PACE)),
-            interval: (plan.measure_end() / planned.requests.max(1))
-                .max(SECOND / u64::from(MAX_OVERTIME_PACE)),
-            first_ordinal: unused.ordinals[usize::from(load)].load(Ordering::Relaxed),
+            interval: average_interval.max(shortest_interval),
+            first_ordinal: unused.next_ordinals[usize::from(load)].load(Ordering::Relaxed),
             unused,
             is_decided: AtomicBool::new(false),
         }
@@ -102,7 +105,7 @@ impl<'a> Overtime<'a> {
     }
 
     pub(crate) fn take_number(&self) -> u32 {
-        self.unused.number.fetch_add(1, Ordering::Relaxed)
+        self.unused.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The arrival of an open load's iteration.

@@ -27,14 +27,14 @@ pub struct Probe {
     chosen: OnceLock<Endpoint>,
     request: PreparedRequest,
     /// The fallback probe, under the URL's base path. It is sent if `request` gets a 4xx status.
-    below_base_path: Option<PreparedRequest>,
+    fallback_request: Option<PreparedRequest>,
     /// At least the timeout of other requests, or a slow service would never be ready.
     timeout: Duration,
     /// The generator options for the first address.
     options: Options,
     /// Whether the experiment names no probe of its own.
     is_default: bool,
-    rejected_since: Mutex<Option<Instant>>,
+    login_rejected_since: Mutex<Option<Instant>>,
 }
 
 impl Probe {
@@ -75,10 +75,10 @@ impl Probe {
             endpoints,
             chosen: OnceLock::new(),
             request: prepare(request)?,
-            below_base_path: service.ready_below_base_path().map(prepare).transpose()?,
+            fallback_request: service.ready_below_base_path().map(prepare).transpose()?,
             timeout,
             options: sender::options(experiment, service, first, None),
-            rejected_since: Mutex::default(),
+            login_rejected_since: Mutex::default(),
             is_default: service.ready.is_none(),
         })
     }
@@ -96,8 +96,11 @@ impl Probe {
     }
 
     /// Since when the service has rejected the login of every probe.
+    #[deprecated = "login_rejected_since"]
     pub(crate) fn rejected_since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.rejected_since.lock().unwrap_or_else(PoisonError::into_inner)
+        self.login_rejected_since
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether waiting cannot help, because the login is wrong or the driver is broken.
@@ -129,27 +132,29 @@ impl Probe {
     /// Why it is not ready.
     pub fn ask(&self) -> Result<(), String> {
         let chosen = self.chosen.get();
-        let is_used = |endpoint: &&Endpoint| {
+        // Once addresses are chosen for the load, only those are probed.
+        let is_candidate = |endpoint: &&Endpoint| {
             chosen.is_none_or(|chosen| {
                 chosen.address == endpoint.address || chosen.others.contains(&endpoint.address)
             })
         };
-        let mut why: Vec<String> = Vec::new();
-        for endpoint in self.endpoints.iter().filter(is_used) {
+        let mut errors: Vec<String> = Vec::new();
+        for endpoint in self.endpoints.iter().filter(is_candidate) {
             match self.fetch(endpoint) {
                 Ok(response) => {
                     self.check_ready(&response)?;
-                    self.chosen.get_or_init(|| self.with_others(endpoint));
+                    self.chosen
+                        .get_or_init(|| self.with_other_ready_addresses(endpoint));
                     return Ok(());
                 }
-                Err(error) => why.push(error),
+                Err(error) => errors.push(error),
             }
         }
-        Err(why.join("; "))
+        Err(errors.join("; "))
     }
 
     /// Adds the name's other addresses that are ready. Those of the other IP version are usually the same machines, and are left out.
-    fn with_others(&self, first: &Endpoint) -> Endpoint {
+    fn with_other_ready_addresses(&self, first: &Endpoint) -> Endpoint {
         let is_other = |other: &&Endpoint| {
             other.address != first.address && other.address.is_ipv4() == first.address.is_ipv4()
         };
@@ -184,7 +189,7 @@ impl Probe {
         };
 
         let response = send(&self.request)?;
-        match &self.below_base_path {
+        match &self.fallback_request {
             Some(request) if (400..500).contains(&response.status()) => send(request),
             _ => Ok(response),
         }

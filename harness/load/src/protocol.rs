@@ -88,6 +88,7 @@ pub(crate) trait Protocol: Debug + Sync {
             Ok(body) => ResponseView::new(response.status(), headers, body, took),
             Err(error) => ResponseView::undecodable(response.status(), headers, error.to_string(), took),
         };
+        // The size of a discarded body is that of its content only if it was not compressed.
         if let Err(BodyError::Discarded(size)) = body
             && response.header("content-encoding").is_none()
         {
@@ -105,7 +106,8 @@ pub(crate) trait Protocol: Debug + Sync {
         false
     }
 
-    /// Whether the response to a probe shows that the service is ready; if not, why. To the default probe any response does.
+    /// Whether the response to a probe shows that the service is ready; if not, why.
+    /// If the probe is the default one (`is_default`), any response is enough.
     fn is_ready(&self, _probe: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
         match self.status(response) {
             status if is_default || status.meaning() == Meaning::Done => Ok(()),
@@ -120,7 +122,7 @@ pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
 }
 
 /// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.
-fn select(name: Option<&str>, is_call: bool) -> &'static dyn Protocol {
+fn select(name: Option<&str>, is_grpc: bool) -> &'static dyn Protocol {
     let is_named = |protocol: &&dyn Protocol| {
         protocol
             .scheme()
@@ -128,7 +130,7 @@ fn select(name: Option<&str>, is_call: bool) -> &'static dyn Protocol {
     };
     match PROTOCOLS.iter().copied().find(is_named) {
         Some(protocol) => protocol,
-        None if is_call => &grpc::Grpc,
+        None if is_grpc => &grpc::Grpc,
         None => &http::Http,
     }
 }
@@ -141,7 +143,8 @@ pub struct PreparedRequest {
     pub(crate) purpose: Purpose,
     /// Whether it goes to another server than the target.
     pub(crate) is_foreign: bool,
-    /// See [`Service::error`].
+    /// The condition that recognises an error in the body of a success; see [`Service::error`].
+    #[deprecated = "error_condition"]
     error: Option<BoundCheck>,
 }
 
@@ -158,11 +161,10 @@ impl PreparedRequest {
     ) -> Result<Self, ParseError> {
         let mut bound = request.bind(scope, authority, &service.headers)?;
         bound.is_secure = service.url.as_ref().is_some_and(|url| url.secure);
+        // Only commands have a syntax. Any other request is HTTP or gRPC, whatever the service's protocol.
+        let protocol_name = request.syntax.and(service.client.protocol.as_deref());
         Ok(Self {
-            protocol: select(
-                request.syntax.and(service.client.protocol.as_deref()),
-                request.is_call(),
-            ),
+            protocol: select(protocol_name, request.is_call()),
             bound,
             purpose: Purpose::of(request),
             is_foreign: false,
@@ -241,7 +243,9 @@ impl PreparedRequest {
     ///
     /// # Errors
     /// What it is instead.
+    #[deprecated = "require_success"]
     pub fn succeeded(&self, response: &Response) -> Result<(), String> {
+        // A custom readiness probe is judged by the same rule.
         self.protocol.is_ready(&self.bound, response, false)
     }
 

@@ -69,12 +69,14 @@ struct Pass<'a> {
     /// The index of the load.
     load: u16,
     /// The index of the check among the load's read-backs.
+    #[deprecated = "check_index"]
     index: u16,
     check: &'a ReadBackCheck,
     pace: Pace,
     /// Until when a missing write is read again, in nanoseconds since the start of the trial.
     deadline: u64,
     /// Whether this pass follows a fault while the load still runs. It then records only misses and their ends.
+    #[deprecated = "is_early"]
     early: bool,
     /// How long to go on while no response is conclusive.
     timeout: Duration,
@@ -82,8 +84,10 @@ struct Pass<'a> {
     progress: &'a dyn Fn(usize, usize),
     empty_reply: EmptyReply,
     /// The writes that wait for `empty_reply` to be decided.
+    #[deprecated = "undecided_writes"]
     undecided: RefCell<Writes>,
     overwrites: RefCell<Overwrites>,
+    /// The misses that do not prove a loss yet.
     unproven: RefCell<unproven::Unproven>,
 }
 
@@ -139,6 +143,7 @@ impl Reader<'_> {
             tracing::info!("reading back {} write(s) of `{}`", writes.count(), load.name);
 
             let began = self.transport.now();
+            // Zero leaves the deadline to the `within` of each check.
             let routing_deadline = match early_pace {
                 Some(_) => 0,
                 None => self.routing_deadline(load_index, timeout).unwrap_or(0),
@@ -206,6 +211,7 @@ impl Reader<'_> {
             && !self.cx.is_cancelled()
         {
             pass.empty_reply = self.control(pass, write)?;
+            // The control has shown what an empty reply means, so the writes that got one can now be judged.
             found.add_all(&self.run_on_nodes(pass, &undecided)?);
             found.add_all(&self.settle_unproven(pass, &found)?);
             self.check_reuse(pass, &found)?;

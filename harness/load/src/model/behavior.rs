@@ -18,11 +18,16 @@ use crate::users::{Behavior, Next, Turn};
 /// How many operations of an open loop are joined by one that is sent at the same moment.
 const MAX_RACES: u32 = 8;
 
+struct UserCall {
+    call: Call,
+    is_racing: bool,
+}
+
 pub(crate) struct ModelUsers<'a> {
     model: &'a ModelLoad<'a>,
-    /// The current or next operation of each user, and whether it is part of a race.
-    calls: BTreeMap<u32, (Call, bool)>,
-    races: u32,
+    /// The current or next operation of each user.
+    calls: BTreeMap<u32, UserCall>,
+    races_started: u32,
     /// The operation of the next arrival, if it is to race with another.
     rival: Option<Call>,
 }
@@ -32,14 +37,14 @@ impl<'a> ModelUsers<'a> {
         Self {
             model,
             calls: BTreeMap::new(),
-            races: 0,
+            races_started: 0,
             rival: None,
         }
     }
 
     /// Prepares a race between the next arrival and the user of `turn`; returns that user's operation and the pause before it.
-    fn race(&mut self, turn: Turn, now: u64) -> Option<(Call, u64)> {
-        if self.races == MAX_RACES || self.rival.is_some() {
+    fn prepare_race(&mut self, turn: Turn, now: u64) -> Option<(Call, u64)> {
+        if self.races_started == MAX_RACES || self.rival.is_some() {
             return None;
         }
         // Only the first request of an iteration of an open loop is in the schedule.
@@ -51,9 +56,9 @@ impl<'a> ModelUsers<'a> {
             if moment.now >= arrival.due {
                 return None;
             }
-            generator.race(self.races + 1, &mut |max| random.up_to(max))
+            generator.race(self.races_started + 1, &mut |max| random.up_to(max))
         })?;
-        self.races += 1;
+        self.races_started += 1;
         self.rival = Some(rival);
         Some((user_call, arrival.due - now))
     }
@@ -65,33 +70,45 @@ impl Behavior for ModelUsers<'_> {
             .with_generator(Some(turn.user), turn.due, |generator, moment| {
                 if turn.is_first {
                     let mut random = Random::new(turn.draw, 0);
-                    let rival = self.rival.take().map(|call| (call, true));
-                    let call = rival
-                        .unwrap_or_else(|| (generator.next(moment, &mut |max| random.up_to(max)), false));
-                    self.calls.insert(turn.user, call);
+                    let is_racing = self.rival.is_some();
+                    let call = match self.rival.take() {
+                        Some(rival) => rival,
+                        None => generator.next(moment, &mut |max| random.up_to(max)),
+                    };
+                    self.calls.insert(turn.user, UserCall { call, is_racing });
                 } else {
-                    generator.resume(moment, Some(&self.calls[&turn.user].0));
+                    generator.resume(moment, Some(&self.calls[&turn.user].call));
                 }
             });
-        self.model.write(&self.calls[&turn.user].0, turn.position.n, out);
+        self.model
+            .write(&self.calls[&turn.user].call, turn.position.n, out);
     }
 
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (call, was_racing) = &self.calls[&turn.user];
+        let UserCall { call, is_racing } = &self.calls[&turn.user];
         let Attempt { record, reply, next } =
             self.model
                 .complete(call, turn.position.n, Some(turn.user), exchange);
         // One race does not lead to the next, so that they are spread out.
-        let may_race = reply.is_some() && next.is_none() && !was_racing;
-        let next = if may_race {
-            self.race(turn, exchange.sent.last_byte_ns)
+        let may_race = reply.is_some() && next.is_none() && !is_racing;
+        let follow_up = if may_race {
+            self.prepare_race(turn, exchange.sent.last_byte_ns)
         } else {
             next
         };
-        let next = next.map_or(Next::End(None), |(next, pause)| {
-            self.calls.insert(turn.user, (next, may_race));
-            Next::Step(Some(Think::fixed(Duration::from_nanos(pause))))
-        });
+        let next = match follow_up {
+            Some((call, pause)) => {
+                self.calls.insert(
+                    turn.user,
+                    UserCall {
+                        call,
+                        is_racing: may_race,
+                    },
+                );
+                Next::Step(Some(Think::fixed(Duration::from_nanos(pause))))
+            }
+            None => Next::End(None),
+        };
         (
             Completed {
                 position: turn.position,

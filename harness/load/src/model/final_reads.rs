@@ -32,7 +32,9 @@ pub(crate) fn read_final_state(
     reader: &Reader<'_>,
     progress: &dyn Fn(usize, usize),
 ) -> Result<Vec<RequestRecord>, TrialError> {
-    if model.state().generator.probe(0).is_some() {
+    // Only a model without state to read has a probe.
+    let has_probe = model.state().generator.probe(0).is_some();
+    if has_probe {
         return await_service(model, reader);
     }
 
@@ -67,7 +69,7 @@ pub(crate) fn read_final_state(
 fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<RequestRecord>, TrialError> {
     let transport = reader.transport;
     let cx = reader.cx;
-    let end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
+    let give_up_at = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
     let mut records = Vec::new();
     let mut is_down = model.state().was_last_unanswered;
     reader.in_rounds(&|| {}, || {
@@ -75,17 +77,20 @@ fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<Reque
         if !is_down {
             next = None;
         }
-        is_down &= transport.now() < end;
+        // Once the time is up, this round is the last.
+        is_down &= transport.now() < give_up_at;
         while let Some(call) = next.take() {
             for (_, mut attempt) in send(model, &[call], transport, None, cx)? {
                 is_down &= attempt.record.done.outage().is_some();
+                // A probe may have a follow-up, which is sent only after a reply.
                 next = attempt.reply.and(attempt.next).map(|(call, _)| call);
+                // Without its input, the record is no operation of the model.
                 attempt.record.op.input = None;
                 records.push(attempt.record);
             }
         }
         Ok(if is_down {
-            Round::Wait { deadline: end }
+            Round::Wait { deadline: give_up_at }
         } else {
             Round::Done
         })
@@ -104,14 +109,14 @@ fn read_keys(
     let transport = reader.transport;
     let cx = reader.cx;
     let drain = model.plan.phases.drain;
-    let outage_end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
+    let outage_deadline = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
     let mut is_complete = true;
     let mut pending = model.state().generator.final_reads();
     let total = pending.len();
     let is_queue = model.spec.consumes();
     let may_lose = model.state().generator.may_lose();
     // For each key: its latest attempt, and the fewest elements that have been missing.
-    let mut latest = BTreeMap::<u32, Attempt>::new();
+    let mut latest_attempts = BTreeMap::<u32, Attempt>::new();
     let mut fewest_missing = BTreeMap::new();
     let mut records = Vec::new();
     let mut deadline = transport.now() + nanos(drain);
@@ -123,13 +128,15 @@ fn read_keys(
         progress(total - pending.len(), total);
         // Until the first reply, the service may still be down.
         let give_up_at = if fewest_missing.is_empty() {
-            outage_end
+            outage_deadline
         } else {
             deadline
         };
         let is_last_round = transport.now() >= give_up_at;
         let calls = pending.iter().flat_map(|call| {
-            let reply = latest.get(&call.key).and_then(|attempt| attempt.reply.as_ref());
+            let reply = latest_attempts
+                .get(&call.key)
+                .and_then(|attempt| attempt.reply.as_ref());
             let has_more = is_queue && reply.is_some_and(|reply| !reply.elements().is_empty());
             let count = if has_more {
                 model
@@ -147,7 +154,7 @@ fn read_keys(
         let mut acks = Vec::new();
         for (call, mut attempt) in send(model, &calls, transport, node, cx)? {
             acks.extend(attempt.next.take().map(|(ack, _)| ack));
-            let replaced = latest.insert(call.key, attempt);
+            let replaced = latest_attempts.insert(call.key, attempt);
             if is_queue && let Some(earlier) = replaced {
                 records.push(earlier.record);
             }
@@ -160,14 +167,15 @@ fn read_keys(
                 record,
                 reply: Some(reply),
                 ..
-            }) = latest.get_mut(&call.key)
+            }) = latest_attempts.get_mut(&call.key)
             else {
-                return node.is_none() || fewest_missing.contains_key(&call.key);
+                let was_served_before = fewest_missing.contains_key(&call.key);
+                return node.is_none() || was_served_before;
             };
             let missing = model.state().generator.missing(call.key, reply);
-            let fewest_missing = fewest_missing.entry(call.key).or_insert(usize::MAX);
-            has_progress |= missing < *fewest_missing;
-            *fewest_missing = missing.min(*fewest_missing);
+            let fewest = fewest_missing.entry(call.key).or_insert(usize::MAX);
+            has_progress |= missing < *fewest;
+            *fewest = missing.min(*fewest);
             let is_settled = (missing == 0 || may_lose) && mark_final(record, reply, is_queue);
             !is_settled
         });
@@ -176,26 +184,29 @@ fn read_keys(
             deadline = transport.now() + nanos(drain);
         } else if is_last_round && !cx.is_cancelled() {
             is_complete = false;
+            // The missing elements have had their time, so a read sent after the deadline is final.
             for call in pending.drain(..) {
                 if let Some(Attempt {
                     record,
                     reply: Some(reply),
                     ..
-                }) = latest.get_mut(&call.key)
+                }) = latest_attempts.get_mut(&call.key)
                     && record.done.timing.sent >= Some(deadline)
                 {
                     mark_final(record, reply, is_queue);
                 }
             }
         }
-        Ok(match (pending.is_empty(), has_progress) {
-            (true, _) => Round::Done,
-            (false, true) => Round::Again,
-            (false, false) => Round::Wait { deadline },
+        Ok(if pending.is_empty() {
+            Round::Done
+        } else if has_progress {
+            Round::Again
+        } else {
+            Round::Wait { deadline }
         })
     })?;
 
-    records.extend(latest.into_values().map(|attempt| attempt.record));
+    records.extend(latest_attempts.into_values().map(|attempt| attempt.record));
     Ok((records, is_complete))
 }
 

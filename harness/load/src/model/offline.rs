@@ -18,7 +18,8 @@ use crate::overtime::{Overtime, Unused, overdue_from};
 use crate::read_back::Reader;
 use crate::users;
 
-/// The overtime is reviewed after this many nanoseconds, when all of its requests are recorded, so that a seed repeats a run.
+/// Overtime is sent in intervals of this many nanoseconds. Whether to go on is decided only between them, when all
+/// requests are recorded, so that the same seed gives the same run.
 const OVERTIME_REVIEW_INTERVAL: u64 = 1_000_000_000;
 
 /// Sends the requests of a script until it has none left, and reports the number of faults that have ended as it goes.
@@ -48,9 +49,9 @@ pub fn run_models(
     )?;
 
     let promises = experiment.promises(plan);
-    let deadline = promises.recovery;
+    let recovery_limit = promises.recovery;
     let timeline = Mutex::new(Timeline::new(contract(experiment, service, plan), promises));
-    let timeline = || timeline.lock().unwrap_or_else(PoisonError::into_inner);
+    let lock_timeline = || timeline.lock().unwrap_or_else(PoisonError::into_inner);
     let unused = Unused::of(plan);
     let numbers = Numbers::of(plan, loads);
     let mut final_reads = Vec::new();
@@ -62,7 +63,7 @@ pub fn run_models(
             let is_overtime = requests.overtime.is_some();
             let record = |done: Completed| {
                 unused.note(done.position);
-                timeline().add(Line::Request(&done.record));
+                lock_timeline().add(Line::Request(&done.record));
                 if is_overtime {
                     recorder.overtime_request(done.position, done.record, &done.captured);
                 } else {
@@ -80,20 +81,20 @@ pub fn run_models(
         };
         send(&requests);
 
-        let mut from = reader.transport.now();
-        let due = overdue_from(plan, reader.faults, deadline, from);
-        let until = due.saturating_add(tally_history::LONGEST_PROOF_TIME);
-        let open_loads = |now: u64| timeline().open_loads(reader.faults, now.saturating_sub(due));
-        while from < until && open_loads(from).contains(&model.load) {
+        let mut interval_start = reader.transport.now();
+        let overdue_at = overdue_from(plan, reader.faults, recovery_limit, interval_start);
+        let give_up_at = overdue_at.saturating_add(tally_history::LONGEST_PROOF_TIME);
+        let open_loads = |now: u64| lock_timeline().open_loads(reader.faults, now.saturating_sub(overdue_at));
+        while interval_start < give_up_at && open_loads(interval_start).contains(&model.load) {
             let overtime = Overtime::new(
                 plan,
                 model.load,
-                from,
-                until.min(from + OVERTIME_REVIEW_INTERVAL),
+                interval_start,
+                give_up_at.min(interval_start + OVERTIME_REVIEW_INTERVAL),
                 &unused,
             );
             send(&Requests::of_overtime(loads, &numbers, &overtime));
-            from = overtime.until.max(reader.transport.now());
+            interval_start = overtime.until.max(reader.transport.now());
         }
         final_reads.extend(read_final_state(model, reader, &|_, _| {})?);
     }

@@ -26,18 +26,17 @@ pub(super) struct Extractors {
 }
 
 impl Extractors {
-    /// Binds the expressions of `spec`, with a default `value` for reads. `commands` is the number of commands in the
-    /// request.
+    /// Binds the expressions of `spec`, with a default `value` for reads.
     pub(super) fn bind(
         spec: &OperationSpec,
         function: &Function,
         syntax: Option<Syntax>,
-        commands: usize,
+        command_count: usize,
         scope: &Scope,
     ) -> Result<Self, ParseError> {
         let needs_value = function.is_read() || function.returns == Returns::Steps;
         let value = match (&spec.value, needs_value) {
-            (None, true) if commands > 1 => {
+            (None, true) if command_count > 1 => {
                 let help = "say which one has the result: `value = \"json('$[1]')\"`".to_owned();
                 return Err(ParseError {
                     start: 0,
@@ -77,34 +76,36 @@ pub(super) fn reply(
     let request = model.request(call);
     let status = request.try_status(response)?;
 
-    match parts[0].function {
-        _ if done.cause == Some(tally_history::Cause::Check) => Ok(None),
-        function if function.is_read() && (status.is_gone() || status == Status::Http(204)) => {
-            Ok(Some(Reply::applied(vec![Vec::new()])))
-        }
-        function if function.removes && status.is_gone() => Ok(Some(Reply::applied(Vec::new()))),
-        function if matches!(status, Status::Http(code) if function.declined_by.contains(&code)) => {
-            Ok(Some(Reply::default()))
-        }
-        // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
-        function
-            if !function.declined_by.is_empty() && is_named_refusal(model, call, n, response, status)? =>
-        {
-            Ok(Some(Reply::default()))
-        }
-        _ if !done.is_acknowledged() => Ok(None),
-        _ if model.extractors[model.index(&parts[0])].applied.is_none()
-            && let Err(why) = request.require_data(response) =>
-        {
-            Err(why)
-        }
-        _ => request
-            .decode(response, Duration::ZERO, |view| match &parts[..] {
-                [only] => single_reply(model, only, n, view),
-                parts => transaction_reply(model, parts, n, view),
-            })?
-            .map(Some),
+    let function = parts[0].function;
+    if done.cause == Some(tally_history::Cause::Check) {
+        return Ok(None);
     }
+    if function.is_read() && (status.is_gone() || status == Status::Http(204)) {
+        // One read, which found no elements.
+        return Ok(Some(Reply::applied(vec![Vec::new()])));
+    }
+    if function.removes && status.is_gone() {
+        return Ok(Some(Reply::applied(Vec::new())));
+    }
+
+    let is_declined = matches!(status, Status::Http(code) if function.declined_by.contains(&code));
+    let can_be_declined = !function.declined_by.is_empty();
+    // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
+    if is_declined || (can_be_declined && is_named_refusal(model, call, n, response, status)?) {
+        return Ok(Some(Reply::default()));
+    }
+    if !done.is_acknowledged() {
+        return Ok(None);
+    }
+
+    if model.extractors[model.index(&parts[0])].applied.is_none() {
+        request.require_data(response)?;
+    }
+    let reply = request.decode(response, Duration::ZERO, |view| match &parts[..] {
+        [only] => single_reply(model, only, n, view),
+        parts => transaction_reply(model, parts, n, view),
+    })?;
+    reply.map(Some)
 }
 
 /// Whether `applied` names this 4xx status as a refusal, as in `status != 409`, and is false for the response.
@@ -178,6 +179,7 @@ fn single_reply(
             (_, Some(count @ 2..)) => {
                 return Err(format!("`value` finds {count} numbers where one is needed"));
             }
+            // Nothing was returned, as from an empty queue, so there is nothing to capture.
             (_, Some(0)) => return Ok(reply),
             _ => {}
         }
@@ -200,10 +202,10 @@ fn transaction_reply(
     n: u32,
     view: &ResponseView<'_>,
 ) -> Result<Reply, String> {
-    let commands = |part: &Call| model.request(part).bound.commands().len();
-    let start = commands(&parts[0]);
+    let command_count = |part: &Call| model.request(part).bound.commands().len();
+    let start = command_count(&parts[0]);
     let steps = &parts[1..parts.len() - 1];
-    let end = start + steps.iter().map(commands).sum::<usize>();
+    let end = start + steps.iter().map(command_count).sum::<usize>();
     let results = view
         .json()
         .and_then(Value::as_array)
@@ -211,9 +213,8 @@ fn transaction_reply(
             // Redis returns the results of queued commands in the reply to EXEC.
             [first, ..] if first == "QUEUED" => {
                 let executed = all[end..].iter().find_map(Value::as_array)?;
-                executed
-                    .get(all[..start].iter().filter(|reply| *reply == "QUEUED").count()..)?
-                    .get(..end - start)
+                let queued_by_begin = all[..start].iter().filter(|reply| *reply == "QUEUED").count();
+                executed.get(queued_by_begin..)?.get(..end - start)
             }
             direct_results => Some(direct_results),
         });
@@ -222,7 +223,7 @@ fn transaction_reply(
     let mut reads = Vec::new();
     for step in steps {
         let step_results;
-        (step_results, results) = results.split_at(commands(step));
+        (step_results, results) = results.split_at(command_count(step));
         if step.function.is_read() {
             let body = if let [only] = step_results {
                 only.to_string()
@@ -244,7 +245,7 @@ fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
         .filter(|steps| {
             steps
                 .iter()
-                .map(|step| step.0 == "r")
+                .map(|(function, _, _)| function == "r")
                 .eq(call.steps.iter().map(|step| step.function.is_read()))
         });
     let steps = steps.ok_or_else(|| {
@@ -255,8 +256,8 @@ fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
     })?;
     steps
         .iter()
-        .filter(|step| step.0 == "r")
-        .map(|step| parse_numbers(&step.2.to_string()))
+        .filter(|(function, _, _)| function == "r")
+        .map(|(_, _, value)| parse_numbers(&value.to_string()))
         .collect()
 }
 

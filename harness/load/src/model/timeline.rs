@@ -12,7 +12,7 @@ const ACK_MARGIN_NS: u64 = 250_000_000;
 /// `pause` is the longest time between two iterations of a closed loop's user, in nanoseconds and without `think`.
 pub(super) fn for_load(plan: &Plan, load: u16, think: Option<Think>, pause: u64) -> Timeline {
     let is_closed_loop = plan.loads[usize::from(load)].pattern.users().is_some();
-    let pause = pause + think.map_or(0, |think| nanos(think.max));
+    let iteration_gap = pause + think.map_or(0, |think| nanos(think.max));
     let mut arrivals = plan.schedule.iter().peekable();
     let mut last_arrival = 0;
     let faults = plan.faults.iter().map(|fault| {
@@ -24,7 +24,7 @@ pub(super) fn for_load(plan: &Plan, load: u16, think: Option<Think>, pause: u64)
         }
         Window {
             announced: if is_closed_loop {
-                send_by.saturating_sub(pause)
+                send_by.saturating_sub(iteration_gap)
             } else {
                 last_arrival
             },

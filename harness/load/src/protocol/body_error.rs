@@ -21,11 +21,13 @@ impl PreparedRequest {
         if !status.is_success() {
             return Ok(status);
         }
-        let Some(error) = self.error.as_ref() else {
+        let Some(condition) = self.error.as_ref() else {
             return Ok(status);
         };
 
-        match self.decode(response, Duration::ZERO, |view| error.judge(view, &Values::NONE))? {
+        match self.decode(response, Duration::ZERO, |view| {
+            condition.judge(view, &Values::NONE)
+        })? {
             CheckOutcome::Passed => Ok(BODY_ERROR),
             CheckOutcome::Undecided(why) => Err(format!("`error`: {why}")),
             // An error page is no proof that there was no error.
@@ -52,6 +54,7 @@ impl PreparedRequest {
         }
 
         let field = self.decode(response, Duration::ZERO, |view| {
+            // The search matches `"error"` and `"errors"`, and saves parsing most bodies.
             if view.text().contains("\"error") {
                 error_field(view.json()?)
             } else {

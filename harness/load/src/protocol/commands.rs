@@ -20,13 +20,15 @@ pub(super) struct Commands {
     /// The default readiness probe.
     pub(super) probe: &'static str,
     /// The error for a user who may not send that probe. It shows that the server is up and has accepted the login.
+    #[deprecated = "probe_denied_code"]
     pub(super) probe_denied: Option<&'static str>,
     /// The error codes which mean that the login is wrong, and not that the server is still starting.
+    #[deprecated = "wrong_login_codes"]
     pub(super) wrong_login: &'static [&'static str],
 }
 
 fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
-    let value = |key: &str| -> Result<Option<String>, ParseError> {
+    let setting = |key: &str| -> Result<Option<String>, ParseError> {
         let found = service.client.login.iter().find(|(name, _)| name == key);
         let bound = found
             .map(|(_, value)| value.bind(scope, Within::Text))
@@ -35,13 +37,13 @@ fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
     };
     let mut parameters = Vec::new();
     for name in ["application_name", "options"] {
-        parameters.extend(value(name)?.map(|value| (name.to_owned(), value)));
+        parameters.extend(setting(name)?.map(|value| (name.to_owned(), value)));
     }
     Ok(Login {
         parameters,
-        username: value("username")?,
-        password: value("password")?.or_else(|| service.client.url_password(scope)),
-        database: value("database")?,
+        username: setting("username")?,
+        password: setting("password")?.or_else(|| service.client.url_password(scope)),
+        database: setting("database")?,
     })
 }
 
@@ -108,12 +110,13 @@ impl Protocol for Commands {
 
     /// These servers accept connections long before they have recovered, so only a success counts.
     fn is_ready(&self, _: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
-        let is_denied = |code: &str, message: &str| {
+        // The message must quote the probe, as in `'ping'`, since another command may have been denied.
+        let is_probe_denied = |code: &str, message: &str| {
             self.probe_denied == Some(code) && message.to_uppercase().contains(&format!("'{}'", self.probe))
         };
         match self.error(response) {
             (None, _) => Ok(()),
-            (Some(code), message) if is_default && is_denied(&code, &message) => Ok(()),
+            (Some(code), message) if is_default && is_probe_denied(&code, &message) => Ok(()),
             (Some(code), message) if self.rejects_login(response) => Err(format!(
                 "it rejects the login with {code}: {}; check `username`, `password` and `database` in [target]",
                 excerpt(&message).trim_end_matches('.')

@@ -64,7 +64,7 @@ impl Protocol for Grpc {
         inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let code = code(response);
-        let text = status_message(response);
+        let status_text = status_message(response);
         let body = response.body();
         let message = match &body {
             _ if code != Code::OK => Ok(None),
@@ -73,7 +73,7 @@ impl Protocol for Grpc {
         };
         let headers: &Headers<'_> = &|name| {
             if name.eq_ignore_ascii_case("grpc-message") {
-                (!text.is_empty()).then_some(text.as_str())
+                (!status_text.is_empty()).then_some(status_text.as_str())
             } else {
                 trailer_or_header(response, name)
             }
@@ -94,6 +94,7 @@ impl Protocol for Grpc {
         }
         let mut health = None;
         match code(response) {
+            // The default probe is the standard health check, whose message has a status of its own.
             Code::OK if is_default => self.decode(probe, response, Duration::ZERO, &mut |decoded| {
                 health = decoded
                     .json()
@@ -126,6 +127,7 @@ fn trailer_or_header<'a>(response: &'a Response, name: &str) -> Option<&'a str> 
 pub(crate) fn code(response: &Response) -> Code {
     match trailer_or_header(response, "grpc-status").map(str::parse) {
         Some(Ok(number)) => Code::numbered(number),
+        // A status that is no number is treated like a number that gRPC does not define.
         Some(Err(_)) => Code::numbered(u32::MAX),
         None => Code::of_http(response.status()),
     }
@@ -133,17 +135,19 @@ pub(crate) fn code(response: &Response) -> Code {
 
 /// What the server says beside the code.
 fn status_message(response: &Response) -> String {
-    let text = trailer_or_header(response, "grpc-message").unwrap_or_default();
-    percent_decode_str(text).decode_utf8_lossy().into_owned()
+    let status_text = trailer_or_header(response, "grpc-message").unwrap_or_default();
+    percent_decode_str(status_text).decode_utf8_lossy().into_owned()
 }
 
-/// Undoes the compression that `grpc-encoding` names. Some servers compress whatever the client accepts.
+/// Undoes the compression that `grpc-encoding` names. Some servers compress regardless of what the client accepts.
 fn decompressed<'a>(
     response: &Response,
     (is_compressed, message): (bool, &'a [u8]),
 ) -> Result<Cow<'a, [u8]>, String> {
+    if !is_compressed {
+        return Ok(message.into());
+    }
     match response.header("grpc-encoding") {
-        _ if !is_compressed => Ok(message.into()),
         None | Some("identity") => {
             Err("the message is compressed, but `grpc-encoding` names no compression".to_owned())
         }

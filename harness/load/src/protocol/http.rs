@@ -48,8 +48,9 @@ impl Protocol for Http {
     }
 }
 
-/// `PUT /orders/7 [x-tenant: a] {"amount": 7}`, from the bytes that are sent for these values; `text` stands for a binary body.
-pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, text: Option<&str>) -> String {
+/// Shows the request on one line, as in `PUT /orders/7 [x-tenant: a] {"amount": 7}`.
+/// `readable_body` is shown in place of a binary body.
+pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, readable_body: Option<&str>) -> String {
     let mut bytes = Vec::new();
     request.write(values, &mut bytes);
     let sent = String::from_utf8_lossy(&bytes);
@@ -68,7 +69,7 @@ pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, text: Opti
             shown += &format!(" [{name}: {value}]");
         }
     }
-    let body = excerpt(text.unwrap_or(body));
+    let body = excerpt(readable_body.unwrap_or(body));
     if !body.is_empty() {
         shown += &format!(" {body}");
     }

@@ -63,14 +63,17 @@ const COMMANDS: &str = "\
     ZRANDMEMBER ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANGESTORE ZRANK ZREM ZREMRANGEBYLEX ZREMRANGEBYRANK \
     ZREMRANGEBYSCORE ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE ZUNION ZUNIONSTORE";
 
-/// Modules name their commands like `JSON.SET`.
+/// Whether `word` is a built-in command, or has the form of a module's command, such as `JSON.SET`.
 fn is_command(word: &str) -> bool {
-    let is_name = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_uppercase());
-    word.split_once('.')
-        .is_some_and(|(module, name)| is_name(module) && is_name(name))
-        || is_name(&word.replace(['_', '-'], "")) && COMMANDS.split(' ').any(|known| known == word)
+    let is_uppercase = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_uppercase());
+    let is_module_command = word
+        .split_once('.')
+        .is_some_and(|(module, name)| is_uppercase(module) && is_uppercase(name));
+    is_module_command
+        || (is_uppercase(&word.replace(['_', '-'], "")) && COMMANDS.split(' ').any(|known| known == word))
 }
 
+/// Returns an error message and its help if a transaction contains `WAIT`.
 /// Inside a transaction, `WAIT` returns at once, and counts the copies of what was written before it.
 fn wait_in_multi(commands: &[Vec<Template>]) -> Option<(&'static str, &'static str)> {
     let mut in_multi = false;

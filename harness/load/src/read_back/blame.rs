@@ -10,9 +10,9 @@ const MAX_NAMED_FAULTS: usize = 4;
 /// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
     let last_known_at = write.at.max(write.seen);
-    let missed = write.missed.unwrap_or(u64::MAX);
+    let missed_at = write.missed.unwrap_or(u64::MAX);
     let is_suspect = |fault: &&FaultRecord| {
-        fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed
+        fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed_at
     };
     let mut suspects: Vec<_> = faults.iter().filter(is_suspect).collect();
     suspects.sort_by_key(|fault| begin(fault));
@@ -20,9 +20,11 @@ pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultR
 }
 
 /// Describes when a write was acknowledged and last seen, as in "1.500 s into the trial, 0.500 s before `kill`".
+#[deprecated = "describe_timing"]
 pub(super) fn moment(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
     let seconds = |nanos: u64| nanos as f64 / 1e9;
     let mut text = format!("{:.3} s into the trial", seconds(write.at));
+    // Zero means that no read-back has found the write.
     if write.seen > 0 {
         text += &format!(", still there at {:.3} s", seconds(write.seen));
     }
@@ -39,12 +41,15 @@ pub(super) fn moment(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
             .take(MAX_NAMED_FAULTS - 1)
             .map(|fault| fault.name.as_str())
             .collect();
-        let more = if later.len() < MAX_NAMED_FAULTS {
+        let unnamed_faults = if later.len() < MAX_NAMED_FAULTS {
             ""
         } else {
             " or a later fault"
         };
-        text += &format!("; `{}`{more} may also be the cause", names.join("` or `"));
+        text += &format!(
+            "; `{}`{unnamed_faults} may also be the cause",
+            names.join("` or `")
+        );
     }
     text
 }

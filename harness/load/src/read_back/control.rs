@@ -18,6 +18,7 @@ use crate::scenario::read_back as scenario;
 
 /// The request number (`{{ n }}`) of the item that was never written: the largest value of a 32-bit column, which a
 /// load reaches only after a day at 25,000 requests per second.
+#[deprecated = "UNWRITTEN_NUMBER"]
 pub(super) const UNWRITTEN: u64 = i32::MAX as u64;
 /// How many characters at the end of a random id are changed.
 const CHANGED_SUFFIX_CHARS: usize = 8;
@@ -37,6 +38,7 @@ pub(super) enum EmptyReply {
 
 impl Reader<'_> {
     /// Runs the control with values like those of `write`, and records it.
+    #[deprecated = "run_control"]
     pub(super) fn control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
         let (write, captured) = self.recorder.acked(write);
         let check = pass.check;
@@ -48,8 +50,8 @@ impl Reader<'_> {
             ..ReadBack::default()
         };
 
-        let (record, meaning) = scenario::masked(self.loads, write.position, || {
-            self.with_unwritten(
+        let (record, empty_reply) = scenario::masked(self.loads, write.position, || {
+            self.with_unwritten_like_request(
                 check,
                 write.position,
                 &captured,
@@ -81,7 +83,9 @@ impl Reader<'_> {
                     let judged =
                         exchange.map(|exchange| self.judge_control(check, values, &exchange, record.clone()));
                     Ok::<_, TrialError>(match judged {
-                        Some((judged, meaning)) if judged.found != Found::Unknown => (judged, meaning),
+                        Some((judged, empty_reply)) if judged.found != Found::Unknown => {
+                            (judged, empty_reply)
+                        }
                         _ => judge_unanswered(check, values, record),
                     })
                 },
@@ -93,7 +97,7 @@ impl Reader<'_> {
             ..record
         };
         self.recorder.writer.write(|writer| writer.read_back(record));
-        Ok(meaning)
+        Ok(empty_reply)
     }
 
     /// Records that the check proves nothing about request `n`, for the reason in `detail`.
@@ -118,7 +122,7 @@ impl Reader<'_> {
         n: u64,
     ) -> Result<Option<Exchange>, TrialError> {
         let (write, captured) = self.recorder.acked(write);
-        self.with_unwritten(check, write.position, &captured, n, |values, names_other_item| {
+        self.with_unwritten_like_request(check, write.position, &captured, n, |values, names_other_item| {
             if names_other_item {
                 return self.send_control(check, values);
             }
@@ -138,7 +142,7 @@ impl Reader<'_> {
     }
 
     /// [`Reader::vary_name`] with the values of a request of the load.
-    fn with_unwritten<T>(
+    fn with_unwritten_like_request<T>(
         &self,
         check: &ReadBackCheck,
         position: RequestPosition,
@@ -153,6 +157,7 @@ impl Reader<'_> {
 
     /// Makes up the values of an item that was never written: a copy of `values` with the number `n` and with unused ids.
     /// `use_values` gets that copy, and whether the check's request is then valid and names another item.
+    #[deprecated = "with_unwritten_values"]
     pub(super) fn vary_name<T>(
         &self,
         check: &ReadBackCheck,
@@ -223,6 +228,7 @@ impl Reader<'_> {
             Ok(if conclusive_reply.is_some() || attempts == CONTROL_ATTEMPTS {
                 Round::Done
             } else {
+                // A deadline in the past gives the shortest pause.
                 Round::Wait { deadline: 0 }
             })
         })?;
@@ -263,6 +269,7 @@ pub(super) fn demands_absence(load: &BoundLoad, check: &ReadBackCheck, values: &
     if load.scenario.is_some() {
         return false;
     }
+    // The check failed for an item that existed before the load, and has never passed for a reply with content.
     let removes_old_items = {
         let observed = check.observed();
         observed.fails_for_old_item && !observed.has_seen_content
@@ -318,11 +325,13 @@ fn unwritten_id(id: &str) -> Option<String> {
         .trim_end_matches(|c: char| c.is_ascii_alphanumeric())
         .len();
     let word = &id[start..end];
+    // A number of up to nine digits is taken as serial, and is below the ten-digit replacement.
     let other = if word.len() < 10 && word.parse::<u32>().is_ok() {
         UNWRITTEN.to_string()
     } else {
         let (head, tail) = word.split_at(word.len().checked_sub(CHANGED_SUFFIX_CHARS)?);
-        // Each character stays in its class, so that hexadecimal stays hexadecimal.
+        // Each character stays in its class, so that hexadecimal stays hexadecimal. A class is its first
+        // character and its size. Characters move by half the size: `0` becomes `5`, and `a` becomes `d`.
         let classes = [(b'0', 10), (b'a', 6), (b'g', 20), (b'A', 6), (b'G', 20)];
         let rotated = tail.bytes().filter_map(|byte| {
             let (first, size) = classes

@@ -165,15 +165,19 @@ impl Reader<'_> {
         let operands_if_success = |exchange: Option<&Exchange>| {
             let exchange = exchange?;
             let is_success = decoded(check, exchange, |view| Some(view.status().is_success()))?;
-            is_success.then(|| operands(check, exchange))?
+            if is_success {
+                operands(check, exchange)
+            } else {
+                None
+            }
         };
-        let finding = match [
+        let [first_unwritten, second_unwritten] = unwritten_replies;
+        let replies = [
             Some(exchange),
-            unwritten_replies[0].as_ref(),
-            unwritten_replies[1].as_ref(),
-        ]
-        .map(operands_if_success)
-        {
+            first_unwritten.as_ref(),
+            second_unwritten.as_ref(),
+        ];
+        let finding = match replies.map(operands_if_success) {
             [Some(actual), Some(first), Some(second)] => {
                 compare_with_missing(&actual, [&first, &second], values.n)
             }
@@ -193,11 +197,12 @@ impl Reader<'_> {
 /// difference proves a partial write only if the value is the same for both of those items and does not contain
 /// their key.
 fn compare_with_missing(actual: &[String], [first, second]: [&[String]; 2], n: u64) -> Found {
-    let unwritten = UNWRITTEN.to_string();
+    let unwritten_key = UNWRITTEN.to_string();
     let mut finding = Found::Gone;
     for ((actual, first), second) in actual.iter().zip(first).zip(second) {
-        if *actual != first.replace(&unwritten, &n.to_string()) {
-            if first == second && !first.contains(&unwritten) {
+        let expected_if_absent = first.replace(&unwritten_key, &n.to_string());
+        if *actual != expected_if_absent {
+            if first == second && !first.contains(&unwritten_key) {
                 return Found::Changed;
             }
             finding = Found::Unknown;

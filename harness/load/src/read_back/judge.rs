@@ -46,6 +46,7 @@ impl Reader<'_> {
             return (Found::Kept, String::new());
         }
 
+        // A renamed item that is missing is searched for under its other names.
         let other_name_count = scenario::other_names(self.loads, write.position, check).len();
         let is_searching = other_name_count > 0 && usize::from(pending.names_tried) <= other_name_count;
         let read = scenario::Read {
@@ -57,6 +58,7 @@ impl Reader<'_> {
         let (found, why) =
             scenario::found(self.loads, write.position, check, read).unwrap_or_else(judge_without_scenario);
         if !is_searching && found != Found::Kept {
+            // The next read starts again with the latest name.
             pending.names_tried = 0;
         } else if found.is_miss() {
             // The miss does not count until the item has been sought under all its names.
@@ -69,7 +71,9 @@ impl Reader<'_> {
             let has_content = Empty::of(&check.request, exchange).is_none();
             self.note_found(check, write.position, &captured, has_content);
         }
+        let can_choose_node = !self.loads.nodes.is_empty();
         if found.is_miss() {
+            // The node that lacked the write is asked again, unless the pass reads a fixed node.
             // With `follow`, the write has to be on whichever node holds the role.
             let node = if pass.pace.node.is_none() && !self.loads.follows_role {
                 exchange.sent.node
@@ -82,8 +86,7 @@ impl Reader<'_> {
                 write.missed.get_or_insert(exchange.sent.last_byte_ns);
                 write.lacking_node = node;
             });
-        } else if found == Found::Kept && write.missed.is_some() && !pass.early && self.loads.nodes.is_empty()
-        {
+        } else if found == Found::Kept && write.missed.is_some() && !pass.early && !can_choose_node {
             pending.hits += 1;
             pending.needs_follow_up = pending.hits < HITS_AFTER_MISS;
         }
@@ -103,9 +106,9 @@ impl Reader<'_> {
         if load.scenario.is_some() {
             return;
         }
-        let request = [load.request_index(position)];
+        let steps = [load.request_index(position)];
         check.observed().has_seen_content |= has_content;
-        if check.observed().state_after(&request).is_some() {
+        if check.observed().state_after(&steps).is_some() {
             return;
         }
 
@@ -114,7 +117,7 @@ impl Reader<'_> {
                 .values_after(position, captured, |values| demands_absence(load, check, values))
         };
         if has_content || wants_absence() {
-            check.observed().note_state(&request, Found::Kept);
+            check.observed().note_state(&steps, Found::Kept);
         }
     }
 }

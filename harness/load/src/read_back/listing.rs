@@ -34,7 +34,8 @@ impl Reader<'_> {
             let mut request = Vec::new();
             self.loads
                 .values(position, |values| check.request.write(values, &mut request));
-            if *iteration_by_request.entry(request).or_insert(position.ordinal) != position.ordinal {
+            let first_iteration = *iteration_by_request.entry(request).or_insert(position.ordinal);
+            if first_iteration != position.ordinal {
                 check.observed().shares_requests = true;
                 return;
             }
@@ -43,6 +44,7 @@ impl Reader<'_> {
 }
 
 /// The number of entries in a reply, or a number that grows with it. 0 unless the check reads a listing.
+#[deprecated = "entry_count"]
 pub(super) fn entries(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exchange) -> usize {
     if !check.is_listing && !check.observed().shares_requests {
         return 0;

@@ -70,6 +70,7 @@ impl Transport for Network {
                 wait_for_result: false,
             },
             start,
+            // One for each reader and address.
             connections_max: pace.readers as usize * (1 + self.options.endpoint.others.len()),
             routing: match pace.node {
                 Some(node) => Some(Routing::To(Arc::new(move |_| node.into()))),
@@ -83,6 +84,7 @@ impl Transport for Network {
             },
             // Each round draws other nodes, so that one that is down hides no write.
             seed: offset,
+            // In effect no deadline: the timeout of the single attempt ends a read.
             deadline: Duration::from_hours(24),
             retry: RetryPolicy {
                 attempts: 1,
@@ -105,7 +107,7 @@ impl Transport for Network {
                 report
             });
 
-            let mut polled = Instant::now();
+            let mut last_poll = Instant::now();
             loop {
                 match exchanges.recv_timeout(POLL_INTERVAL) {
                     Ok(mut exchange) => {
@@ -116,8 +118,8 @@ impl Transport for Network {
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => break,
                 }
-                if polled.elapsed() >= POLL_INTERVAL {
-                    polled = Instant::now();
+                if last_poll.elapsed() >= POLL_INTERVAL {
+                    last_poll = Instant::now();
                     if stop() {
                         control.stop();
                     }
@@ -150,15 +152,16 @@ impl Source for Reads<'_> {
     }
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
-        let is_first = index < self.pace.readers as usize;
-        let due = if is_first {
+        let is_first_of_reader = index < self.pace.readers as usize;
+        let pause = if is_first_of_reader {
             READER_START_INTERVAL * index as u32
         } else {
             self.pace.think
         };
         ScheduledRequest {
             n: index as u64,
-            due_ns: due.as_nanos() as u64,
+            // In a closed loop, this is the pause before the request.
+            due_ns: pause.as_nanos() as u64,
         }
     }
 

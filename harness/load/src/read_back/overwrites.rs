@@ -9,9 +9,9 @@ use crate::requests::ReadBackCheck;
 /// The index of the newest write, by the hash of its read-back request.
 #[derive(Debug, Default)]
 pub(super) struct Overwrites {
-    newest: BTreeMap<u64, u32>,
+    newest_by_item: BTreeMap<u64, u32>,
     /// How many acknowledged writes have been looked at.
-    scanned: u32,
+    scanned_writes: u32,
 }
 
 impl Overwrites {
@@ -27,12 +27,13 @@ impl Overwrites {
             bytes.hash(&mut hasher);
             hasher.finish()
         };
-        let load = position(write).load;
+        let load_index = position(write).load;
         let count = reader.recorder.acked_count();
-        for index in (self.scanned..count).filter(|index| position(*index).load == load) {
-            self.newest.insert(item_hash(index), index);
+        // Catches up with the writes that were acknowledged since the last call.
+        for index in (self.scanned_writes..count).filter(|index| position(*index).load == load_index) {
+            self.newest_by_item.insert(item_hash(index), index);
         }
-        self.scanned = count;
-        self.newest.get(&item_hash(write)) != Some(&write)
+        self.scanned_writes = count;
+        self.newest_by_item.get(&item_hash(write)) != Some(&write)
     }
 }

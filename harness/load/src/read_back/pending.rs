@@ -17,6 +17,7 @@ pub(super) struct Pending {
     /// The node that has to be asked, because it lacked the write.
     pub(super) node: Option<u16>,
     /// How often it has been found since the last miss.
+    #[deprecated = "hits_since_miss"]
     pub(super) hits: u8,
     /// The last read has to be confirmed at once: by another hit, or under another name.
     pub(super) needs_follow_up: bool,
@@ -25,8 +26,10 @@ pub(super) struct Pending {
     pub(super) is_undecided: bool,
     /// The history already has an inconclusive read of this write.
     pub(super) has_recorded_unknown: bool,
+    /// Reads still fail with server errors after the timeout.
     /// See [`tally_history::ReadBack::unreadable`].
     pub(super) is_unreadable: bool,
+    /// The server errors of the pass since its last conclusive response.
     /// See [`tally_history::ReadBack::server_errors`].
     pub(super) server_errors: u32,
     /// How many reads of a renamed item have missed it; see [`Pending::with_values`].
@@ -49,6 +52,7 @@ impl Pending {
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let (write, captured) = recorder.acked(self.write);
+        // After the first miss, other name 0 is read, and so on. Past the end of the list, it is the latest name again.
         if let Some(index) = self.names_tried.checked_sub(1)
             && let Some(session) = scenario::other_names(loads, write.position, check).get(usize::from(index))
         {

@@ -14,8 +14,9 @@ use crate::scenario::read_back as scenario;
 
 impl Reader<'_> {
     /// Judges a response, and records it if it adds something to what the history has of the write.
+    #[deprecated = "judge_and_record"]
     pub(super) fn record(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> Found {
-        if self.is_before_routing(pass, exchange) {
+        if self.is_premature_not_found(pass, exchange) {
             // It is read again like a miss, but shows neither a loss nor a deletion.
             pending.needs_follow_up = false;
             return Found::Gone;
@@ -43,14 +44,23 @@ impl Reader<'_> {
         });
 
         // After a fault the service gets `within` again, to catch up.
-        let due = write.at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
-        let provisional = is_unproven || (found.is_miss() && sent < Some(due));
+        let visible_by = write.at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
+        let provisional = is_unproven || (found.is_miss() && sent < Some(visible_by));
         let adds_to_history = match found {
             // A shared item may be overwritten before the final read.
             Found::Kept => !pass.early || write.missed.is_some() || (is_shared && !overwritten),
+            Found::Unknown if pass.early => false,
             // A result that repeats the recorded one is left out.
-            Found::Unknown => !pass.early && !std::mem::replace(&mut pending.has_recorded_unknown, true),
-            _ => pending.miss_is_provisional.replace(provisional) != Some(provisional),
+            Found::Unknown => {
+                let is_first = !pending.has_recorded_unknown;
+                pending.has_recorded_unknown = true;
+                is_first
+            }
+            _ => {
+                let is_new = pending.miss_is_provisional != Some(provisional);
+                pending.miss_is_provisional = Some(provisional);
+                is_new
+            }
         };
         if !adds_to_history {
             return found;
@@ -93,9 +103,9 @@ impl Reader<'_> {
                 .sent
                 .node
                 .and_then(|node| self.loads.nodes.get(usize::from(node)));
-            let on = node.map(|node| format!(" on `{node}`")).unwrap_or_default();
+            let on_node = node.map(|node| format!(" on `{node}`")).unwrap_or_default();
             line.detail = format!(
-                "`{}`{on}: {why}; acknowledged {}",
+                "`{}`{on_node}: {why}; acknowledged {}",
                 check.name,
                 blame::moment(write, &suspects)
             );
@@ -110,7 +120,7 @@ impl Reader<'_> {
     }
 
     /// Whether a read got "not found" from a service that may not be serving yet.
-    fn is_before_routing(&self, pass: &Pass<'_>, exchange: &Exchange) -> bool {
+    fn is_premature_not_found(&self, pass: &Pass<'_>, exchange: &Exchange) -> bool {
         let response = exchange.response.as_ref();
         response.is_some_and(|response| pass.check.request.protocol.status(response).is_gone())
             && (self.routing_deadline(pass.load, pass.timeout))

@@ -52,15 +52,15 @@ enum Ending {
 /// The rehearsal of one load.
 struct Rehearsal<'a> {
     reader: &'a Reader<'a>,
-    /// The index of the load.
-    index: u16,
+    load_index: u16,
     load: &'a BoundLoad,
     /// How long to read again while no reply says anything about the item.
     timeout: Duration,
     /// For each check, what it has detected so far.
     witnesses: Vec<Witness<'a>>,
-    /// The user of a scenario, and its session once it has logged in.
+    /// The user of a scenario.
     user: Option<u32>,
+    /// That user's session, once it has logged in.
     login: Option<Session>,
     /// How often each branch of a choice has been taken.
     branches: BTreeMap<usize, u32>,
@@ -86,7 +86,12 @@ impl Reader<'_> {
             let mut rehearsal = Rehearsal::new(self, index, None, timeout);
             // If the load changes items that exist already, an unused number may name none.
             let has_old_items = rehearsal.read_old_item()?;
-            if load.is_rehearsed && rehearsal.run()? && !has_old_items && !self.cx.is_cancelled() {
+            let has_tried_all_writes = if load.is_rehearsed {
+                rehearsal.run()?
+            } else {
+                false
+            };
+            if has_tried_all_writes && !has_old_items && !self.cx.is_cancelled() {
                 doubt = rehearsal.witnesses.iter().find_map(Witness::never_held);
             }
             rehearsal.publish();
@@ -165,11 +170,11 @@ impl Reader<'_> {
 }
 
 impl<'a> Rehearsal<'a> {
-    fn new(reader: &'a Reader<'a>, index: u16, user: Option<u32>, timeout: Duration) -> Self {
-        let load = reader.loads.load(index);
+    fn new(reader: &'a Reader<'a>, load_index: u16, user: Option<u32>, timeout: Duration) -> Self {
+        let load = reader.loads.load(load_index);
         Self {
             reader,
-            index,
+            load_index,
             load,
             timeout,
             witnesses: load.read_backs.iter().map(Witness::new).collect(),
@@ -185,7 +190,7 @@ impl<'a> Rehearsal<'a> {
     fn read_old_item(&mut self) -> Result<bool, TrialError> {
         let (reader, loads) = (self.reader, self.reader.loads);
         let position = RequestPosition {
-            load: self.index,
+            load: self.load_index,
             ordinal: 0,
             n: 0,
         };
@@ -216,7 +221,7 @@ impl<'a> Rehearsal<'a> {
                 break;
             };
             let branches_before = self.branches.clone();
-            let ending = match Steps::of(self.reader.loads, self.index) {
+            let ending = match Steps::of(self.reader.loads, self.load_index) {
                 Some(steps) => self.send_steps(steps, position)?,
                 None => self.send_request(position)?,
             };
@@ -236,6 +241,7 @@ impl<'a> Rehearsal<'a> {
             }
             retries += 1;
             if ending == Ending::Retryable {
+                // The retry takes the same branches, with a new login.
                 self.branches = branches_before;
                 self.login = None;
                 self.reader
@@ -259,6 +265,7 @@ impl<'a> Rehearsal<'a> {
         let declared = steps
             .enumerate()
             .filter_map(|(index, step)| step.effect.map(|_| index));
+        // Only one of the two has elements.
         declared.chain(0..self.load.request_count())
     }
 
@@ -273,7 +280,7 @@ impl<'a> Rehearsal<'a> {
             && !self.writing_steps().any(|step| is_unseen(sightings(step)))
     }
 
-    /// The place of the next iteration; none if the load needs all its rows, or if its writes must all be in its history.
+    /// The position of the next iteration; none if the load needs all its rows, or if its writes must all be in its history.
     fn next_position(&self) -> Option<RequestPosition> {
         let load = self.load;
         if !load.takes_extra_writes {
@@ -290,7 +297,7 @@ impl<'a> Rehearsal<'a> {
         // The two largest numbers are reserved for reading items that were never written.
         let offset = 2 + self.reader.loads.extra_numbers.fetch_add(1, Ordering::Relaxed);
         Some(RequestPosition {
-            load: self.index,
+            load: self.load_index,
             ordinal,
             n: UNWRITTEN as u32 - offset,
         })
@@ -404,6 +411,7 @@ impl<'a> Rehearsal<'a> {
         let candidates = match self.user {
             Some(user) => vec![user],
             None if !load.has_login() => vec![position.ordinal],
+            // The rows can run out, so only one that the load leaves over may be used.
             None if load.rows.supply().is_some() => Vec::from_iter(load.rows.spare(0)),
             None => vec![position.ordinal, 0],
         };

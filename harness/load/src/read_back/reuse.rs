@@ -15,10 +15,10 @@ impl Reader<'_> {
     /// Records that the check proves nothing if two of the `found` writes got the same id, with a fault between them.
     /// If ids also repeat without a fault, the writes are upserts, and nothing is recorded.
     pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
-        let item = &pass.check.item;
+        let item_names = &pass.check.item;
         // Reuse hides a loss only if the check identifies the item by no value that Tally chose.
         if self.faults.is_empty()
-            || item
+            || item_names
                 .iter()
                 .any(|name| matches!(name, Name::Id | Name::Number | Name::Row(_)))
         {
@@ -28,7 +28,7 @@ impl Reader<'_> {
         let mut assigned_ids = Spill::new(&self.recorder.writer.directory());
         for index in found.newest_first().rev() {
             let (write, captured) = self.recorder.acked(index);
-            let id = if item.contains(&Name::Captured) {
+            let id = if item_names.contains(&Name::Captured) {
                 Some(captured.into())
             } else {
                 scenario::assigned_key(self.loads, write.position, pass.check)
@@ -56,12 +56,12 @@ impl Reader<'_> {
     /// id repeats, or if one repeats without a fault. Each row of `assigned_ids` is `[hash of the id, time, request
     /// number]`.
     fn first_reuse(&self, assigned_ids: &mut Spill<3>) -> Option<(u32, u32, &str)> {
-        let repeated = assigned_ids.repeated();
-        let mut latest_row_by_id = vec![None; repeated.len()];
-        let mut first = None;
+        let repeated_ids = assigned_ids.repeated();
+        let mut latest_row_by_id = vec![None; repeated_ids.len()];
+        let mut earliest = None;
         for index in 0..assigned_ids.end() {
             let [id, at, n] = assigned_ids.get(index);
-            let Ok(id_index) = repeated.binary_search(&id) else {
+            let Ok(id_index) = repeated_ids.binary_search(&id) else {
                 continue;
             };
             let Some(earlier) = latest_row_by_id[id_index].replace(index as u32) else {
@@ -69,13 +69,14 @@ impl Reader<'_> {
             };
 
             let [_, earlier_at, earlier_n] = assigned_ids.get(earlier.into());
+            // Without a fault between the two writes, they are upserts, and `?` ends the whole search.
             let fault = self.faults.iter().find(|fault| {
                 let begin = fault.effective.as_ref().map_or(u64::MAX, |effect| effect.at);
                 earlier_at.min(at) <= blame::end(fault) && begin <= at.max(earlier_at)
             })?;
             let reuse = (earlier_n as u32, n as u32, fault.name.as_str());
-            first = Some(first.map_or(reuse, |first| reuse.min(first)));
+            earliest = Some(earliest.map_or(reuse, |other| reuse.min(other)));
         }
-        first
+        earliest
     }
 }

@@ -41,14 +41,12 @@ impl Reader<'_> {
                 Round::Again => {}
                 Round::Wait { deadline } => {
                     let time_left = Duration::from_nanos(deadline.saturating_sub(self.transport.now()));
-                    self.transport.sleep(
-                        if time_left.is_zero() {
-                            MIN_PAUSE
-                        } else {
-                            pause.min(time_left)
-                        },
-                        &should_stop,
-                    );
+                    let wait = if time_left.is_zero() {
+                        MIN_PAUSE
+                    } else {
+                        pause.min(time_left)
+                    };
+                    self.transport.sleep(wait, &should_stop);
                     pause = (pause * 2).min(MAX_PAUSE);
                 }
             }

@@ -43,12 +43,12 @@ impl Reader<'_> {
         if !pass.check.on_all_nodes {
             return self.read_in_batches(pass, writes);
         }
-        let mut everywhere = writes.clone();
+        let mut found_on_all_nodes = writes.clone();
         for node in self.remaining_nodes() {
             pass.pace.node = Some(node);
-            everywhere.keep_common(&self.read_in_batches(pass, writes)?);
+            found_on_all_nodes.keep_common(&self.read_in_batches(pass, writes)?);
         }
-        Ok(everywhere)
+        Ok(found_on_all_nodes)
     }
 
     /// Reads `writes` in batches, the newest first. Returns those that were found.
@@ -86,12 +86,13 @@ impl Reader<'_> {
 
     /// Reads the `open` writes in rounds, until each is settled or the time is up.
     fn settle(&self, pass: &Pass<'_>, mut open: Vec<Pending>, progress: &Progress) -> Result<(), TrialError> {
-        let stop = || self.must_stop(pass, progress);
+        let stop = || self.report_and_check_cancelled(pass, progress);
         self.in_rounds(
             &|| (pass.progress)(progress.settled.get(), progress.total),
             || {
                 // Follow-ups are sent at once, in a round of their own.
                 let is_follow_up_round = open.iter().any(|pending| pending.needs_follow_up);
+                // A round has timed out if all its groups have. A round of follow-ups never times out.
                 let mut has_timed_out = !is_follow_up_round;
                 for group in
                     open.chunk_by_mut(|a, b| (a.node, a.needs_follow_up) == (b.node, b.needs_follow_up))
@@ -111,7 +112,8 @@ impl Reader<'_> {
 
                 // Reads that an expired session may have spoiled are repeated at once.
                 if scenario::log_in_again(self.loads, self.transport, self.cx)? {
-                    if !progress.is_timeout_extended.replace(true) {
+                    if !progress.is_timeout_extended.get() {
+                        progress.is_timeout_extended.set(true);
                         progress.last_conclusive_at.set(self.transport.now());
                         has_timed_out = false;
                     }
@@ -135,7 +137,7 @@ impl Reader<'_> {
     }
 
     /// Reports progress, and returns whether the trial is cancelled.
-    fn must_stop(&self, pass: &Pass<'_>, progress: &Progress) -> bool {
+    fn report_and_check_cancelled(&self, pass: &Pass<'_>, progress: &Progress) -> bool {
         (pass.progress)(progress.settled.get(), progress.total);
         self.cx.is_cancelled()
     }
@@ -167,7 +169,7 @@ impl Reader<'_> {
             if exchange.sent.failure == Some(Failure::Stopped) {
                 return;
             }
-            let Some(sent) = exchange.sent.sent_ns else {
+            let Some(sent_at) = exchange.sent.sent_ns else {
                 return;
             };
 
@@ -176,19 +178,22 @@ impl Reader<'_> {
             let at = exchange.sent.last_byte_ns;
             let give_up_at = progress.last_conclusive_at.get() + pass.timeout.as_nanos() as u64;
             // After the timeout an inconclusive read is recorded again, so that the history shows how long Tally tried.
-            pending.has_recorded_unknown &= sent < give_up_at;
-            let is_malfunction = (exchange.response.as_ref())
+            if sent_at >= give_up_at {
+                pending.has_recorded_unknown = false;
+            }
+            // An error counts against the service only if the check is known to work after this request.
+            let is_server_error = (exchange.response.as_ref())
                 .is_some_and(|response| request.status(response).is_malfunction())
                 && self.unseen_request(pass.check, position).is_none();
             let excess_server_errors =
-                progress.excess_server_errors.get() + if is_malfunction { 1 } else { -1 };
+                progress.excess_server_errors.get() + if is_server_error { 1 } else { -1 };
             progress.excess_server_errors.set(excess_server_errors);
             // An early pass has no timeout, so it cannot show that the errors last.
             pending.is_unreadable = !pass.early
-                && is_malfunction
+                && is_server_error
                 && excess_server_errors >= MIN_EXCESS_SERVER_ERRORS
-                && sent >= give_up_at;
-            pending.server_errors = progress.server_errors.get() + u32::from(is_malfunction);
+                && sent_at >= give_up_at;
+            pending.server_errors = progress.server_errors.get() + u32::from(is_server_error);
             progress.server_errors.set(pending.server_errors);
 
             let found = scenario::masked(loads, position, || self.record(pass, pending, exchange));
@@ -198,14 +203,15 @@ impl Reader<'_> {
                 progress.server_errors.set(0);
                 progress.is_timeout_extended.set(false);
             }
-            has_timed_out.set(!pass.early && found == Found::Unknown && sent >= give_up_at);
+            has_timed_out.set(!pass.early && found == Found::Unknown && sent_at >= give_up_at);
 
             pending.was_read = true;
             pending.is_settled = match found {
                 Found::Kept => !pending.needs_follow_up,
+                // An early pass leaves the write to the final one, unless it has already recorded a miss.
                 Found::Unknown => pass.early && pending.miss_is_provisional.is_none(),
                 // A missing write may still appear until the deadline.
-                _ => sent >= pass.deadline,
+                _ => sent_at >= pass.deadline,
             };
             progress
                 .settled
@@ -220,7 +226,7 @@ impl Reader<'_> {
             }
         };
 
-        let stop = || self.must_stop(pass, progress) || has_timed_out.get();
+        let stop = || self.report_and_check_cancelled(pass, progress) || has_timed_out.get();
         self.transport
             .send(requested.len(), &write_request, pace, &mut on_response, &stop)?;
         Ok(has_timed_out.get())

@@ -11,6 +11,7 @@ use crate::requests::{BoundLoad, ReadBackCheck};
 
 impl Reader<'_> {
     /// Writes or replaces the trial's `rehearsal.json`.
+    #[deprecated = "store_rehearsal"]
     pub(super) fn store_table(&self) {
         let doubts = self.loads.doubts.lock().unwrap_or_else(PoisonError::into_inner);
         let mut table = Rehearsal {
@@ -18,11 +19,11 @@ impl Reader<'_> {
             ..Rehearsal::default()
         };
         let mut has_read_backs = false;
-        for (index, load) in (0..).zip(&self.loads.loads) {
+        for (load_index, load) in (0..).zip(&self.loads.loads) {
             if !load.read_backs.is_empty() {
                 has_read_backs = true;
                 add_changes(&mut table, load);
-                add_unseen_steps(&mut table, index, load);
+                add_unseen_steps(&mut table, load_index, load);
                 table.doubts.extend(unread_content_doubt(load, self.faults));
             }
         }
@@ -52,11 +53,12 @@ fn add_changes(table: &mut Rehearsal, load: &BoundLoad) {
 /// Whether at least one check misses the `effect` of a step and no check detects it. `sightings` says for each
 /// check whether it detects the effect, or is `None` if that is unknown.
 pub(super) fn is_unseen(sightings: impl Iterator<Item = Option<bool>>) -> bool {
+    // `true` sorts above `false`, so the maximum is `false` only if all known sightings are.
     sightings.flatten().max() == Some(false)
 }
 
-/// Adds a doubt for each step whose effect no check detects. `index` is the index of `load`.
-fn add_unseen_steps(table: &mut Rehearsal, index: u16, load: &BoundLoad) {
+/// Adds a doubt for each step whose effect no check detects.
+fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
     let Some(scenario) = &load.scenario else { return };
     for (step, spec) in scenario.spec.steps.iter().enumerate() {
         let sightings = load.read_backs.iter().map(|check| check.observed().sees(step));
@@ -64,9 +66,10 @@ fn add_unseen_steps(table: &mut Rehearsal, index: u16, load: &BoundLoad) {
             continue;
         }
 
+        // Stored step numbers count from the start of the login.
         table
             .unseen_steps
-            .push((index, (step - scenario.spec.login.start) as u16));
+            .push((load_index, (step - scenario.spec.login.start) as u16));
         table.doubts.push(Doubt::new(
             format!(
                 "no check sees the effect of the step `{}.{}`: `{}` gave the same result before and after it",

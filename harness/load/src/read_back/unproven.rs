@@ -23,6 +23,7 @@ use crate::requests::{ReadBackCheck, RequestPosition};
 use crate::scenario::read_back as scenario;
 
 /// What to do about a check that has never held.
+#[deprecated = "NEVER_HELD_REMEDY"]
 pub(super) const NEVER_HELD: &str = "correct the check if it is wrong, or raise `within` if the item needs longer; if the request is no write, name the load that writes in `load` of the check";
 
 /// The misses of a pass that prove nothing yet.
@@ -58,8 +59,8 @@ fn body_text(check: &ReadBackCheck, exchange: &Exchange) -> Option<String> {
 }
 
 impl CatchAllReply {
-    /// Whether a miss may be such a reply.
-    fn may_explain(&mut self, check: &ReadBackCheck, exchange: &Exchange) -> bool {
+    /// Returns whether a miss may be such a reply. If that is still untested, notes the suspicion.
+    fn consider_miss(&mut self, check: &ReadBackCheck, exchange: &Exchange) -> bool {
         if check.is_listing
             || !check.observed().has_seen_nothing
             || Empty::of(&check.request, exchange).is_some()
@@ -89,8 +90,9 @@ fn catch_all_doubt(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {
 }
 
 /// Points to a field that the check reads and the response lacks, as with a misspelling; empty if there is none.
+#[deprecated = "missing_field_hint"]
 pub(super) fn missing_field(check: &ReadBackCheck, exchange: &Exchange) -> String {
-    let pointer = decoded(check, exchange, |view| {
+    let remark = decoded(check, exchange, |view| {
         let parts = check.count.iter().chain([&check.that]);
         let mut fields = parts.flat_map(tally_request::BoundCheck::fields);
         fields.find_map(|field| match field.presence(view) {
@@ -100,7 +102,7 @@ pub(super) fn missing_field(check: &ReadBackCheck, exchange: &Exchange) -> Strin
             Presence::Present | Presence::Empty => None,
         })
     });
-    tally_secrets::mask(&pointer.unwrap_or_default()).into_owned()
+    tally_secrets::mask(&remark.unwrap_or_default()).into_owned()
 }
 
 fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
@@ -116,6 +118,7 @@ fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
 impl Reader<'_> {
     /// Whether the read-back of `write` is a miss that proves nothing. If so, it is kept for
     /// [`Self::settle_unproven`].
+    #[deprecated = "set_aside_if_unproven"]
     pub(super) fn is_unproven(&self, pass: &Pass<'_>, write: u32, exchange: &Exchange, found: Found) -> bool {
         let check = pass.check;
         let entries = listing::entries(self.loads, check, exchange);
@@ -143,16 +146,16 @@ impl Reader<'_> {
             return false;
         }
 
-        let unseen = self.unseen_request(check, position);
+        let unseen_request = self.unseen_request(check, position);
         let may_be_full = is_longest_listing && found != Found::Doubled && !unproven.listing_has_grown;
-        let may_be_catch_all = unproven.catch_all.may_explain(check, exchange);
-        if unseen.is_none() && !may_be_full && !may_be_catch_all {
+        let may_be_catch_all = unproven.catch_all.consider_miss(check, exchange);
+        if unseen_request.is_none() && !may_be_full && !may_be_catch_all {
             return false;
         }
 
         unproven.writes.insert(write);
-        unproven.listing_may_be_full |= unseen.is_none() && may_be_full;
-        unproven.doubt.get_or_insert_with(|| match unseen {
+        unproven.listing_may_be_full |= unseen_request.is_none() && may_be_full;
+        unproven.doubt.get_or_insert_with(|| match unseen_request {
             Some(request) => self.never_held_doubt(check, write, &request, exchange),
             None if may_be_full => full_page_doubt(check),
             None => catch_all_doubt(check, exchange),
@@ -204,6 +207,7 @@ impl Reader<'_> {
         writes.remove_all(&pass.undecided.borrow());
 
         let listing_may_be_full = passed_by_absence || (listing_may_be_full && writes.count() > 0);
+        // If further items make the listing longer, it was not full.
         let mut doubt = None;
         if listing_may_be_full && let Some(write) = writes.newest_first().chain(found.newest_first()).next() {
             let user = scenario::user_of(self.loads, self.recorder.acked(write).0.position);
@@ -212,13 +216,14 @@ impl Reader<'_> {
             doubt = (passed_by_absence && !listing_has_grown).then(|| full_page_doubt(pass.check));
         }
 
-        let mut control = None;
+        // Tests a suspected catch-all reply: does an item that was never written get content too?
+        let mut unwritten_reply = None;
         if matches!(catch_all, CatchAllReply::Suspected)
             && let Some(write) = writes.newest_first().next()
         {
-            control = self.read_unwritten(pass.check, write, UNWRITTEN)?;
+            unwritten_reply = self.read_unwritten(pass.check, write, UNWRITTEN)?;
         }
-        let content = control.filter(|reply| Empty::of(&pass.check.request, reply).is_none());
+        let content = unwritten_reply.filter(|reply| Empty::of(&pass.check.request, reply).is_none());
         let content = content.and_then(|reply| body_text(pass.check, &reply));
         pass.unproven.get_mut().catch_all = content.map_or(CatchAllReply::Refuted, CatchAllReply::Body);
 

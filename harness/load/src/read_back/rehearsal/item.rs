@@ -70,6 +70,7 @@ pub(super) struct Action {
     /// The values of the iteration after this request.
     pub(super) values: Snapshot,
     /// The response was `202 Accepted`, so the effect may appear later.
+    #[deprecated = "may_apply_later"]
     pub(super) is_pending: bool,
     /// The request as it was sent, and its status.
     pub(super) evidence: String,
@@ -152,11 +153,13 @@ impl<'a> Item<'a> {
     /// The values for reading the item: those after the last request that declares an effect, with the newest
     /// credentials. The read-back after the load chooses them in the same way.
     pub(super) fn values_for_read(&self) -> Snapshot {
-        let declared = self
+        let last_with_effect = self
             .actions
             .iter()
             .rfind(|action| action.declared_effect.is_some());
-        let mut values = declared.map(|action| action.values.clone()).unwrap_or_default();
+        let mut values = last_with_effect
+            .map(|action| action.values.clone())
+            .unwrap_or_default();
         if let (Some(scenario), Some(login)) = (&self.load().scenario, &self.login) {
             scenario.adopt_login(&mut values.session, login);
         }

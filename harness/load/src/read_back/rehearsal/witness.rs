@@ -56,7 +56,8 @@ struct ItemView {
     /// The values of the last change.
     values: Option<Snapshot>,
     /// The kind of reply for the item before it was written, if that was empty.
-    missing: Option<Empty>,
+    unwritten_reply: Option<Empty>,
+    /// A step has deleted the item, by its declared effect or by observation.
     is_deleted: bool,
     /// The state is unknown, so later steps show nothing.
     is_state_unknown: bool,
@@ -64,14 +65,14 @@ struct ItemView {
     /// The ways in which the item failed the check before any step deleted it.
     unfinished: Vec<Mismatch>,
     /// The check held for it, until a step deleted it.
-    is_seen_deleted: bool,
+    was_deletion_observed: bool,
 }
 
 /// Follows one check through a rehearsal, and collects what the check detects.
 pub(super) struct Witness<'a> {
     pub(super) check: &'a ReadBackCheck,
     pub(super) observed: Observations,
-    view: ItemView,
+    item_view: ItemView,
     /// The misses of earlier items, after which the check did not hold.
     unconfirmed_misses: Vec<Miss>,
     /// The sequences of steps after which the expected result did not appear in time.
@@ -80,6 +81,7 @@ pub(super) struct Witness<'a> {
     idle_waits: u32,
     /// Changes may take time to appear.
     may_lag: bool,
+    /// The check has held at least once, for any item.
     has_held: bool,
     /// How the service reports a missing item is still to be learnt.
     must_learn_absence: bool,
@@ -104,7 +106,7 @@ impl<'a> Witness<'a> {
             check,
             must_learn_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
             observed,
-            view: ItemView::default(),
+            item_view: ItemView::default(),
             unconfirmed_misses: Vec::new(),
             timed_out_paths: BTreeSet::new(),
             idle_waits: 0,
@@ -120,7 +122,7 @@ impl<'a> Witness<'a> {
     /// Turns to a new item.
     pub(super) fn begin_item(&mut self) {
         self.unconfirmed_misses
-            .extend(std::mem::take(&mut self.view).misses);
+            .extend(std::mem::take(&mut self.item_view).misses);
     }
 
     /// Whether the check has held at or after every write, so that another iteration would show nothing new.
@@ -151,21 +153,28 @@ impl<'a> Witness<'a> {
 
     fn judge(&self, item: &Item<'_>, reply: &Exchange, values: &Snapshot) -> Found {
         let values = values.values(item.load());
-        outcome::found(item.reader.loads, self.check, reply, &values, self.view.missing).0
+        outcome::found(
+            item.reader.loads,
+            self.check,
+            reply,
+            &values,
+            self.item_view.unwritten_reply,
+        )
+        .0
     }
 
     /// Reads the item before its first write, if `values` name it already.
     pub(super) fn read_before(&mut self, item: &Item<'_>, values: &Snapshot) -> Result<(), TrialError> {
         let (check, load) = (self.check, item.load());
         let request_values = values.values(load);
-        let keys = item_variables(item.reader.loads, item.position.load, check);
+        let key_variables = item_variables(item.reader.loads, item.position.load, check);
         let service_assigns_key = load
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.key.is_empty());
         let is_key_known = !check.names_captured
             && !service_assigns_key
-            && keys
+            && key_variables
                 .iter()
                 .all(|key| request_values.variables[*key].kind() != CellType::Unset)
             && check.request.bound.check(&request_values).is_ok();
@@ -179,21 +188,21 @@ impl<'a> Witness<'a> {
         // An empty reply that passes is a miss, unless absence is what the check is for.
         let wants_absence = self.observed.fails_for_old_item || holds_only_if_absent(check, &request_values);
         if load.scenario.is_some() || !wants_absence {
-            self.view.missing = Empty::of(&check.request, &reply);
+            self.item_view.unwritten_reply = Empty::of(&check.request, &reply);
         }
-        self.observed.has_seen_nothing |= self.view.missing == Some(Empty::Nothing);
+        self.observed.has_seen_nothing |= self.item_view.unwritten_reply == Some(Empty::Nothing);
         let state = self.judge(item, &reply, values);
         self.has_held |= state == Found::Kept;
         self.observed.has_seen_absence |= is_absent(state);
-        self.view.state = Some(state);
-        self.view.reply = Some(reply);
+        self.item_view.state = Some(state);
+        self.item_view.reply = Some(reply);
         Ok(())
     }
 
     /// Learns how a missing item fails the check. If the service names its items, this reads a name that it has not given.
     fn learn_absence(&self, item: &Item<'_>, action: &Action) -> Result<(), TrialError> {
         let (check, reader) = (self.check, item.reader);
-        let mut reply = self.view.reply.clone();
+        let mut reply = self.item_view.reply.clone();
         let judge = |reply: &Exchange| self.judge(item, reply, &action.values);
         for _ in 0..MAX_ABSENCE_READS {
             if reply.as_ref().is_some_and(|reply| judge(reply) != Found::Unknown) {
@@ -228,15 +237,19 @@ impl<'a> Witness<'a> {
         let Some(action) = item.actions.last().cloned() else {
             return Ok(());
         };
-        if self.view.is_state_unknown {
+        if self.item_view.is_state_unknown {
             return Ok(());
         }
         if std::mem::take(&mut self.must_learn_absence) {
             self.learn_absence(item, &action)?;
         }
-        let old = self.view.values.clone().unwrap_or_else(|| action.values.clone());
-        let Some(reply) = self.settled_reply(item, &action, &old)? else {
-            self.view.is_state_unknown = true;
+        let old_values = self
+            .item_view
+            .values
+            .clone()
+            .unwrap_or_else(|| action.values.clone());
+        let Some(reply) = self.settled_reply(item, &action, &old_values)? else {
+            self.item_view.is_state_unknown = true;
             return Ok(());
         };
 
@@ -247,27 +260,31 @@ impl<'a> Witness<'a> {
         }
 
         // One reply is judged twice: with the values from before the request, and with those after it.
-        let with_old = self.judge(item, &reply, &old);
-        let with_new = self.judge(item, &reply, &action.values);
+        let found_with_old = self.judge(item, &reply, &old_values);
+        let found_with_new = self.judge(item, &reply, &action.values);
         let is_write = match action.declared_effect {
             Some(effect) => effect == Effect::Write,
-            None => with_new == Found::Kept && self.view.state != Some(Found::Kept),
+            None => found_with_new == Found::Kept && self.item_view.state != Some(Found::Kept),
         };
-        let state = if with_old == Found::Kept && !is_write {
+        let state = if found_with_old == Found::Kept && !is_write {
             let scenario = item.load().scenario.as_ref();
-            if with_new == Found::Kept
+            if found_with_new == Found::Kept
                 && scenario.is_some_and(|scenario| scenario.steps[action.step].sets_compared)
             {
                 self.same_value_steps.insert(action.step);
             }
             self.note_untouched(item, &action);
             Found::Kept
-        } else if with_new == Found::Kept {
+        } else if found_with_new == Found::Kept {
             self.note_written(item, &action, &reply);
             Found::Kept
-        } else if is_absent(with_old) && is_absent(with_new) {
-            let mismatch =
-                outcome::mismatch(self.check, &reply, &action.values.values(item.load()), with_new);
+        } else if is_absent(found_with_old) && is_absent(found_with_new) {
+            let mismatch = outcome::mismatch(
+                self.check,
+                &reply,
+                &action.values.values(item.load()),
+                found_with_new,
+            );
             let state = mismatch.state;
             self.note_absent(item, &action, &reply, state);
             self.note_mismatch(item, mismatch);
@@ -275,12 +292,13 @@ impl<'a> Witness<'a> {
         } else {
             // An update did not appear, the item is doubled, or the reply says nothing. Later steps can still be
             // judged only in the last case, and only if the check did not hold before this step.
-            self.view.is_state_unknown = with_new != Found::Unknown || self.view.state == Some(Found::Kept);
+            self.item_view.is_state_unknown =
+                found_with_new != Found::Unknown || self.item_view.state == Some(Found::Kept);
             // The deleted state was not observed, so it cannot be told from that of an unfinished item.
-            if action.declared_effect == Some(Effect::Delete) && !self.view.unfinished.is_empty() {
+            if action.declared_effect == Some(Effect::Delete) && !self.item_view.unfinished.is_empty() {
                 self.observed.note_visibility(action.step, false);
             }
-            with_new
+            found_with_new
         };
 
         if state == Found::Kept {
@@ -288,11 +306,13 @@ impl<'a> Witness<'a> {
         } else if action.declared_effect == Some(Effect::Write) {
             self.evidence = Some(self.describe(item, &action, &reply));
         }
-        if action.declared_effect.is_some() || (with_new == Found::Kept && with_old != Found::Kept) {
-            self.view.values = Some(action.values);
+        if action.declared_effect.is_some()
+            || (found_with_new == Found::Kept && found_with_old != Found::Kept)
+        {
+            self.item_view.values = Some(action.values);
         }
-        self.view.state = Some(state);
-        self.view.reply = Some(reply);
+        self.item_view.state = Some(state);
+        self.item_view.reply = Some(reply);
         Ok(())
     }
 
@@ -301,34 +321,36 @@ impl<'a> Witness<'a> {
         &mut self,
         item: &mut Item<'_>,
         action: &Action,
-        old: &Snapshot,
+        old_values: &Snapshot,
     ) -> Result<Option<Exchange>, TrialError> {
         let (check, reader, load) = (self.check, item.reader, item.load());
-        let missing = self.view.missing;
+        let unwritten_reply = self.item_view.unwritten_reply;
         let judge = |reply: &Exchange, values: &Snapshot| {
-            outcome::found(reader.loads, check, reply, &values.values(load), missing).0
+            outcome::found(reader.loads, check, reply, &values.values(load), unwritten_reply).0
         };
-        let judge_old_or_new = |reply: &Exchange| match judge(reply, old) {
+        let judge_old_or_new = |reply: &Exchange| match judge(reply, old_values) {
             Found::Kept => Found::Kept,
             _ => judge(reply, &action.values),
         };
         let holds = |found| found == Found::Kept;
         self.may_lag |= action.is_pending;
 
-        if action.declared_effect.is_none() && self.view.state == Some(Found::Kept) {
+        if action.declared_effect.is_none() && self.item_view.state == Some(Found::Kept) {
             // The step declares no effect, so only waiting can rule out a delayed one. A miss may also come from a lagging replica.
             // A step that happened to send the value that the item had has shown nothing yet.
             let is_retried = self.same_value_steps.contains(&action.step);
-            let is_known = self.observed.changes.contains_key(&action.step) && !is_retried;
+            let is_effect_known = self.observed.changes.contains_key(&action.step) && !is_retried;
             let reply = item.read_until(check, Duration::ZERO, judge_old_or_new, holds)?;
             let is_there = reply.as_ref().is_some_and(|reply| holds(judge_old_or_new(reply)));
-            if is_there && (is_known || !self.may_lag) {
+            if is_there && (is_effect_known || !self.may_lag) {
                 return Ok(reply);
             }
             if is_there && !is_retried && self.idle_waits == MAX_IDLE_WAITS {
                 return Ok(None);
             }
-            self.idle_waits += u32::from(is_there && !is_retried);
+            if is_there && !is_retried {
+                self.idle_waits += 1;
+            }
             reader
                 .cx
                 .status(&format!("rehearsing the check `{}`", check.name));
@@ -336,16 +358,17 @@ impl<'a> Witness<'a> {
             return item.read_until(check, Duration::ZERO, judge_old_or_new, holds);
         }
 
+        // If the result has already failed to appear after these steps, the full wait is not repeated.
         let path = self.observed.path(item.steps());
         if self.timed_out_paths.contains(&path) {
             item.timeout = item.timeout.min(SHORT_WAIT);
         }
         let wait = match action.declared_effect {
-            None if self.view.is_deleted => Duration::ZERO,
+            None if self.item_view.is_deleted => Duration::ZERO,
             _ if self.timed_out_paths.contains(&path) => check.within.min(SHORT_WAIT),
             _ => check.within,
         };
-        let wanted = |found| match action.declared_effect {
+        let is_wanted = |found| match action.declared_effect {
             Some(Effect::Delete) => is_absent(found),
             Some(Effect::Write) | None => holds(found),
         };
@@ -355,12 +378,12 @@ impl<'a> Witness<'a> {
                 Some(Effect::Write) => judge(reply, &action.values),
                 Some(Effect::Delete) | None => judge_old_or_new(reply),
             };
-            has_wanted_result = wanted(found);
+            has_wanted_result = is_wanted(found);
             // A reply that says nothing, such as a 403 or a 429, may hide a delay too.
             has_missed |= !has_wanted_result;
             found
         };
-        let reply = item.read_until(check, wait, judge_and_track, wanted)?;
+        let reply = item.read_until(check, wait, judge_and_track, is_wanted)?;
         self.may_lag |= has_missed && has_wanted_result;
         if !has_wanted_result {
             self.timed_out_paths.insert(path);
@@ -370,7 +393,7 @@ impl<'a> Witness<'a> {
 
     /// The check holds with the values from before a step that is no write.
     fn note_untouched(&mut self, item: &Item<'_>, action: &Action) {
-        if self.view.state == Some(Found::Kept) {
+        if self.item_view.state == Some(Found::Kept) {
             self.observed.note_change(action.step, Change::Unchanged);
         }
         if action.declared_effect.is_some() {
@@ -381,69 +404,76 @@ impl<'a> Witness<'a> {
 
     /// The check holds with the values of `action`.
     fn note_written(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange) {
-        let keys = item_variables(item.reader.loads, item.position.load, self.check);
-        let is_renamed = self.view.values.as_ref().is_some_and(|old| {
-            let [old, new] = [old, &action.values].map(|values| &values.session.variables);
-            keys.iter().any(|key| old[*key].text() != new[*key].text())
+        let key_variables = item_variables(item.reader.loads, item.position.load, self.check);
+        let is_renamed = self.item_view.values.as_ref().is_some_and(|old_values| {
+            let [old, new] = [old_values, &action.values].map(|values| &values.session.variables);
+            key_variables
+                .iter()
+                .any(|key| old[*key].text() != new[*key].text())
         });
-        let held_before = (self.view.reply.as_ref())
+        let held_before = (self.item_view.reply.as_ref())
             .is_some_and(|before| !is_renamed && self.judge(item, before, &action.values) == Found::Kept);
 
-        let change = match item.actions.len() {
-            // A check that holds before the first write is for the negative control to judge.
-            1 if held_before => return,
-            _ if held_before => Change::Unchanged,
-            2.. if self.view.state == Some(Found::Kept) => Change::Update,
-            _ => Change::Write,
+        let is_first_action = item.actions.len() == 1;
+        // A check that holds before the first write is for the negative control to judge.
+        if is_first_action && held_before {
+            return;
+        }
+        let change = if held_before {
+            Change::Unchanged
+        } else if !is_first_action && self.item_view.state == Some(Found::Kept) {
+            Change::Update
+        } else {
+            Change::Write
         };
         self.observed.note_change(action.step, change);
         self.observed
             .note_visibility(action.step, change != Change::Unchanged);
         self.observed.note_held(&item.steps());
         self.observed.has_seen_content |= Empty::of(&self.check.request, reply).is_none();
-        self.view.is_deleted = false;
-        self.view.is_seen_deleted = false;
+        self.item_view.is_deleted = false;
+        self.item_view.was_deletion_observed = false;
     }
 
     /// The check is false with the values from before and after `action`.
     fn note_absent(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange, state: Found) {
         let is_write = action.declared_effect == Some(Effect::Write);
-        let held = self.view.state == Some(Found::Kept);
-        self.view.is_deleted |= action.declared_effect == Some(Effect::Delete);
-        if held && !is_write {
+        let held_before = self.item_view.state == Some(Found::Kept);
+        self.item_view.is_deleted |= action.declared_effect == Some(Effect::Delete);
+        if held_before && !is_write {
             self.observed.note_change(action.step, Change::Delete);
             self.observed.note_visibility(action.step, true);
             self.observed.has_seen_absence = true;
             self.observed.has_seen_nothing |= Empty::of(&self.check.request, reply) == Some(Empty::Nothing);
-            self.view.is_deleted = true;
-            self.view.is_seen_deleted = true;
+            self.item_view.is_deleted = true;
+            self.item_view.was_deletion_observed = true;
             return;
         }
 
         if is_write && item.actions.len() > 1 {
             let operands = |reply: &Exchange| operands(self.check, reply);
-            let is_same = self.view.state == Some(state)
-                && self.view.reply.as_ref().and_then(operands) == operands(reply);
+            let is_same = self.item_view.state == Some(state)
+                && self.item_view.reply.as_ref().and_then(operands) == operands(reply);
             self.observed.note_visibility(action.step, !is_same);
         }
-        self.view.misses.push(Miss {
+        self.item_view.misses.push(Miss {
             steps: item.steps(),
             state,
-            before: if is_write { None } else { self.view.state },
+            before: if is_write { None } else { self.item_view.state },
         });
     }
 
     /// Keeps what tells the deleted item from the unfinished one.
     fn note_mismatch(&mut self, item: &Item<'_>, mismatch: Mismatch) {
-        if self.view.is_seen_deleted {
+        if self.item_view.was_deletion_observed {
             self.observed.deletions.push(Deletion {
                 steps: item.steps(),
                 deleted: mismatch,
-                unfinished: self.view.unfinished.clone(),
+                unfinished: self.item_view.unfinished.clone(),
             });
-        } else if !self.view.is_deleted {
+        } else if !self.item_view.is_deleted {
             self.observed.unfinished.push(mismatch.clone());
-            self.view.unfinished.push(mismatch);
+            self.item_view.unfinished.push(mismatch);
         }
     }
 
@@ -451,9 +481,10 @@ impl<'a> Witness<'a> {
     fn confirm_earlier_steps(&mut self, item: &Item<'_>, reply: &Exchange) {
         self.has_held = true;
         self.confirmed_steps.extend(item.steps());
-        for miss in std::mem::take(&mut self.view.misses) {
+        for miss in std::mem::take(&mut self.item_view.misses) {
             self.observed.note_state(&miss.steps, miss.state);
         }
+        // The check detects a step if the reply passes with the values after that step, but not with those before it.
         for pair in item.actions.windows(2) {
             let [before, after] = [&pair[0], &pair[1]].map(|action| self.judge(item, reply, &action.values));
             if before.is_miss() && after == Found::Kept {
@@ -471,7 +502,13 @@ impl<'a> Witness<'a> {
             None => load.credentials(values.row),
         };
         tally_secrets::with_issued(secrets, || {
-            let (_, why) = outcome::found(item.reader.loads, check, reply, &values, self.view.missing);
+            let (_, why) = outcome::found(
+                item.reader.loads,
+                check,
+                reply,
+                &values,
+                self.item_view.unwritten_reply,
+            );
             let cause = format!(
                 "the check `{}` never held before the load `{}` began: after {}, the read was {} -> {} ({why}){}",
                 check.name,
