@@ -35,6 +35,7 @@ use crate::interference::Interference;
 use crate::ranges::PAGE;
 use crate::volume::Volume;
 
+/// A program to start, and the channel on which the launcher thread returns its process.
 type Launch = (Command, SyncSender<io::Result<Child>>);
 
 /// Starts programs and watches them, until it is dropped.
@@ -61,12 +62,12 @@ impl Watch {
         std::thread::Builder::new()
             .name("launcher".into())
             .spawn(move || {
-                let _abandoned = start_sender.send(listener.start());
+                let _caller_is_gone = start_sender.send(listener.start());
                 for (mut command, reply) in requests {
                     let child = command.spawn();
                     // The command holds the child's ends of its pipes.
                     drop(command);
-                    let _abandoned = reply.send(child);
+                    let _caller_is_gone = reply.send(child);
                 }
                 has_ended.store(true, Ordering::SeqCst);
                 let _only_wakes_the_listener = make_held_call();
@@ -89,11 +90,13 @@ fn make_held_call() -> io::Result<()> {
     Ok(rustix::io::retry_on_intr(|| rustix::fs::syncfs(&pipe))?)
 }
 
+/// Applies each held call to the disk before it lets the call continue.
 struct Listener {
     directory: PathBuf,
     /// The file system that would hold the directory without Tally.
     real_device: u64,
     volume: Arc<Volume>,
+    /// Used to flush the kernel's page cache to the volume.
     kernel: Notifier,
     has_ended: Arc<AtomicBool>,
 }
@@ -105,6 +108,7 @@ impl Listener {
         std::thread::Builder::new()
             .name("syncs".into())
             .spawn(move || self.serve(&notifications))?;
+        // Tests that this kernel can hold and continue a call.
         make_held_call()
     }
 
@@ -115,6 +119,7 @@ impl Listener {
         while !self.has_ended.load(Ordering::SeqCst) {
             let call = match receive_notification(descriptor) {
                 Ok(call) => call,
+                // A signal interrupted the program's call. `EINTR`, below, interrupts only this thread.
                 Err(ReceiveNotificationError::Interrupted) => {
                     self.note_interference(Interference::InterruptedCall);
                     continue;
@@ -123,17 +128,17 @@ impl Listener {
                 Err(ReceiveNotificationError::Unknown(_)) => return,
             };
             let response = self.respond(call);
-            loop {
-                match send_response(descriptor, response) {
-                    Ok(()) => {}
-                    Err(SendResponseError::Interrupted) => {
-                        self.note_interference(Interference::InterruptedCall);
-                    }
-                    Err(SendResponseError::Unknown(libc::EINTR)) => continue,
-                    // Before Linux 5.5 a call cannot be continued. Without a listener it fails, and so does `start`.
-                    Err(SendResponseError::Unknown(_)) => return,
+            let mut sent = send_response(descriptor, response);
+            while matches!(sent, Err(SendResponseError::Unknown(libc::EINTR))) {
+                sent = send_response(descriptor, response);
+            }
+            match sent {
+                Ok(()) => {}
+                Err(SendResponseError::Interrupted) => {
+                    self.note_interference(Interference::InterruptedCall);
                 }
-                break;
+                // Before Linux 5.5 a call cannot be continued. Without a listener it fails, and so does `start`.
+                Err(SendResponseError::Unknown(_)) => return,
             }
         }
     }
@@ -148,13 +153,14 @@ impl Listener {
             Some(HeldCall::Msync) => {
                 let [address, length, flags, ..] = arguments;
                 // `msync` syncs nothing without `MS_SYNC` and an aligned address.
-                if flags as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC && address.is_multiple_of(PAGE) {
+                let is_synchronous = (flags as i32 & !libc::MS_INVALIDATE) == libc::MS_SYNC;
+                if is_synchronous && address.is_multiple_of(PAGE) {
                     self.announce_msync(call.pid, &(address..address.saturating_add(length)));
                 }
             }
             Some(HeldCall::Syncfs) => {
                 let [descriptor, ..] = arguments;
-                if self.syncs_disk(call.pid, descriptor as i32)
+                if self.syncfs_covers_disk(call.pid, descriptor as i32)
                     && let Err(error) = self.sync_all()
                 {
                     return fail_syscall(call, error.raw_os_error().unwrap_or(libc::EIO) as u16);
@@ -186,13 +192,13 @@ impl Listener {
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        let _running = self.volume.whole_sync();
+        let _sync_in_progress = self.volume.whole_sync();
         flush(&self.kernel, &self.volume)?;
         self.volume.sync_all()
     }
 
     /// Whether a `syncfs` of this descriptor of `thread` covers the disk, or would without Tally's mount.
-    fn syncs_disk(&self, thread: u32, descriptor: i32) -> bool {
+    fn syncfs_covers_disk(&self, thread: u32, descriptor: i32) -> bool {
         if is_only_a_path(thread, descriptor) {
             return false;
         }
@@ -201,7 +207,8 @@ impl Listener {
             Ok(path) if path.starts_with(&self.directory) => true,
             Ok(_) => statx(CWD, &link, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())
                 .is_ok_and(|file| makedev(file.stx_dev_major, file.stx_dev_minor) == self.real_device),
-            // Root in a container may not look into other users' processes. A guess must not take synced data away.
+            // Root in a container may not look into other users' processes. Assume that the disk is covered,
+            // because the opposite guess could lose data that the program has synced.
             Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
         }
     }
@@ -214,8 +221,10 @@ impl Listener {
             tree.sees_msync = false;
             return;
         };
-        for (number, ranges) in mapped_ranges(&String::from_utf8_lossy(&maps), &self.directory, addresses) {
-            if let Ok(inode) = tree.inode(INodeNo(number)) {
+        for (inode_number, ranges) in
+            mapped_ranges(&String::from_utf8_lossy(&maps), &self.directory, addresses)
+        {
+            if let Ok(inode) = tree.inode(INodeNo(inode_number)) {
                 inode.announced.msync(thread, ranges);
             }
         }
@@ -258,26 +267,27 @@ fn mapped_ranges(maps: &str, directory: &Path, addresses: &Range<u64>) -> BTreeM
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let (start, end) = (hex(start)?, hex(end)?);
-        let (from, to) = (start.max(addresses.start), end.min(addresses.end));
+        let overlap = start.max(addresses.start)..end.min(addresses.end);
         // A file that was opened for reading shows as shared too, but `msync` skips it.
         let is_shared_and_writable = matches!(fields.next()?.as_bytes(), [_, b'w', _, b's']);
-        if from >= to || !is_shared_and_writable {
+        if overlap.is_empty() || !is_shared_and_writable {
             return None;
         }
 
         let offset = hex(fields.next()?)?;
-        let number: u64 = fields.nth(1)?.parse().ok()?;
+        let inode_number: u64 = fields.nth(1)?.parse().ok()?;
         if !Path::new(fields.next()?.trim_start()).starts_with(directory) {
             return None;
         }
         // `msync` covers whole pages, and a mapping ends with one.
-        let to = to.next_multiple_of(PAGE);
-        Some((number, offset + (from - start)..offset + (to - start)))
+        let page_end = overlap.end.next_multiple_of(PAGE);
+        let file_offset = |address: u64| offset + (address - start);
+        Some((inode_number, file_offset(overlap.start)..file_offset(page_end)))
     };
 
     let mut files = BTreeMap::<_, Vec<_>>::new();
-    for (number, bytes) in maps.lines().filter_map(parse) {
-        files.entry(number).or_default().push(bytes);
+    for (inode_number, bytes) in maps.lines().filter_map(parse) {
+        files.entry(inode_number).or_default().push(bytes);
     }
     files
 }

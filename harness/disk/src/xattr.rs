@@ -10,6 +10,7 @@ use rustix::io::Errno;
 /// Linux's limit for one value and for the list of names (xattr(7)).
 const MAX_BYTES: usize = 64 << 10;
 
+/// The value of each attribute, by its name.
 #[derive(Debug, Default)]
 pub(crate) struct Xattrs(BTreeMap<Vec<u8>, Vec<u8>>);
 
@@ -27,22 +28,27 @@ impl Xattrs {
     }
 
     pub(crate) fn set(&mut self, name: &[u8], value: &[u8], flags: XattrFlags) -> io::Result<()> {
-        let error = match self.0.contains_key(name) {
-            // Access control lists would be stored but not enforced.
-            _ if name.starts_with(b"system.") => Errno::OPNOTSUPP,
-            true if flags.contains(XattrFlags::CREATE) => Errno::EXIST,
-            false if flags.contains(XattrFlags::REPLACE) => Errno::NODATA,
-            false if self.list().len() + name.len() >= MAX_BYTES => Errno::NOSPC,
-            _ => {
-                self.0.insert(name.to_vec(), value.to_vec());
-                return Ok(());
-            }
-        };
-        Err(error.into())
+        // Access control lists, which are `system.` attributes, would be stored but not enforced.
+        if name.starts_with(b"system.") {
+            return Err(Errno::OPNOTSUPP.into());
+        }
+        let exists = self.0.contains_key(name);
+        if exists && flags.contains(XattrFlags::CREATE) {
+            return Err(Errno::EXIST.into());
+        }
+        if !exists && flags.contains(XattrFlags::REPLACE) {
+            return Err(Errno::NODATA.into());
+        }
+        if !exists && self.list().len() + name.len() >= MAX_BYTES {
+            return Err(Errno::NOSPC.into());
+        }
+        self.0.insert(name.to_vec(), value.to_vec());
+        Ok(())
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) -> io::Result<()> {
-        Ok(self.0.remove(name).map(drop).ok_or(Errno::NODATA)?)
+        self.0.remove(name).ok_or(Errno::NODATA)?;
+        Ok(())
     }
 
     /// The user attributes of a file on the real disk, which may not support any.

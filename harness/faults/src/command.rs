@@ -59,26 +59,30 @@ impl FaultFamily for Command {
             read(table, diagnostics)
         })?;
         // The first node's commands become the default, and `by_node` keeps only the commands that differ from them.
-        let first = by_node
+        // If the target has no nodes, the commands are read as they are written.
+        let default_commands = by_node
             .values()
             .next()
             .cloned()
             .or_else(|| read(fault, diagnostics))?;
-        by_node.retain(|_, commands| *commands != first);
+        by_node.retain(|_, commands| *commands != default_commands);
         // `{{ port }}` and `{{ folder }}` have the same text for every node here, but stand for different values.
-        let depends_on_node = !by_node.is_empty()
-            || first
-                .begin
-                .iter()
-                .flat_map(Template::names)
-                .any(|name| matches!(name, Name::Port(None) | Name::Folder));
+        let uses_own_port_or_folder = default_commands
+            .begin
+            .iter()
+            .flat_map(Template::names)
+            .any(|name| matches!(name, Name::Port(None) | Name::Folder));
+        let depends_on_node = !by_node.is_empty() || uses_own_port_or_folder;
         if fault.candidates().len() > 1 && !depends_on_node {
             fault
                 .invalid("do", "F0210", "the commands are the same whichever node is chosen", diagnostics)
                 .label("it would not hit its victim")
                 .help("use `{{ node }}`, `{{ index }}`, `{{ host }}` or `{{ port }}`, or name one node in `program`");
         }
-        Some(Self(CommandFault { by_node, ..first }))
+        Some(Self(CommandFault {
+            by_node,
+            ..default_commands
+        }))
     }
 }
 

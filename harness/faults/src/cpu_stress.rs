@@ -59,8 +59,8 @@ impl FaultAction for CpuStress {
         CPU_STRESS
     }
 
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        if !on.host {
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        if !capabilities.host {
             return Err(injection.unsupported());
         }
         Ok(Box::new(CpuLoad::new(self.cores, injection)))
@@ -80,12 +80,17 @@ const MIN_CPU_TIME: Duration = Duration::from_millis(10);
 /// How long to wait for that proof on a host that is already busy.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+struct StressThread {
+    handle: JoinHandle<()>,
+    /// The CPU time that the thread has used so far.
+    cpu_nanos: Arc<AtomicU64>,
+}
+
 /// The threads that keep CPUs busy.
 struct CpuLoad<'a> {
     injection: Injection<'a>,
     cores: u32,
-    /// Each with the nanoseconds of CPU time that it has used.
-    threads: Vec<(JoinHandle<()>, Arc<AtomicU64>)>,
+    threads: Vec<StressThread>,
     stop: Arc<AtomicBool>,
 }
 
@@ -100,16 +105,19 @@ impl<'a> CpuLoad<'a> {
     }
 
     /// The CPU time of each thread.
-    fn used(&self) -> impl Iterator<Item = Duration> {
-        let nanos = self.threads.iter().map(|(_, used)| used.load(Ordering::Acquire));
+    fn cpu_times(&self) -> impl Iterator<Item = Duration> {
+        let nanos = self
+            .threads
+            .iter()
+            .map(|thread| thread.cpu_nanos.load(Ordering::Acquire));
         nanos.map(Duration::from_nanos)
     }
 
-    fn end(&mut self) {
+    fn stop_threads(&mut self) {
         self.stop.store(true, Ordering::Release);
-        for (thread, _) in self.threads.drain(..) {
+        for thread in self.threads.drain(..) {
             // The threads do not panic.
-            let _ended = thread.join();
+            let _ended = thread.handle.join();
         }
     }
 }
@@ -118,6 +126,7 @@ impl<'a> CpuLoad<'a> {
 fn burn_cpu(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
     let mut number = 1_u64;
     while !stop.load(Ordering::Acquire) && Instant::now() < until {
+        // Arbitrary arithmetic, which `black_box` keeps from being optimized away.
         for _ in 0..100_000 {
             number = black_box(number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
         }
@@ -138,27 +147,31 @@ impl Fault for CpuLoad<'_> {
         self.injection.begin();
         let until = Instant::now() + self.injection.duration;
         for _ in 0..self.cores {
-            let (stop, used) = (Arc::clone(&self.stop), Arc::new(AtomicU64::new(0)));
-            let counter = Arc::clone(&used);
-            let thread = std::thread::Builder::new()
+            let stop = Arc::clone(&self.stop);
+            let cpu_nanos = Arc::new(AtomicU64::new(0));
+            let counter = Arc::clone(&cpu_nanos);
+            let handle = std::thread::Builder::new()
                 .name("cpu-stress".to_owned())
                 .spawn(move || burn_cpu(&stop, until, &counter))
                 .map_err(|error| FaultError(format!("a thread cannot be started: {error}")))?;
-            self.threads.push((thread, used));
+            self.threads.push(StressThread { handle, cpu_nanos });
         }
         Ok(())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let duration = self.injection.duration;
-        let seen = self.injection.poll(duration.min(EFFECT_TIMEOUT), || {
-            if self.used().min().unwrap_or_default() < MIN_CPU_TIME.min(duration / 4) {
+        // A very short fault ends before its threads can use `MIN_CPU_TIME`.
+        let required_cpu_time = MIN_CPU_TIME.min(duration / 4);
+        let confirmation = self.injection.poll(duration.min(EFFECT_TIMEOUT), || {
+            if self.cpu_times().min().unwrap_or_default() < required_cpu_time {
                 return Err(FaultError::from("a stress thread got no CPU time"));
             }
-            let (count, used) = (self.threads.len(), self.used().sum::<Duration>().as_millis());
+            let count = self.threads.len();
+            let used = self.cpu_times().sum::<Duration>().as_millis();
             Ok(Some(format!("{count} thread(s) compute, {used} ms so far")))
         })?;
-        Ok(self.injection.effect(seen.evidence))
+        Ok(self.injection.effect(confirmation.evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
@@ -167,21 +180,22 @@ impl Fault for CpuLoad<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let (count, used) = (self.threads.len(), self.used().sum::<Duration>().as_secs_f64());
-        self.end();
+        let count = self.threads.len();
+        let used = self.cpu_times().sum::<Duration>().as_secs_f64();
+        self.stop_threads();
         let evidence = format!("{count} thread(s) ended after {used:.1} s of CPU time");
         Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.end();
+        self.stop_threads();
         Ok(())
     }
 }
 
 impl Drop for CpuLoad<'_> {
     fn drop(&mut self) {
-        self.end();
+        self.stop_threads();
     }
 }
 

@@ -87,12 +87,15 @@ impl FaultFamily for Disk {
             FULL => DiskFault::Full,
             SLOW => DiskFault::Slow(keys.delay?),
             FAIL => DiskFault::Fail,
-            _ => match power::read(&keys, fault, diagnostics) {
-                plain if plain == PowerLoss::default() => {
+            // The remaining kind is `POWER_LOSS`. With a crash state or a trigger, it is stored as a `Crash`.
+            _ => {
+                let power = power::read(&keys, fault, diagnostics);
+                if power == PowerLoss::default() {
                     DiskFault::PowerLoss(keys.cache.unwrap_or_default())
+                } else {
+                    DiskFault::Crash(power)
                 }
-                power => DiskFault::Crash(power),
-            },
+            }
         };
         trigger::require_disk(fault, "kind", diagnostics);
         Some(Self(disk))

@@ -2,7 +2,7 @@
 //!
 //! Each file implements [`tally_config::FaultFamily`] (names, keys, help and the capability that is needed) and
 //! [`tally_core::FaultAction`] (what is done with that capability). The parser, the schema, `tally explain`, `tally doctor` and
-//! the check of Kubernetes permissions follow from [`KINDS`]. No kind knows which target it runs on.
+//! the check of Kubernetes permissions follow from [`KINDS`]. No kind of fault knows which target it runs on.
 
 mod command;
 mod cpu_stress;

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use tally_config::{Diagnostics, FaultFamily, FaultTable, Key, Kind, keys};
 use tally_core::{Capability, FaultAction, KindInfo, Primitive, ProcessFault};
 
+const MIB: u64 = 1 << 20;
+
 const MEMORY: KindInfo = KindInfo::new(
     "memory",
     Capability::Memory,
@@ -19,6 +21,7 @@ keys! {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Memory {
+    /// In bytes.
     #[serde(rename = "memory")]
     limit: u64,
 }
@@ -49,6 +52,6 @@ impl FaultAction for Memory {
     }
 
     fn details(&self) -> String {
-        format!("at most {} MiB", self.limit >> 20)
+        format!("at most {} MiB", self.limit / MIB)
     }
 }

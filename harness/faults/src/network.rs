@@ -109,7 +109,7 @@ keys! {
     }
 }
 
-/// The keys that only `slow` takes.
+/// The keys of `slow`. No other kind takes them, except that `http` takes `delay`.
 const SLOW_KEYS: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
 /// The keys that only `http` takes. It also takes `delay`.
 const HTTP_KEYS: &[&str] = &["status", "share", "method", "path"];
@@ -129,23 +129,27 @@ impl FaultFamily for Network {
     const STORED_AS: Option<&str> = Some("network");
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let (unusable, help): (&[&str], _) = if fault.capabilities.contains(&Capability::Connections) {
-            (
+        // Faults act either on TCP connections or on the messages between the members of Tally's own platform.
+        let has_connections = fault.capabilities.contains(&Capability::Connections);
+        if has_connections {
+            fault.refuse(
                 &["duplicate", "reorder"],
                 "TCP delivers every byte once and in order: `jitter` and `loss` make bytes late",
-            )
+                diagnostics,
+            );
         } else {
-            (
+            fault.refuse(
                 &["bandwidth", "from"],
                 "members exchange messages, each with all others: `delay` and `loss` make that slow",
-            )
-        };
-        fault.refuse(unusable, help, diagnostics);
+                diagnostics,
+            );
+        }
 
-        let earlier_diagnostics = diagnostics.count();
+        let diagnostics_before = diagnostics.count();
         let keys = Keys::read(fault, diagnostics)?;
         let failure = match fault.kind {
-            SLOW | HTTP if diagnostics.count() > earlier_diagnostics => return None,
+            // An invalid value has been reported, and must not be reported again as missing.
+            SLOW | HTTP if diagnostics.count() > diagnostics_before => return None,
             HTTP => NetworkFailure::Http(http::read(&keys, fault, diagnostics)?),
             SLOW => read_slowdown(&keys, fault, diagnostics)?,
             BLACKHOLE => NetworkFailure::Blackhole,
@@ -169,11 +173,13 @@ impl FaultFamily for Network {
             links: LinkFilter::NONE,
         };
 
-        if let (Some(service), HTTP) = (fault.service, fault.kind) {
-            http::read_links(&mut network, &keys, service, fault, diagnostics);
-        } else if let Some(service) = fault.service {
-            links::read(&mut network, &keys, service, fault, diagnostics);
-        } else if fault.capabilities.contains(&Capability::Connections) {
+        if let Some(service) = fault.service {
+            if fault.kind == HTTP {
+                http::read_links(&mut network, &keys, service, fault, diagnostics);
+            } else {
+                links::read(&mut network, &keys, service, fault, diagnostics);
+            }
+        } else if has_connections {
             fault.refuse(
                 &["from", "ports", "topology", "sets"],
                 "the fault affects all traffic of a pod: remove it, or make each pod a node with `pods` in [target]",
@@ -193,7 +199,9 @@ impl FaultFamily for Network {
 fn refuse_keys_of_other_kinds(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
     if fault.kind != SLOW {
         let mut slow_only_keys = SLOW_KEYS.to_vec();
-        slow_only_keys.retain(|key| fault.kind != HTTP || *key != "delay");
+        if fault.kind == HTTP {
+            slow_only_keys.retain(|key| *key != "delay");
+        }
         fault.refuse(
             &slow_only_keys,
             "it belongs to `kind = \"slow\"`: remove it",
@@ -209,8 +217,9 @@ fn refuse_keys_of_other_kinds(fault: &FaultTable<'_>, diagnostics: &mut Diagnost
             diagnostics,
         );
     }
-    // Only `slow`, `blackhole` and a partition of a service's nodes have a direction.
-    if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
+    let has_direction =
+        matches!(fault.kind, SLOW | BLACKHOLE) || (fault.kind == PARTITION && fault.service.is_some());
+    if !has_direction {
         fault.refuse(
             &["direction"],
             "it belongs to `slow` and `blackhole`: remove it",
@@ -232,6 +241,7 @@ fn read_slowdown(
         );
         return None;
     }
+    // `None` is less than any `Some`, so this also rejects a jitter without a delay.
     if keys.jitter > keys.delay {
         fault
             .invalid(
@@ -309,25 +319,23 @@ impl FaultAction for Network {
             reorder,
         } = self.0.failure
         {
-            let times = [(delay, "more for a round trip"), (jitter, "of jitter")].into_iter();
-            parts.extend(
-                times
-                    .filter(|(time, _)| !time.is_zero())
-                    .map(|(time, what)| format!("{} {what}", format_duration(time))),
-            );
+            for (time, label) in [(delay, "more for a round trip"), (jitter, "of jitter")] {
+                if !time.is_zero() {
+                    parts.push(format!("{} {label}", format_duration(time)));
+                }
+            }
             parts.extend(bandwidth.map(|bytes| format!("{bytes} bytes per second")));
             // Shares are in parts per million, so 10,000 is one percent.
             let shares = [
                 (loss, "lost"),
                 (duplicate, "duplicated"),
                 (reorder, "out of order"),
-            ]
-            .into_iter();
-            parts.extend(
-                shares
-                    .filter(|(share, _)| *share > 0)
-                    .map(|(share, what)| format!("{} % {what}", f64::from(share) / 10_000.0)),
-            );
+            ];
+            for (share, label) in shares {
+                if share > 0 {
+                    parts.push(format!("{} % {label}", f64::from(share) / 10_000.0));
+                }
+            }
         }
 
         if let NetworkFailure::Http(fault) = &self.0.failure {

@@ -33,14 +33,19 @@ impl FaultFamily for Pod {
     const STORED_AS: Option<&str> = None;
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        // If each pod is a node of the service, `program`, `role` and `pick` choose the victims instead of `selector`.
         let pods_are_nodes = fault.service.is_some() && fault.capabilities.contains(&Capability::Machines);
         if fault.kind == ROLLOUT {
-            let keys: &[&str] = if pods_are_nodes {
+            let victim_keys: &[&str] = if pods_are_nodes {
                 &["program", "role", "pick"]
             } else {
                 &["selector"]
             };
-            fault.refuse(keys, "this fault hits the whole workload: remove it", diagnostics);
+            fault.refuse(
+                victim_keys,
+                "this fault hits the whole workload: remove it",
+                diagnostics,
+            );
         }
         if fault.kind == NODE_KILL && pods_are_nodes {
             fault.refuse(&["pick"], "it kills one machine: remove it", diagnostics);

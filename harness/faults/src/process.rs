@@ -93,10 +93,10 @@ impl FaultFamily for Process {
             return Some(Self::Kill);
         }
         if !fault.capabilities.contains(&Capability::Removal) {
-            let keys = TargetKind::keys_where(|kind| kind.capabilities.contains(&Capability::Removal));
+            let target_keys = TargetKind::keys_where(|kind| kind.capabilities.contains(&Capability::Removal));
             fault.refuse(
                 &["restart"],
-                &format!("only a target with {keys} can leave a node dead: remove it"),
+                &format!("only a target with {target_keys} can leave a node dead: remove it"),
                 diagnostics,
             );
         }
@@ -124,17 +124,19 @@ impl FaultAction for Process {
         }
     }
 
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        match self.primitive() {
-            Some(primitive) if !self.is_one_way() => on.primitive(&primitive, injection),
-            _ => removal::build(on, injection),
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        if matches!(self, Self::Remove) {
+            return removal::build(capabilities, injection);
         }
+        let primitive = self.primitive().ok_or_else(|| injection.unsupported())?;
+        capabilities.primitive(&primitive, injection)
     }
 
     fn primitive(&self) -> Option<Primitive> {
         Some(match self {
             Self::Kill | Self::Remove => Primitive::Process(ProcessFault::Kill),
             Self::Pause => Primitive::Process(ProcessFault::Pause),
+            // Only the disk sees the call, so this is a crash in which all unsynced data stays in the page cache.
             Self::KillAt(trigger) => Primitive::Disk(DiskFault::Crash(PowerLoss {
                 state: CrashState {
                     data: DataState::Cached,

@@ -28,7 +28,7 @@ keys! {
     }
 }
 
-/// What a step does on each node that it may run on, and its proof.
+/// The `do` action of a step and its optional `proof`, by the name of each node that it may run on.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Step(pub BTreeMap<String, (NodeAction, Option<NodeAction>)>);
 
@@ -46,7 +46,7 @@ impl FaultFamily for Step {
             "add a request or a command: `do = \"REPLICAOF NO ONE\"`",
             diagnostics,
         );
-        let nodes = fault.for_each_node(&["do", "proof"], diagnostics, read)?;
+        let nodes = fault.for_each_node(&["do", "proof"], diagnostics, read_for_node)?;
         if nodes.is_empty() && !fault.candidates().is_empty() {
             fault
                 .invalid("kind", "F0701", "a step needs a node to run on", diagnostics)
@@ -57,7 +57,8 @@ impl FaultFamily for Step {
     }
 }
 
-fn read(
+/// Reads `do` and `proof` as they apply to `node`.
+fn read_for_node(
     table: &Reader,
     node: &Program,
     diagnostics: &mut Diagnostics,
@@ -106,8 +107,11 @@ impl FaultAction for Step {
         true
     }
 
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        let nodes = on.nodes.as_deref().ok_or_else(|| injection.unsupported())?;
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        let nodes = capabilities
+            .nodes
+            .as_deref()
+            .ok_or_else(|| injection.unsupported())?;
         let has_proof = self.0.values().all(|(_, proof)| proof.is_some());
         Ok(Box::new(RunningStep {
             nodes,
@@ -133,6 +137,7 @@ impl Fault for RunningStep<'_> {
         Ok(())
     }
 
+    /// Runs the step on each victim. This happens here rather than in `inject`, because running it yields the evidence.
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let Injection { name, cx, .. } = self.injection;
         // The occurrences of a repeated fault are named `NAME#N`, and all of them run the step of `NAME`.
@@ -142,9 +147,8 @@ impl Fault for RunningStep<'_> {
             .victims()
             .into_iter()
             .map(|node| self.nodes.step(name, node, cx));
-        Ok(self
-            .injection
-            .effect(steps.collect::<Result<Vec<_>, _>>()?.join("; ")))
+        let evidence = steps.collect::<Result<Vec<_>, _>>()?;
+        Ok(self.injection.effect(evidence.join("; ")))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {

@@ -53,10 +53,10 @@ impl FaultFamily for GracefulStop {
             grace,
             rolling,
         } = Keys::read(fault, diagnostics)?;
-        if fault
+        let has_one_victim = fault
             .selector
-            .is_some_and(|selector| selector.pick.of(selector.among.len()) == 1)
-        {
+            .is_some_and(|selector| selector.pick.of(selector.among.len()) == 1);
+        if has_one_victim {
             fault.refuse(
                 &["rolling"],
                 "there is only one victim: name several in `program`, and add `pick = \"all\"`",
@@ -68,11 +68,12 @@ impl FaultFamily for GracefulStop {
             Signal::Int => StopSignal::Int,
             Signal::Quit => StopSignal::Quit,
         };
+        // A container can declare its own stop signal, which applies unless the fault names one.
+        let may_have_own_signal = fault
+            .service
+            .is_none_or(tally_config::Service::has_own_stop_signal);
         Some(Self(Stop {
-            prefers_own_signal: !fault.has("signal")
-                && fault
-                    .service
-                    .is_none_or(tally_config::Service::has_own_stop_signal),
+            prefers_own_signal: may_have_own_signal && !fault.has("signal"),
             signal,
             grace,
             rolling,
@@ -94,13 +95,13 @@ impl FaultAction for GracefulStop {
             .0
             .rolling
             .map(|pause| format!(", one at a time, {} apart", format_duration(pause)));
+        let signal = if self.0.prefers_own_signal {
+            "its stop signal"
+        } else {
+            self.0.signal.name()
+        };
         format!(
-            "{}, SIGKILL after {}{}",
-            if self.0.prefers_own_signal {
-                "its stop signal"
-            } else {
-                self.0.signal.name()
-            },
+            "{signal}, SIGKILL after {}{}",
             format_duration(self.0.grace),
             rolling.unwrap_or_default()
         )

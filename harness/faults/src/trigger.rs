@@ -86,7 +86,7 @@ pub(crate) fn check(
         check_startup(fault, diagnostics);
     }
 
-    if !file.is_none_or(is_in_data_directory) {
+    if file.is_some_and(|file| !is_in_data_directory(file)) {
         fault
             .invalid(
                 "file",
@@ -102,9 +102,12 @@ pub(crate) fn check(
 /// Whether `file` is the data directory itself (`.`), or a relative pattern without placeholders, `..` or `**`.
 fn is_in_data_directory(file: &str) -> bool {
     let mut names = file.strip_prefix("./").unwrap_or(file).split('/');
-    file == "." || !file.contains("{{") && names.all(|name| !["", ".", "..", "**"].contains(&name))
+    let has_placeholder = file.contains("{{");
+    let has_only_plain_names = names.all(|name| !["", ".", "..", "**"].contains(&name));
+    file == "." || (has_only_plain_names && !has_placeholder)
 }
 
+/// Reports the keys that contradict `during = "startup"`.
 fn check_startup(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
     fault.refuse(
         &["every", "role"],
@@ -123,10 +126,10 @@ fn check_startup(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
             .label("too late")
             .help("write `at = \"0s\"`, or `during = \"recovery\"` to hit a restart");
     }
-    if fault
+    let draws_victims = fault
         .selector
-        .is_some_and(|selector| selector.pick.of(selector.among.len()) < selector.among.len())
-    {
+        .is_some_and(|selector| selector.pick.of(selector.among.len()) < selector.among.len());
+    if draws_victims {
         fault
             .invalid(
                 "during",
@@ -159,11 +162,11 @@ pub(crate) fn require_disk(fault: &FaultTable<'_>, key: &str, diagnostics: &mut 
     }
 }
 
-/// Only `{{ folder }}` is on the disk that fails.
+/// Whether the program uses `{{ folder }}`, the only directory on the disk that fails.
 fn has_data_directory(service: &Service, name: &str) -> bool {
     let programs = service.programs.iter().filter(|program| program.name == name);
-    let mut names = programs
+    let mut placeholders = programs
         .flat_map(|program| program.words())
         .flat_map(Template::names);
-    names.any(|name| matches!(name, Name::Folder))
+    placeholders.any(|name| matches!(name, Name::Folder))
 }

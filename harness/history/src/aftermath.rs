@@ -19,10 +19,10 @@ pub struct Aftermath {
     /// How each victim of a `stop` shut down.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shutdowns: Vec<Shutdown>,
-    /// Whether the `proof` of a fault of commands still held although its `undo` succeeded.
+    /// Whether the `proof` of a `command` fault still held although its `undo` succeeded.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub outlasted_undo: bool,
-    /// Whether it changed the system for the rest of the trial.
+    /// Whether the fault changed the system for the rest of the trial.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub one_way: bool,
     /// Whether it is a step without `proof`: its command succeeded, and nothing shows what that changed.
@@ -37,10 +37,12 @@ pub struct Aftermath {
     /// The programs that were started again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarted: Vec<String>,
-    /// Until when it excuses errors. None if the service may stay down, and in older trials.
+    /// Until when errors are attributed to the fault, in nanoseconds since the start of the trial.
+    /// None if the service may stay down, and in older trials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<u64>,
-    /// For each load and step with an outage: until when that certainly lasted; 0 if chance may explain all of it.
+    /// For each load and step with an outage: the time until which the outage certainly lasted, or 0 if all its
+    /// errors may be due to chance.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub proven_by_load: BTreeMap<String, u64>,
 }
@@ -63,7 +65,7 @@ pub struct FileLoss {
 pub struct CrashTrace {
     /// The node.
     pub node: String,
-    /// Its last calls, oldest first, each with whether it was durable.
+    /// Its last calls, oldest first, each with a text that says whether it was durable.
     pub calls: Vec<(String, String)>,
     /// Why ext4 with its default options avoids this crash state; empty unless it is known to.
     pub beyond_ext4: Vec<String>,
@@ -104,7 +106,7 @@ pub struct Shutdown {
     pub exited: u64,
     /// Whether it outlasted its grace period and was killed.
     pub killed: bool,
-    /// The requests that were in flight between the two times.
+    /// The requests that were in flight between `signalled` and `exited`.
     pub in_flight: u64,
     /// Those of them that ended in a reset, a timeout or a server error.
     pub dropped: u64,

@@ -58,6 +58,7 @@ pub struct Analysis {
     carriers: Vec<Carriers>,
     roles: Vec<RolePeriod>,
     programs: Vec<ProgramUsage>,
+    /// Whether the history ends in a partly written frame.
     torn: bool,
     /// Whether clients wait for responses on their connections, so that a fault can abort the requests in flight.
     is_synchronous: bool,
@@ -66,7 +67,7 @@ pub struct Analysis {
     last_arrival: Option<u64>,
     /// The longest time from due to a response.
     longest_duration: u64,
-    /// See [`Analysis::set_load_end`].
+    /// When the load stopped, if [`Analysis::set_load_end`] has stated it.
     load_end: Option<u64>,
     samples: Vec<Sample>,
     workload: Option<WorkloadSummary>,
@@ -82,7 +83,7 @@ impl Analysis {
         Self::observe(trial, plugins, threads, trial.faults()?.0, &mut |_| {})
     }
 
-    /// Like [`Analysis::read`], and passes every line of the history to `each`, so that checkers need no pass of their own. The
+    /// Like [`Analysis::read`], and passes every line of the history to `visit`, so that checkers need no pass of their own. The
     /// faults are an argument because a running trial has not logged them yet.
     ///
     /// # Errors
@@ -92,7 +93,7 @@ impl Analysis {
         plugins: &[&dyn Plugin],
         threads: usize,
         faults: Vec<FaultRecord>,
-        each: &mut dyn FnMut(Line<'_>),
+        visit: &mut dyn FnMut(Line<'_>),
     ) -> Result<Self> {
         let mut analysis = Self {
             faults,
@@ -107,7 +108,7 @@ impl Analysis {
 
         let tail = read_history(&trial.history_path(), plugins, |line| {
             analysis.add(line);
-            each(line);
+            visit(line);
         })?;
         analysis.torn = tail != Tail::Clean;
         analysis.rows.close_chunk();
@@ -131,7 +132,7 @@ impl Analysis {
             Line::Request(record) => {
                 self.is_synchronous = true;
                 let class = self.classes.classify(record);
-                let at = self.caught_at(record).unwrap_or(record.op.intended);
+                let at = self.hit_by_fault_at(record).unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 Some(Row::of(record, class).move_to(at))
             }
@@ -144,9 +145,11 @@ impl Analysis {
         self.rows.push(row);
     }
 
-    /// When a fault caught a request that is too old for its [impact window](Self::impact): a stream that was open, or a request
-    /// that lost its connection to the fault. Extending the window instead would excuse all other requests of that time.
-    fn caught_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
+    /// The start of the fault that hit a long request: a stream that was open, or a request that lost its connection.
+    ///
+    /// An [impact window](Self::impact) reaches back at most one second, so an older request is counted at this time
+    /// instead of its due time. Extending the window would also excuse all other requests of that time.
+    fn hit_by_fault_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
         let end = done.timing.done.or(done.timing.gave_up)?;
         let after_first_second = op.intended.saturating_add(SECOND)..=end;
         let is_stream = done.first_event().is_some();
@@ -156,13 +159,13 @@ impl Analysis {
 
         self.faults.iter().rev().find_map(|fault| {
             let fault_start = window::of_fault(fault).from;
-            let harmful = if is_stream {
+            let fault_window = if is_stream {
                 fault.excused()?
             } else {
                 fault.active()?
             };
             let is_explained_by_fault =
-                done.outcome == Outcome::Ok || end <= harmful.to || done.cause == Some(Cause::Timeout);
+                done.outcome == Outcome::Ok || end <= fault_window.to || done.cause == Some(Cause::Timeout);
             (after_first_second.contains(&fault_start) && is_explained_by_fault).then_some(fault_start)
         })
     }
@@ -176,8 +179,8 @@ impl Analysis {
     /// The time in which the load ran. If its end is not stated, it is when the next request would have been due, or the last
     /// success if that is later.
     fn load_window(&self) -> Window {
-        let spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
-        let next_due = self.rows.last_due.saturating_add(spacing.max(1));
+        let mean_spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
+        let next_due = self.rows.last_due.saturating_add(mean_spacing.max(1));
         let estimate = next_due.max(self.last_arrival.map_or(0, |at| at.saturating_add(1)));
         // Fixed numbers of iterations may be done before their time is up.
         let has_fixed_iterations = self.users.end > 0
@@ -187,20 +190,17 @@ impl Analysis {
                 .loads
                 .iter()
                 .all(|load| load.iterations.is_some());
-        let iterations_end = if has_fixed_iterations {
-            estimate.max(self.users.end)
-        } else {
-            u64::MAX
-        };
-        Window {
-            from: 0,
-            to: self.load_end.unwrap_or(estimate).min(iterations_end),
+        let mut end = self.load_end.unwrap_or(estimate);
+        if has_fixed_iterations {
+            let iterations_end = estimate.max(self.users.end);
+            end = end.min(iterations_end);
         }
+        Window { from: 0, to: end }
     }
 
-    /// Calls `each(row, is_due, has_arrived)` for each request that was due in `spans`, or whose successful response arrived in
+    /// Calls `visit(row, is_due, has_arrived)` for each request that was due in `spans`, or whose successful response arrived in
     /// them while the load ran.
-    fn scan_with_arrivals(&self, spans: &[Window], mut each: impl FnMut(&Row, bool, bool)) {
+    fn scan_with_arrivals(&self, spans: &[Window], mut visit: impl FnMut(&Row, bool, bool)) {
         let spans = window::merged(spans.iter().copied());
         let load = self.load_window();
         let is_inside = |at| {
@@ -217,7 +217,7 @@ impl Analysis {
                 let is_due = is_inside(row.intended);
                 let has_arrived = row.arrival().is_some_and(|at| load.contains(at) && is_inside(at));
                 if is_due || has_arrived {
-                    each(row, is_due, has_arrived);
+                    visit(row, is_due, has_arrived);
                 }
             });
     }
@@ -229,7 +229,7 @@ impl Analysis {
         self.classes.ignores_stop = true;
     }
 
-    /// Confirms the results of all queries so far.
+    /// Checks that no query so far has missed any rows.
     ///
     /// # Errors
     /// If the temporary file could not be read, so that they lack requests.
@@ -296,18 +296,19 @@ impl Analysis {
             name,
             ..WindowSummary::default()
         };
-        let selected = self.classes.select(selection);
-        let mut requests = vec![0; selected.len()];
-        let mut tagged = Vec::new();
+        let class_matches = self.classes.select(selection);
+        let mut requests_by_class = vec![0; class_matches.len()];
+        let mut plugin_rows = Vec::new();
+        // Latency, service time, lag and time to the first byte.
         let mut times: [Histogram<u64>; 4] = std::array::from_fn(|_| histogram());
         let mut completed = 0;
 
         self.scan_with_arrivals(&spans, |row, is_due, has_arrived| {
-            completed += u64::from(has_arrived && selected[row.class as usize] == ClassMatch::Selected);
+            completed += u64::from(has_arrived && class_matches[row.class as usize] == ClassMatch::Selected);
             if !is_due {
                 return;
             }
-            let class_match = selected[row.class as usize];
+            let class_match = class_matches[row.class as usize];
             if class_match == ClassMatch::Excluded {
                 return;
             }
@@ -318,16 +319,17 @@ impl Analysis {
                 return;
             }
 
-            requests[row.class as usize] += 1;
+            requests_by_class[row.class as usize] += 1;
+            // Only plug-ins tag their rows.
             if row.tag != 0 {
-                tagged.push(*row);
+                plugin_rows.push(*row);
             }
             window.counts.add(row);
-            let service = row
+            let service_time = row
                 .latency()
                 .zip(row.lag())
                 .map(|(latency, lag)| latency.saturating_sub(lag));
-            let durations = [row.latency(), service, row.lag(), row.first_byte()];
+            let durations = [row.latency(), service_time, row.lag(), row.first_byte()];
             for (histogram, nanos) in times.iter_mut().zip(durations) {
                 record_if_known(histogram, nanos);
             }
@@ -336,14 +338,14 @@ impl Analysis {
         [window.latency, window.service, window.lag, window.first_byte] = times.each_ref().map(Quantiles::of);
         window.too_few = window.latency.too_few();
         window.counts.completed = Some(completed);
-        let lengths = window::merged(spans.iter().copied()).into_iter();
-        window.length = lengths
+        let merged_spans = window::merged(spans.iter().copied()).into_iter();
+        window.length = merged_spans
             .map(|span| span.intersect(self.load_window()).length())
             .sum();
-        self.classes.add_counts(requests, &mut window);
+        self.classes.add_counts(requests_by_class, &mut window);
         window.spans = spans;
         for plugin in &self.plugins {
-            plugin.extend_window(&mut window, &[&tagged]);
+            plugin.extend_window(&mut window, &[&plugin_rows]);
         }
         window
     }
@@ -374,6 +376,7 @@ impl Analysis {
         let spans = &window.spans;
 
         match metric.source() {
+            // The summary has the common percentiles. Any other function needs a pass over the rows.
             Source::Requests(extract, stored) => function
                 .of_quantiles(stored(window))
                 .or_else(|| function.of_histogram(&self.times(selection, spans, extract))),
@@ -399,10 +402,10 @@ impl Analysis {
                 function.of_values(inside.filter_map(extract).collect())
             }
             Source::Reactions(_) | Source::Plugin(Form::Times(_) | Form::Bytes | Form::Levels) => {
-                self.scaling_number(function, metric, spans)
+                self.workload_or_plugin_number(function, metric, spans)
             }
             Source::Scaling(_) | Source::Plugin(_) => of_single_value(
-                self.scaling_number(Function::Value, metric, spans)?,
+                self.workload_or_plugin_number(Function::Value, metric, spans)?,
                 function,
                 window,
             ),
@@ -411,9 +414,10 @@ impl Analysis {
     }
 
     /// A metric that the workload or a plug-in provides.
-    fn scaling_number(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
+    fn workload_or_plugin_number(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
         let last_due = (self.rows.count > 0).then_some(self.rows.last_due);
         let last = last_due.max(self.last_arrival);
+        // The end of the last second that has a request or a response.
         let end = last.map_or(0, |last| (last / SECOND + 1).saturating_mul(SECOND));
         match &self.workload {
             Some(workload) if !matches!(metric, Metric::Plugin(_)) => {
@@ -470,10 +474,10 @@ impl Analysis {
         spans: &[Window],
         extract: fn(&Row) -> Option<u64>,
     ) -> Histogram<u64> {
-        let selected = self.classes.select(selection);
+        let class_matches = self.classes.select(selection);
         let mut times = histogram();
         self.rows.scan(spans, |row| {
-            if selected[row.class as usize] == ClassMatch::Selected {
+            if class_matches[row.class as usize] == ClassMatch::Selected {
                 record_if_known(&mut times, extract(row));
             }
         });
@@ -483,7 +487,8 @@ impl Analysis {
     /// Every second from 0 to the last request or response.
     fn seconds(&self) -> Vec<Second> {
         let mut seconds = Vec::new();
-        // Clearing and scanning a histogram for every second is slow, so it only rounds the values as in the other percentiles.
+        // Clearing and scanning a histogram for every second is slow, so percentiles are selected directly. This empty
+        // histogram only rounds them like all other percentiles.
         let precision = histogram();
         let mut latencies: Vec<u64> = Vec::new();
         self.rows.by_second(|second, rows| {
@@ -503,11 +508,12 @@ impl Analysis {
                 latencies.extend(row.latency());
             }
             if !latencies.is_empty()
-                && let Some(known) = seconds.get_mut(second as usize)
+                && let Some(entry) = seconds.get_mut(second as usize)
             {
-                [known.p50, known.p99, known.max] = [0.5_f64, 0.99, 1.0].map(|quantile| {
+                [entry.p50, entry.p99, entry.max] = [0.5_f64, 0.99, 1.0].map(|quantile| {
                     let rank = (quantile * latencies.len() as f64).ceil() as usize;
-                    precision.highest_equivalent(*latencies.select_nth_unstable(rank - 1).1)
+                    let (_, latency, _) = latencies.select_nth_unstable(rank - 1);
+                    precision.highest_equivalent(*latency)
                 });
             }
         });
@@ -520,6 +526,7 @@ impl Analysis {
         // A fault whose end is unconfirmed may have lasted longer than planned, and explains any later error.
         let has_unconfirmed_end =
             fault.requested.is_some() && fault.healed.is_none() && fault.problem.is_some();
+        // Older trials lack `has_coverage`, and keep the window by which they were first judged.
         if has_unconfirmed_end && self.classes.contract.has_coverage {
             window.to = window.to.max(self.rows.last_due.saturating_add(1));
         }

@@ -47,14 +47,17 @@ impl<W: Write> Appender<W> {
 
     /// Appends `bytes` after the backlog. A full disk is an error only once the backlog overflows.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.overflowed |= !self.backlog.is_empty() && self.backlog.len() + bytes.len() > BACKLOG_LIMIT;
+        // Without a backlog the disk is keeping up, so a write of any size is accepted.
+        if !self.backlog.is_empty() && self.backlog.len() + bytes.len() > BACKLOG_LIMIT {
+            self.overflowed = true;
+        }
         if self.overflowed {
             return Err(ErrorKind::StorageFull.into());
         }
         self.backlog.extend_from_slice(bytes);
         match self.drain() {
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
-            written => written,
+            result => result,
         }
     }
 

@@ -86,12 +86,12 @@ pub struct RolePeriod {
 pub struct Failover {
     /// The name of the fault.
     pub fault: String,
-    /// The leader when it fired.
+    /// The leader when the fault fired.
     pub old_leader: String,
     /// The first other node that claimed the role.
     pub new_leader: Option<String>,
-    /// When that was seen.
+    /// The time until the new leader was seen.
     pub time_to_new_leader: Option<u64>,
-    /// When writes were acknowledged again.
+    /// The time until writes were acknowledged again.
     pub time_to_first_write: Option<u64>,
 }

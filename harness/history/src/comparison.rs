@@ -25,7 +25,7 @@ pub struct ArmRecord {
     pub label: String,
     /// Its folder in the comparison.
     pub folder: String,
-    /// What was changed: `target.connections`, `64`.
+    /// Each key that was changed, with its new value: `("target.connections", "64")`.
     pub changes: Vec<(String, String)>,
 }
 
@@ -34,7 +34,7 @@ pub struct ArmRecord {
 pub struct ArmTrial {
     /// Which arm, from 0.
     pub arm: usize,
-    /// Which pair, from 1: trials of one pair had the same seed.
+    /// The number of its pair, from 1. A *pair* is one trial of each arm, all with the same seed.
     pub pair: u32,
     /// The seed.
     pub seed: u64,
@@ -101,7 +101,7 @@ pub struct ComparisonWriter {
 
 #[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl ComparisonWriter {
-    /// Makes `root/comparisons/NAME/STAMP` and points `latest` beside it and in `root/comparisons` at it.
+    /// Makes `root/comparisons/NAME/STAMP` and points the links `comparisons/latest` and `NAME/latest` at it.
     ///
     /// # Errors
     /// If a name is unsafe, a directory on the way is a symbolic link, or writing to disk fails.
@@ -165,6 +165,7 @@ impl ComparisonWriter {
     }
 
     /// Where runs of an arm go: the root of its run directories.
+    #[deprecated = "arm_directory"]
     pub fn arm(&self, arm: usize) -> PathBuf {
         let folder = self.record.arms.get(arm).map_or("", |arm| arm.folder.as_str());
         self.directory.join(folder)
@@ -196,9 +197,9 @@ fn create_stamped_directory(root: &Path, name: &str) -> Result<(PathBuf, String)
     check_name(name)?;
     let comparisons = root.join(COMPARISONS);
     let parent = comparisons.join(name);
-    for place in [&comparisons, &parent] {
-        refuse_link(place)?;
-        std::fs::create_dir_all(place).map_err(HistoryError::io("create", place))?;
+    for directory in [&comparisons, &parent] {
+        refuse_link(directory)?;
+        std::fs::create_dir_all(directory).map_err(HistoryError::io("create", directory))?;
     }
     fresh_directory(&parent)
 }
@@ -259,12 +260,13 @@ impl ComparisonReader {
     }
 
     /// The run directory of a trial, if it is one below this directory.
+    #[deprecated = "run_directory"]
     pub fn run(&self, trial: &ArmTrial) -> Option<PathBuf> {
         let run = trial.run.as_ref()?;
-        let inside = run
+        let stays_inside = run
             .components()
             .all(|part| matches!(part, std::path::Component::Normal(_)));
-        inside.then(|| self.directory.join(run))
+        stays_inside.then(|| self.directory.join(run))
     }
 }
 

@@ -41,7 +41,8 @@ pub struct Contract {
     /// The fault that strikes while the programs start, before there is any write to lose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub startup_fault: Option<String>,
-    /// For how many nanoseconds after its faults the service may serve nothing. None if Tally's own way to it may be the cause.
+    /// For how many nanoseconds after its faults the service may serve nothing. None if an outage may be caused by
+    /// Tally's own route to the service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_limit: Option<u64>,
 }
@@ -61,18 +62,18 @@ pub struct LoadContract {
     pub checks: Vec<CheckContract>,
     /// Whether its requests read keys of a register.
     pub reads_keys: bool,
-    /// Its model.
+    /// The consistency model that its history is checked against.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<ModelContract>,
     /// Its checks with `when = "after"`.
     pub read_backs: Vec<ReadBackContract>,
-    /// The most users of a closed load.
+    /// The maximum number of users of a closed load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<u32>,
     /// How many iterations it must run, if that is fixed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub iterations: Option<u64>,
-    /// The steps that need not be reached.
+    /// The indices of the steps that need not be reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub optional_steps: Vec<u16>,
     /// Which of its responses may fail their checks.
@@ -84,7 +85,8 @@ pub struct LoadContract {
 }
 
 impl LoadContract {
-    /// The index of the tolerance that covers a request of `step`.
+    /// The index of the tolerance that covers a request of `step`. A request without a step gets the first.
+    #[deprecated = "tolerance_index"]
     pub fn tolerance_of(&self, step: Option<u16>) -> Option<usize> {
         self.tolerances
             .iter()
@@ -99,7 +101,7 @@ pub struct CheckContract {
     pub name: String,
     /// Its condition.
     pub that: String,
-    /// The step that it applies to; none if the load is no scenario.
+    /// The step that it applies to; none if the load is not a scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<u16>,
 }

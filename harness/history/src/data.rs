@@ -13,6 +13,7 @@ use crate::error::{HistoryError, Result};
 const TRAVERSE_ONLY_MODE: u32 = 0o711;
 
 /// Whether `name`, in a run folder, holds the data of programs rather than records.
+#[deprecated = "is_data_directory"]
 pub(crate) fn is_data(name: &OsStr) -> bool {
     let number = name.to_str().and_then(|name| name.strip_prefix("data-"));
     number.is_some_and(|number| number.parse::<u32>().is_ok())
@@ -30,7 +31,7 @@ impl DataAccess {
     /// If the mode of a folder cannot be changed.
     pub fn open(data: &Path) -> Result<Self> {
         let run = data.parent().into_iter();
-        // COMPARISON/ARM/NAME/STAMP/data-NNNN
+        // The folder of a comparison is four levels up: COMPARISON/ARM/NAME/STAMP/data-NNNN
         let comparison = data.ancestors().nth(4);
         let comparison = comparison.filter(|folder| folder.join(crate::name::COMPARISON_RECORD).is_file());
         let mut access = Self(Vec::new());
@@ -48,8 +49,8 @@ impl DataAccess {
 
     /// Whether `folder` is as [`open`](Self::open) leaves it.
     pub fn is_open(folder: &Path) -> bool {
-        let found = folder.symlink_metadata();
-        found.is_ok_and(|found| found.permissions().mode() & 0o777 == TRAVERSE_ONLY_MODE)
+        let metadata = folder.symlink_metadata();
+        metadata.is_ok_and(|metadata| metadata.permissions().mode() & 0o777 == TRAVERSE_ONLY_MODE)
     }
 
     /// Makes one of its folders private again.
@@ -71,14 +72,16 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     std::fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
-/// Keeps the directories in `data` that hold anything, and returns them.
+/// Removes the empty directories in `data`, and `data` itself if nothing is left. Returns what remains.
 pub fn keep_data(data: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(data).into_iter().flatten().flatten();
-    // Only an empty directory can be removed this way.
-    let mut kept: Vec<PathBuf> = entries
-        .map(|entry| entry.path())
-        .filter(|path| std::fs::remove_dir(path).is_err())
-        .collect();
+    let mut kept = Vec::new();
+    for path in entries.map(|entry| entry.path()) {
+        // `remove_dir` fails unless the directory is empty.
+        if std::fs::remove_dir(&path).is_err() {
+            kept.push(path);
+        }
+    }
     let _not_empty = std::fs::remove_dir(data);
     kept.sort();
     kept
@@ -92,6 +95,7 @@ pub fn remove_data(data: &Path) -> Result<()> {
     if !data.exists() || std::fs::remove_dir_all(data).is_ok() {
         return Ok(());
     }
+    // Make every directory writable, then try again.
     let mut unvisited = vec![data.to_owned()];
     while let Some(directory) = unvisited.pop() {
         // Reported below if it matters.

@@ -6,6 +6,7 @@ use tally_core::CallError;
 use super::{FULL, Keys};
 use crate::trigger::{Call, During};
 
+/// Reads which calls fail, and reports the keys that do not apply to failing calls. None without `on`.
 pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<CallError> {
     let call = keys.on?;
     let is_full = fault.kind == FULL;
@@ -22,7 +23,8 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
             diagnostics,
         );
     }
-    if is_full && !matches!(call, Call::Write | Call::Create | Call::Rename) {
+    let needs_space = matches!(call, Call::Write | Call::Create | Call::Rename);
+    if is_full && !needs_space {
         fault.refuse(
             &["on"],
             "only `write`, `create` and `rename` need space: use `disk-fail`",

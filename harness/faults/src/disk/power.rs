@@ -10,6 +10,7 @@ use tally_core::{CrashState, DataState, NameState, PowerLoss, Trigger};
 use super::Keys;
 use crate::trigger::Call;
 
+/// The keys that describe the crash state.
 pub(super) const KEYS: [&str; 4] = ["state", "tear", "names", "lost_names"];
 
 choices! {
@@ -35,7 +36,8 @@ choices! {
 }
 
 pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> PowerLoss {
-    if fault.service.is_none() {
+    let is_own_platform = fault.service.is_none();
+    if is_own_platform {
         fault.refuse(
             &KEYS,
             "it is for programs that Tally starts: remove it",
@@ -51,7 +53,7 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
 
     let can_tear = matches!(keys.state, State::Torn | State::Reordered)
         && matches!(keys.on, Some(Call::Write | Call::Sync));
-    if fault.service.is_some() && !can_tear {
+    if !is_own_platform && !can_tear {
         let help = "it needs `state` to be `torn` or `reordered`, and `on` to be `write` or `sync`";
         fault.refuse(&["tear"], help, diagnostics);
     }

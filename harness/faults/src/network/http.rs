@@ -20,7 +20,8 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
     }
 
     let share = keys.share.map_or(ALL_REQUESTS_PPM, |share| share.0);
-    let is_path = |path: &String| {
+    // `?`, `#` and `{` would begin a query, a fragment and a placeholder.
+    let is_valid_path = |path: &String| {
         path.starts_with(['/', '*'])
             && path
                 .bytes()
@@ -32,7 +33,7 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
             "no request would be affected",
             "write a share such as `\"30%\"`",
         )
-    } else if !keys.path.iter().all(is_path) {
+    } else if !keys.path.iter().all(is_valid_path) {
         (
             "path",
             "no request has such a path",
@@ -64,6 +65,7 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
     None
 }
 
+/// Whether the experiment would notice lost data, by a read-back, a register or a consistency model.
 fn checks_for_losses(service: &Service) -> bool {
     service.checks.iter().any(|check| check.after.is_some())
         || service
@@ -82,12 +84,15 @@ pub(super) fn read_links(
     diagnostics: &mut Diagnostics,
 ) {
     let victims = fault.candidates();
-    let Some(first) = victims.first() else { return };
+    let Some(first_victim) = victims.first() else {
+        return;
+    };
     let earlier_diagnostics = diagnostics.count();
 
+    let is_sole_victim = |name: &String| victims.len() == 1 && name == first_victim;
     network.links.peers = nodes_named(&keys.from, "from", service, fault, diagnostics);
     if keys.from.is_empty() {
-        let others = service.nodes().filter(|node| *victims != [node.name.clone()]);
+        let others = service.nodes().filter(|node| !is_sole_victim(&node.name));
         network.links.peers = others.map(|node| node.name.clone()).collect();
     }
     let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
@@ -99,12 +104,12 @@ pub(super) fn read_links(
     links.retain(|link| link.may_be_hit(network, victims));
     let peers = &network.links.peers;
     let receives_load = |name: &String| service.targets().iter().any(|node| node.name == *name);
-    // Only the load calls the victims if there is no other peer, or if they receive the load and no peer has a link to
-    // them.
-    let has_only_clients = peers.iter().all(|peer| *victims == [peer.clone()])
-        || links.is_empty() && !has_undeclared_port && victims.iter().all(receives_load);
+    let has_no_other_peer = peers.iter().all(is_sole_victim);
+    // `links` covers only declared ports.
+    let has_no_peer_link = links.is_empty() && !has_undeclared_port;
+    let is_called_only_by_load = has_no_other_peer || (has_no_peer_link && victims.iter().all(receives_load));
 
-    let (key, message, help) = if has_only_clients || peers.iter().any(|peer| peer == LOAD) {
+    let (key, message, help) = if is_called_only_by_load || peers.iter().any(|peer| peer == LOAD) {
         (
             if fault.has("from") { "from" } else { "kind" },
             "`http` spares Tally's own clients: an error that Tally gives itself says nothing about the service".to_owned(),
@@ -116,10 +121,10 @@ pub(super) fn read_links(
     {
         (
             "kind",
-            format!("the port on which `{first}` serves HTTP is not known"),
+            format!("the port on which `{first_victim}` serves HTTP is not known"),
             "add the port inside its container: `ports = 8080`",
         )
-    } else if service.separate_host().is_some() && !service.nodes_of(first).is_empty() {
+    } else if service.separate_host().is_some() && !service.nodes_of(first_victim).is_empty() {
         (
             "kind",
             "`http` cannot get between nodes that have addresses of their own".to_owned(),
@@ -129,13 +134,13 @@ pub(super) fn read_links(
         (
             "kind",
             format!(
-                "`http` needs plain HTTP/1.1, and the port of `{first}` that gets the load speaks {protocol}"
+                "`http` needs plain HTTP/1.1, and the port of `{first_victim}` that gets the load speaks {protocol}"
             ),
             "choose another port with `ports`, or use `slow` or `reset`, which work with any protocol",
         )
     } else {
         if !has_undeclared_port {
-            check_links(network, first, service, fault, diagnostics);
+            check_links(network, first_victim, service, fault, diagnostics);
         }
         return;
     };
@@ -151,10 +156,10 @@ fn other_protocol<'a>(service: &'a Service, link: &Link) -> Option<&'a str> {
     let mut loaded_ports = targets
         .iter()
         .map(|node| node.port_key(service.topology.port.as_deref()));
-    if service.url.is_some()
-        || service.client.driver.is_some()
-        || !loaded_ports.any(|key| key == link.port.key)
-    {
+    let load_shows_protocol = service.url.is_none()
+        && service.client.driver.is_none()
+        && loaded_ports.any(|key| key == link.port.key);
+    if !load_shows_protocol {
         None
     } else if service.client.is_secure {
         Some("TLS")
@@ -165,7 +170,7 @@ fn other_protocol<'a>(service: &'a Service, link: &Link) -> Option<&'a str> {
     }
 }
 
-/// `status 503 for 30 % of GET /stock/*`.
+/// Describes the fault, such as `status 503 for 30 % of GET /stock/*`.
 pub(super) fn describe(fault: &HttpFault) -> String {
     let mut effects = Vec::new();
     if !fault.delay.is_zero() {

@@ -16,7 +16,7 @@ use super::Keys;
 /// Stands for every node of every program.
 const PEERS: &str = "peers";
 
-/// Lists of names.
+/// The value of `sets`: two or more sets of node names.
 pub(super) struct Sets(Vec<Vec<String>>);
 
 impl FromValue for Sets {
@@ -75,8 +75,10 @@ pub(super) fn read(
         return;
     }
 
+    // In a cluster, either node may have opened a connection. `refuse` only imitates a closed port of the victim.
     network.links.outgoing = is_cluster && network.failure != NetworkFailure::Refuse;
     match &nodes_named(&keys.from, "from", service, fault, diagnostics)[..] {
+        // Outside a cluster, a single program in `from` means the connections that this program opens.
         [peer] if peer != LOAD && !is_cluster => network.from = Some(peer.clone()),
         peers => network.links.peers = peers.to_vec(),
     }
@@ -84,9 +86,9 @@ pub(super) fn read(
     let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
 
     if let Some(Sets(sets)) = &keys.sets {
-        let others = ["program", "role", "pick", "from", "direction", "topology"];
+        let conflicting_keys = ["program", "role", "pick", "from", "direction", "topology"];
         fault.refuse(
-            &others,
+            &conflicting_keys,
             "`sets` says which links are affected: remove it",
             diagnostics,
         );
@@ -136,9 +138,9 @@ pub(super) fn read_ports(
     diagnostics: &mut Diagnostics,
 ) -> bool {
     let ports = service.nodes().flat_map(|node| &node.ports);
-    let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
-    ports.sort_unstable();
-    ports.dedup();
+    let mut declared_names: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
+    declared_names.sort_unstable();
+    declared_names.dedup();
 
     let mut has_undeclared_port = false;
     for port in keys.ports.iter().flat_map(|ports| &ports.0) {
@@ -146,19 +148,18 @@ pub(super) fn read_ports(
             .nodes()
             .flat_map(|node| &node.ports)
             .find(|declared| declared.is_called(port));
-        if declared.is_none() && !(service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok()) {
-            unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
+        let is_allowed_number = service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok();
+        if declared.is_none() && !is_allowed_number {
+            unknown_name(fault, "ports", ("port", port), &declared_names, diagnostics);
         }
         has_undeclared_port |= declared.is_none();
-        network
-            .links
-            .ports
-            .push(declared.map_or(&**port, |port| &port.name).to_owned());
+        let name = declared.map_or(&**port, |declared| &declared.name);
+        network.links.ports.push(name.to_owned());
     }
     has_undeclared_port
 }
 
-/// The nodes that `names` stand for.
+/// The nodes that `names` stand for, sorted. An unknown name is reported at `key`.
 pub(super) fn nodes_named(
     names: &[String],
     key: &str,
@@ -168,42 +169,42 @@ pub(super) fn nodes_named(
 ) -> Vec<String> {
     let mut found = std::collections::BTreeSet::new();
     for name in names {
-        match (&service.nodes_of(name)[..], name.as_str()) {
-            ([], CLIENTS) => found.extend([LOAD.to_owned()]),
-            ([], PEERS) if service.kind().has(Feature::PeerLinks) => {
-                found.extend(service.nodes().map(|node| node.name.clone()));
-            }
-            ([], other) if service.outsiders().contains(&other) => found.extend([name.clone()]),
-            ([], _) => {
-                let known = [
-                    service.program_names(),
-                    vec![CLIENTS, PEERS],
-                    service.outsiders().to_vec(),
-                ]
-                .concat();
-                unknown_name(fault, key, ("program", name), &known, diagnostics);
-            }
-            (nodes, _) => found.extend(nodes.iter().map(|node| node.name.clone())),
+        let nodes = service.nodes_of(name);
+        if !nodes.is_empty() {
+            found.extend(nodes.iter().map(|node| node.name.clone()));
+        } else if name == CLIENTS {
+            found.insert(LOAD.to_owned());
+        } else if name == PEERS && service.kind().has(Feature::PeerLinks) {
+            found.extend(service.nodes().map(|node| node.name.clone()));
+        } else if service.outsiders().contains(&name.as_str()) {
+            found.insert(name.clone());
+        } else {
+            let known = [
+                service.program_names(),
+                vec![CLIENTS, PEERS],
+                service.outsiders().to_vec(),
+            ]
+            .concat();
+            unknown_name(fault, key, ("program", name), &known, diagnostics);
         }
     }
     found.into_iter().collect()
 }
 
-/// Reports a fault that would affect no link, or whose links would bypass the proxy. `to` is the victim that messages
-/// name.
+/// Reports a fault that would affect no link, or whose links would bypass the proxy. The messages name `victim`.
 pub(super) fn check_links(
     network: &NetworkFault,
-    to: &str,
+    victim: &str,
     service: &Service,
     fault: &FaultTable<'_>,
     diagnostics: &mut Diagnostics,
 ) {
     let candidates = fault.candidates();
-    if !service
+    let hits_a_link = service
         .links()
         .iter()
-        .any(|link| link.may_be_hit(network, candidates))
-    {
+        .any(|link| link.may_be_hit(network, candidates));
+    if !hits_a_link {
         let (key, message, help) = if fault.has("sets") {
             (
                 "sets",
@@ -213,9 +214,9 @@ pub(super) fn check_links(
         } else {
             (
                 "program",
-                format!("no such connection to `{to}` passes through Tally"),
+                format!("no such connection to `{victim}` passes through Tally"),
                 format!(
-                    "have the program that connects to it find it by `{{{{ port.{to} }}}}` in its command, or declare a fixed port: `ports = {{ main = 5432 }}`"
+                    "have the program that connects to it find it by `{{{{ port.{victim} }}}}` in its command, or declare a fixed port: `ports = {{ main = 5432 }}`"
                 ),
             )
         };

@@ -8,15 +8,18 @@ use tally_history::{Aftermath, Effect, FaultRecord, FaultScope};
 /// Longer than any trial.
 const NEVER: Duration = Duration::from_hours(24 * 365);
 
-pub(super) fn build<'a>(on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+pub(super) fn build<'a>(capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
     let mut endless = injection;
     endless.duration = NEVER;
     Ok(Box::new(Removal {
-        nodes: on.nodes.as_deref().ok_or_else(|| injection.unsupported())?,
-        kill: on.primitive(&Primitive::Process(ProcessFault::Kill), endless)?,
+        nodes: capabilities
+            .nodes
+            .as_deref()
+            .ok_or_else(|| injection.unsupported())?,
+        kill: capabilities.primitive(&Primitive::Process(ProcessFault::Kill), endless)?,
         injection,
         victims: String::new(),
-        is_dead: false,
+        is_kill_confirmed: false,
     }))
 }
 
@@ -24,8 +27,9 @@ struct Removal<'a> {
     kill: Box<dyn Fault + 'a>,
     nodes: &'a dyn RoleSource,
     injection: Injection<'a>,
+    /// The names of the victims in one string, as the fault log has them.
     victims: String,
-    is_dead: bool,
+    is_kill_confirmed: bool,
 }
 
 impl Fault for Removal<'_> {
@@ -45,7 +49,7 @@ impl Fault for Removal<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let effect = self.kill.confirm_effect()?;
-        self.is_dead = true;
+        self.is_kill_confirmed = true;
         for victim in FaultRecord::names_in(&self.victims) {
             self.nodes.retire(victim);
         }
@@ -65,7 +69,7 @@ impl Fault for Removal<'_> {
     }
 
     fn aftermath(&mut self) -> Aftermath {
-        if !self.is_dead {
+        if !self.is_kill_confirmed {
             return Aftermath::default();
         }
         let retired = FaultRecord::names_in(&self.victims).map(str::to_owned);
@@ -76,7 +80,8 @@ impl Fault for Removal<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        if self.is_dead {
+        // Cleaning up the kill would undo it, and the victims must stay dead.
+        if self.is_kill_confirmed {
             Ok(())
         } else {
             self.kill.clean_up()

@@ -24,7 +24,7 @@ struct Names {
 }
 
 impl Names {
-    fn index(&mut self, name: &str) -> u16 {
+    fn intern(&mut self, name: &str) -> u16 {
         if let Some(index) = self.indices.get(name) {
             return *index;
         }
@@ -54,6 +54,7 @@ pub(super) struct Class {
     status: u16,
     /// Whether the protocol names its statuses, as gRPC does.
     has_named_status: bool,
+    /// Whether the connection failed and left the outcome unknown.
     is_reset: bool,
     code: u16,
     cause: Option<Cause>,
@@ -63,6 +64,7 @@ pub(super) struct Class {
     is_unconfirmed: bool,
     session_expired: bool,
     /// Whether the requests went to another origin than the target.
+    #[deprecated = "is_other_origin"]
     pub(super) elsewhere: bool,
     /// Whether it is a write, if the experiment says so.
     is_write: Option<bool>,
@@ -86,12 +88,13 @@ pub(super) struct Classes {
     pub(super) check_counter: CheckCounter,
     /// Whether [`Cause::Stopped`] is left out of the failures.
     pub(super) ignores_stop: bool,
+    /// The index of each class in `all`.
     indices: BTreeMap<Class, u32>,
     requests: Names,
     codes: Names,
     checks: Names,
     /// The first response of each class of errors.
-    responses: BTreeMap<Class, String>,
+    first_error_responses: BTreeMap<Class, String>,
 }
 
 impl Classes {
@@ -109,7 +112,7 @@ impl Classes {
         self.check_counter.add(record);
 
         let RequestRecord { op, done } = record;
-        // The query of a URL does not make another endpoint.
+        // `GET /items?page=2` counts as `GET /items`. Without " /" the request is not HTTP, and its `?` begins no query.
         let path = op
             .function
             .split_once('?')
@@ -122,18 +125,18 @@ impl Classes {
         let mut class = Class {
             load: op.load,
             step: op.step,
-            request: self.requests.index(path.unwrap_or(&op.function)),
+            request: self.requests.intern(path.unwrap_or(&op.function)),
             node: op.node,
             status: done.status.map_or(0, Status::http),
             has_named_status: matches!(done.status, Some(Status::Grpc(_) | Status::Named(..))),
             is_reset: done.outcome == Outcome::Unknown
                 && matches!(done.cause, Some(Cause::Reset | Cause::Refused | Cause::Tls)),
-            code: done.code.as_ref().map_or(0, |code| self.codes.index(code)),
+            code: done.code.as_ref().map_or(0, |code| self.codes.intern(code)),
             cause: done.cause,
             check: done
                 .failed_check
                 .as_ref()
-                .map_or(0, |name| self.checks.index(name)),
+                .map_or(0, |name| self.checks.intern(name)),
             is_resent: done.resent > 0,
             followed_redirect: done.redirects > 0,
             is_unconfirmed: done.unconfirmed,
@@ -148,17 +151,20 @@ impl Classes {
         *self.indices.entry(class).or_insert_with(|| {
             let is_error_response = done.cause.is_some() && done.status.is_some();
             if is_error_response && let Some(transcript) = &done.transcript {
-                self.responses.insert(class, transcript.response.clone());
+                self.first_error_responses
+                    .insert(class, transcript.response.clone());
             }
             self.all.push(class);
             self.all.len() as u32 - 1
         })
     }
 
+    #[deprecated = "load_name"]
     pub(super) fn load(&self, class: &Class) -> Option<&str> {
         Some(&self.contract.loads.get(usize::from(class.load))?.name)
     }
 
+    #[deprecated = "step_name"]
     pub(super) fn step(&self, class: &Class) -> Option<&str> {
         Some(
             self.contract
@@ -169,10 +175,12 @@ impl Classes {
         )
     }
 
+    #[deprecated = "node_name"]
     pub(super) fn node(&self, class: &Class) -> Option<&str> {
         Some(self.contract.nodes.get(usize::from(class.node?))?)
     }
 
+    #[deprecated = "request_line"]
     pub(super) fn request(&self, class: &Class) -> &str {
         self.requests.name(class.request).unwrap_or_default()
     }
@@ -183,12 +191,14 @@ impl Classes {
         let is_http = !class.has_named_status
             && !self.contract.has_named_statuses
             && !self.request(class).starts_with("GRPC ");
-        match (class.status, self.codes.name(class.code)) {
-            (0, _) => None,
-            (_, Some(code)) => Some(code.to_owned()),
-            (200, None) if !is_http => Some("OK".to_owned()),
-            (status, None) => Some(status.to_string()),
+        if class.status == 0 {
+            return None;
         }
+        Some(match self.codes.name(class.code) {
+            Some(code) => code.to_owned(),
+            None if class.status == 200 && !is_http => "OK".to_owned(),
+            None => class.status.to_string(),
+        })
     }
 
     /// Why the requests failed, with a count of 0.
@@ -206,32 +216,32 @@ impl Classes {
             cause,
             detail: detail.unwrap_or_default(),
             count: 0,
-            response: self.responses.get(class).cloned().unwrap_or_default(),
+            response: self.first_error_responses.get(class).cloned().unwrap_or_default(),
         })
     }
 
     /// How each class relates to `selection`.
     pub(super) fn select(&self, selection: &Selection) -> Vec<ClassMatch> {
         let select = |class: &Class| {
-            let has_load = selection
+            let matches_load = selection
                 .load
                 .as_deref()
                 .is_none_or(|name| match name.split_once('.') {
                     Some((load, step)) => self.load(class) == Some(load) && self.step(class) == Some(step),
                     None => self.load(class) == Some(name),
                 });
-            let has_node = selection
+            let matches_node = selection
                 .node
                 .as_deref()
                 .is_none_or(|name| self.node(class) == Some(name));
-            let has_status = selection.status.as_deref().is_none_or(|name| {
+            let matches_status = selection.status.as_deref().is_none_or(|name| {
                 self.status(class).as_deref() == Some(name)
                     || class.status.to_string() == name
                     || format!("{}xx", class.status / 100) == name
             });
-            if !has_load || !has_node {
+            if !matches_load || !matches_node {
                 ClassMatch::Excluded
-            } else if has_status {
+            } else if matches_status {
                 ClassMatch::Selected
             } else {
                 ClassMatch::OtherStatus
@@ -241,6 +251,7 @@ impl Classes {
     }
 
     /// For each class, whether a success acknowledges a write. If the experiment declares no writes, the method decides.
+    #[deprecated = "is_write_by_class"]
     pub(super) fn writes(&self) -> Vec<bool> {
         let declares_writes = self.all.iter().any(|class| class.is_write == Some(true));
         let is_write = |class: &Class| {
@@ -255,7 +266,8 @@ impl Classes {
 
     fn is_tolerated(&self, class: &Class) -> bool {
         let load = self.contract.loads.get(usize::from(class.load));
-        class.check != 0 && load.is_some_and(|load| load.tolerance_of(class.step).is_some())
+        let has_failed_check = class.check != 0;
+        has_failed_check && load.is_some_and(|load| load.tolerance_of(class.step).is_some())
     }
 
     /// Whether the experiment allows the failures of this class: an expired session, or a check with a tolerance.

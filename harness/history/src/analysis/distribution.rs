@@ -3,17 +3,18 @@
 use super::Analysis;
 use crate::window::Window;
 
-/// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s; the last has none.
+/// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s. One more bucket takes all
+/// longer times.
 const BUCKET_BOUNDS: [u64; 18] = {
     let mut bounds = [0; 18];
-    let mut place = 0;
-    let mut unit = 100_000;
-    while place < bounds.len() {
-        bounds[place] = unit;
-        bounds[place + 1] = 2 * unit;
-        bounds[place + 2] = 5 * unit;
-        place += 3;
-        unit *= 10;
+    let mut index = 0;
+    let mut power_of_ten = 100_000;
+    while index < bounds.len() {
+        bounds[index] = power_of_ten;
+        bounds[index + 1] = 2 * power_of_ten;
+        bounds[index + 2] = 5 * power_of_ten;
+        index += 3;
+        power_of_ten *= 10;
     }
     bounds
 };
@@ -31,7 +32,7 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    /// With all its buckets, and no time in them.
+    /// A distribution whose buckets all have a count of 0.
     pub fn empty() -> Self {
         let bounds = BUCKET_BOUNDS.into_iter().chain([u64::MAX]);
         Self {
@@ -45,7 +46,9 @@ impl Distribution {
         for time in times {
             self.count += 1;
             self.sum += u128::from(time);
-            self.buckets[BUCKET_BOUNDS.partition_point(|bound| *bound < time)].1 += 1;
+            let index = BUCKET_BOUNDS.partition_point(|bound| *bound < time);
+            let (_, bucket_count) = &mut self.buckets[index];
+            *bucket_count += 1;
         }
     }
 }

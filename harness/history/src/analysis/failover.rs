@@ -73,45 +73,53 @@ impl Analysis {
         let leader_roles = || {
             self.roles
                 .split_inclusive(|period| period.until.is_none())
-                .filter(|role| role[0].is_leader)
+                .filter(|periods| periods[0].is_leader)
         };
-        let of_fault = |fault| leader_roles().find_map(|role| self.failover(fault, role, selection));
+        let of_fault = |fault| leader_roles().find_map(|periods| self.failover(fault, periods, selection));
         self.faults.iter().filter_map(of_fault).collect()
     }
 
-    /// The failover that `fault` caused, if any. `role` has the periods of one leader role, in order.
-    fn failover(&self, fault: &FaultRecord, role: &[RolePeriod], selection: &Selection) -> Option<Failover> {
-        let from = fault.effective.as_ref()?.at;
+    /// The failover that `fault` caused, if any. `periods` has the periods of one leader role, in order.
+    fn failover(
+        &self,
+        fault: &FaultRecord,
+        periods: &[RolePeriod],
+        selection: &Selection,
+    ) -> Option<Failover> {
+        let effective_at = fault.effective.as_ref()?.at;
         let impact = window::of_fault(fault);
-        let (before, after) = role.split_at(role.partition_point(|period| period.seen.at <= from));
-        let leaders = &before
+        let (before, after) =
+            periods.split_at(periods.partition_point(|period| period.seen.at <= effective_at));
+        let old_leaders = &before
             .iter()
             .rfind(|period| !period.seen.holders.is_empty())?
             .seen
             .holders;
-        let hit_leader = leaders
+        let hit_leader = old_leaders
             .iter()
             .find(|leader| fault.scope.victims.iter().any(|victim| victim.node == **leader));
 
-        let until = self.election_cutoff(from, impact, hit_leader);
-        let elected = after
+        let until = self.election_cutoff(effective_at, impact, hit_leader);
+        let election = after
             .iter()
             .take_while(|period| period.seen.at < until)
             .find_map(|period| {
-                Some((
-                    period.seen.holders.iter().find(|node| !leaders.contains(node))?,
-                    period.seen.at,
-                ))
+                let new_leader = period
+                    .seen
+                    .holders
+                    .iter()
+                    .find(|node| !old_leaders.contains(node))?;
+                Some((new_leader, period.seen.at))
             });
-        let new_leader = elected.map(|(node, _)| node);
+        let (new_leader, elected_at) = election.unzip();
         let old_leader = match hit_leader {
             Some(leader) if !fault.is_step() => leader,
             // An operator's step on the leader, or a fault that missed it, is a failover only if a new leader was elected.
-            _ if new_leader.is_some() => leaders.first()?,
+            _ if new_leader.is_some() => old_leaders.first()?,
             _ => return None,
         };
 
-        let is_sharded = role[0].seen.shard().is_some();
+        let is_sharded = periods[0].seen.shard().is_some();
         let current_leader = new_leader.unwrap_or(old_leader);
         let is_counted_class = self.write_classes(selection, |node| {
             // An isolated leader may go on acknowledging writes, which says nothing about its successor.
@@ -122,33 +130,34 @@ impl Analysis {
         });
 
         let span = Window {
-            from,
-            to: elected.map_or(impact.to, |(_, at)| at),
+            from: effective_at,
+            to: elected_at.unwrap_or(impact.to),
         };
         let writes = self.arrivals_around(&[span], &is_counted_class);
         Some(Failover {
             fault: fault.name.clone(),
             old_leader: old_leader.clone(),
             new_leader: new_leader.cloned(),
-            time_to_new_leader: elected.map(|(_, at)| at - from),
-            time_to_first_write: gaps::resumed(&writes, span).map(|at| at - from),
+            time_to_new_leader: elected_at.map(|at| at - effective_at),
+            time_to_first_write: gaps::resumed(&writes, span).map(|at| at - effective_at),
         })
     }
 
-    /// Until when an election is attributed to a fault that took effect at `from`. An election after another fault has
+    /// Until when an election is attributed to a fault that took effect at `effective_at`. An election after another fault has
     /// begun belongs to that other fault, unless this fault still held the leader down when the other began.
-    fn election_cutoff(&self, from: u64, impact: Window, hit_leader: Option<&String>) -> u64 {
-        let (attributed_until, election_delay) = if hit_leader.is_some() {
+    fn election_cutoff(&self, effective_at: u64, impact: Window, hit_leader: Option<&String>) -> u64 {
+        let (sole_cause_until, election_delay) = if hit_leader.is_some() {
             (impact.to, MAX_ELECTION_DELAY)
         } else {
-            (from + 1, 0)
+            // The extra nanosecond leaves out this fault's own start.
+            (effective_at + 1, 0)
         };
         let fault_starts = self
             .faults
             .iter()
             .filter_map(|other| Some(other.effective.as_ref()?.at));
         fault_starts
-            .filter(|at| *at >= attributed_until)
+            .filter(|at| *at >= sole_cause_until)
             .fold(impact.to.saturating_add(election_delay), u64::min)
     }
 

@@ -12,18 +12,22 @@ const PART_COUNT: u64 = 1 << 16;
 impl Analysis {
     /// When successful responses of the chosen classes arrived, ascending: the first and last of each short part of `spans`, and of
     /// each stretch outside them.
-    pub(super) fn arrivals_around(&self, spans: &[Window], classes: &[bool]) -> Vec<u64> {
+    pub(super) fn arrivals_around(&self, spans: &[Window], is_chosen_class: &[bool]) -> Vec<u64> {
         let spans = crate::window::merged(spans.iter().copied());
-        let whole = Window {
+        let until_last_arrival = Window {
             from: 0,
             to: self.last_arrival.unwrap_or(0),
         };
-        let length: u64 = spans.iter().map(|span| span.intersect(whole).length()).sum();
+        let length: u64 = spans
+            .iter()
+            .map(|span| span.intersect(until_last_arrival).length())
+            .sum();
         let part_length = (length / PART_COUNT).max(1);
 
         let mut parts = BTreeMap::new();
         self.rows.scan(&[Window::ALWAYS], |row| {
-            let is_chosen = classes[row.class as usize] && !self.classes.all[row.class as usize].elsewhere;
+            let is_chosen =
+                is_chosen_class[row.class as usize] && !self.classes.all[row.class as usize].elsewhere;
             if !is_chosen {
                 return;
             }
@@ -33,9 +37,9 @@ impl Analysis {
             let span_index = spans.partition_point(|span| span.to < at);
             let offset_in_span = spans.get(span_index).and_then(|span| at.checked_sub(span.from));
 
-            let [first, last] = parts
-                .entry((span_index, offset_in_span.map(|since| since / part_length)))
-                .or_insert([at; 2]);
+            // An arrival before its span has no offset, so the whole stretch between two spans is one part.
+            let part_index = offset_in_span.map(|offset| offset / part_length);
+            let [first, last] = parts.entry((span_index, part_index)).or_insert([at; 2]);
             *first = at.min(*first);
             *last = at.max(*last);
         });
@@ -48,6 +52,7 @@ impl Analysis {
 
 /// The response that ends the longest pause which begins in `span`; none if no response came after `span`. The very first response
 /// will not do, because it may have been under way when the fault struck.
+#[deprecated = "resumed_at"]
 pub(super) fn resumed(responses: &[u64], span: Window) -> Option<u64> {
     if *responses.last()? < span.to {
         return None;
@@ -57,6 +62,7 @@ pub(super) fn resumed(responses: &[u64], span: Window) -> Option<u64> {
         .chain(after)
         .zip(after)
         .take_while(|(start, _)| **start < span.to);
+    // Of equally long pauses this takes the first, whereas `max_by_key` would take the last.
     pauses
         .min_by_key(|(start, end)| std::cmp::Reverse(*end - *start))
         .map(|(_, end)| *end)

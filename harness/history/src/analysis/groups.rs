@@ -15,14 +15,14 @@ use crate::selection::Selection;
 use crate::summary::{Breakdown, Group, Quantiles, WindowSummary, growing_histogram};
 
 /// One way to divide the requests into groups: by load, by node or by endpoint.
-struct Division {
-    /// The group of each class.
+struct Grouping {
+    /// For each class, the index of its group in `groups`.
     group_of_class: Vec<Option<usize>>,
     /// Each group with the histogram of its latencies.
     groups: Vec<(Group, Histogram<u64>)>,
 }
 
-impl Division {
+impl Grouping {
     /// Completes each group with its rate, percentiles, statuses and failures. `window_length` is in nanoseconds.
     fn into_groups(self, classes: &Classes, requests_by_class: &[u64], window_length: u64) -> Vec<Group> {
         let mut groups = Vec::new();
@@ -58,20 +58,21 @@ impl Analysis {
         if classes.contract.loads.is_empty() {
             return None;
         }
-        let mut divisions = [
-            self.divide(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
-            self.divide(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
-            self.divide_by_endpoint(),
+        // Only the group of an endpoint has a request line, so the others pass an empty one.
+        let mut groupings = [
+            self.group_by(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
+            self.group_by(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
+            self.group_by_endpoint(),
         ];
 
         let mut requests_by_class = vec![0; classes.all.len()];
         self.scan_with_arrivals(&window.spans, |row, is_due, has_arrived| {
             requests_by_class[row.class as usize] += u64::from(is_due);
-            for division in &mut divisions {
-                let Some(index) = division.group_of_class[row.class as usize] else {
+            for grouping in &mut groupings {
+                let Some(index) = grouping.group_of_class[row.class as usize] else {
                     continue;
                 };
-                let (group, latency) = &mut division.groups[index];
+                let (group, latency) = &mut grouping.groups[index];
                 *group.counts.completed.get_or_insert(0) += u64::from(has_arrived);
                 if is_due {
                     group.counts.add(row);
@@ -84,9 +85,9 @@ impl Analysis {
         });
 
         // Only loads and nodes get a series per second.
-        let errors = self.add_series(&mut divisions[..2]);
+        let errors = self.add_series(&mut groupings[..2]);
         let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
-            divisions.map(|division| division.into_groups(classes, &requests_by_class, window.length));
+            groupings.map(|grouping| grouping.into_groups(classes, &requests_by_class, window.length));
         self.add_unreached_steps(&mut endpoints);
 
         let (users, metrics) = self.summarize_users(&window.spans, &loads);
@@ -105,9 +106,9 @@ impl Analysis {
     }
 
     /// One group for each step of a load or, if the load has no steps, for each of its distinct requests.
-    fn divide_by_endpoint(&self) -> Division {
+    fn group_by_endpoint(&self) -> Grouping {
         let classes = &self.classes;
-        self.divide(|class| {
+        self.group_by(|class| {
             let load = classes.load(class)?;
             let request = classes.request(class);
             let Some(step) = classes.step(class) else {
@@ -144,12 +145,12 @@ impl Analysis {
 
     /// `function` of the latency of the selected requests that were due in each second, in nanoseconds; 0 without a success.
     pub fn latency_per_second(&self, selection: &Selection, function: Function) -> Vec<u64> {
-        let selected = self.classes.select(selection);
+        let class_matches = self.classes.select(selection);
         let mut series = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
         self.rows.by_second(|second, rows| {
             let rows = rows
                 .iter()
-                .filter(|row| selected[row.class as usize] == ClassMatch::Selected);
+                .filter(|row| class_matches[row.class as usize] == ClassMatch::Selected);
             let value = function.of_values(rows.filter_map(Row::latency).collect());
             series[second.min(LAST_SECOND) as usize] = value.unwrap_or(0.0) as u64;
         });
@@ -157,10 +158,10 @@ impl Analysis {
     }
 
     /// Groups the classes that have the same sort key. `describe` returns the sort key, the name and the request of a class's group.
-    fn divide<'a, K: Ord>(
+    fn group_by<'a, K: Ord>(
         &'a self,
         describe: impl Fn(&'a Class) -> Option<(K, String, &'a str)>,
-    ) -> Division {
+    ) -> Grouping {
         let mut members = BTreeMap::<K, (Group, Vec<usize>)>::new();
         // Class 0 has the requests of plug-ins, which belong to no group.
         for (index, class) in self.classes.all.iter().enumerate().skip(1) {
@@ -170,66 +171,71 @@ impl Analysis {
                     request: request.to_owned(),
                     ..Group::default()
                 };
-                members.entry(key).or_insert((group, Vec::new())).1.push(index);
+                let (_, class_indices) = members.entry(key).or_insert((group, Vec::new()));
+                class_indices.push(index);
             }
         }
-        let mut division = Division {
+        let mut grouping = Grouping {
             group_of_class: vec![None; self.classes.all.len()],
             groups: Vec::new(),
         };
         for (group, classes) in members.into_values() {
             for class in classes {
-                division.group_of_class[class] = Some(division.groups.len());
+                grouping.group_of_class[class] = Some(grouping.groups.len());
             }
-            division.groups.push((group, growing_histogram()));
+            grouping.groups.push((group, growing_histogram()));
         }
-        division
+        grouping
     }
 
-    /// Fills the series of divisions with several groups, and returns the errors of each second by cause.
-    fn add_series(&self, divisions: &mut [Division]) -> BTreeMap<String, Vec<u64>> {
-        let causes: Vec<_> = self
+    /// Fills the per-second series of groupings with several groups, and returns the errors of each second by cause.
+    fn add_series(&self, groupings: &mut [Grouping]) -> BTreeMap<String, Vec<u64>> {
+        let cause_by_class: Vec<_> = self
             .classes
             .all
             .iter()
             .map(|class| Some(self.classes.failure(class)?.label()))
             .collect();
         let zeros = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
-        let mut errors: BTreeMap<String, Vec<u64>> = causes
+        let mut errors: BTreeMap<String, Vec<u64>> = cause_by_class
             .iter()
             .flatten()
             .map(|cause| (cause.clone(), zeros.clone()))
             .collect();
-        let mut divisions: Vec<_> = divisions
+        let mut groupings: Vec<_> = groupings
             .iter_mut()
-            .filter(|division| division.groups.len() > 1)
+            .filter(|grouping| grouping.groups.len() > 1)
             .collect();
-        if errors.is_empty() && divisions.is_empty() {
+        if errors.is_empty() && groupings.is_empty() {
             return errors;
         }
 
-        for (group, _) in divisions.iter_mut().flat_map(|division| &mut division.groups) {
+        for (group, _) in groupings.iter_mut().flat_map(|grouping| &mut grouping.groups) {
             group.errors_per_second.clone_from(&zeros);
             group.p95_per_second.clone_from(&zeros);
         }
         self.rows.by_second(|second, rows| {
             let second = second.min(LAST_SECOND) as usize;
-            for cause in rows.iter().filter_map(|row| causes[row.class as usize].as_ref()) {
+            for cause in rows
+                .iter()
+                .filter_map(|row| cause_by_class[row.class as usize].as_ref())
+            {
                 if let Some(series) = errors.get_mut(cause) {
                     series[second] += 1;
                 }
             }
-            for division in &mut divisions {
-                let mut latencies = vec![Vec::new(); division.groups.len()];
+            for grouping in &mut groupings {
+                let mut latencies = vec![Vec::new(); grouping.groups.len()];
                 for row in rows {
-                    let Some(index) = division.group_of_class[row.class as usize] else {
+                    let Some(index) = grouping.group_of_class[row.class as usize] else {
                         continue;
                     };
                     latencies[index].extend(row.latency());
-                    division.groups[index].0.errors_per_second[second] +=
-                        u64::from(causes[row.class as usize].is_some());
+                    let (group, _) = &mut grouping.groups[index];
+                    group.errors_per_second[second] +=
+                        u64::from(cause_by_class[row.class as usize].is_some());
                 }
-                for ((group, _), latencies) in division.groups.iter_mut().zip(latencies) {
+                for ((group, _), latencies) in grouping.groups.iter_mut().zip(latencies) {
                     group.p95_per_second[second] = Function::P95.of_values(latencies).unwrap_or(0.0) as u64;
                 }
             }

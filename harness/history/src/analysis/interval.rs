@@ -1,10 +1,11 @@
 //! `latency.hdr` and `lag.hdr`: HdrHistogram interval logs, one interval per second and a tagged one per fault.
 //!
-//! Histograms in them are deflated, the only form that readers of the format (HdrHistogram's own, in every language) take. Values are nanoseconds; maxima in the log's own column are
-//! milliseconds. A request is in the interval in which it was due.
+//! The histograms are deflated, because HdrHistogram's own readers accept no other form. Values are in nanoseconds,
+//! but the log's column of maxima is in milliseconds.
+//! A request is in the interval in which it was due.
 
-use std::path::Path;
 use std::time::Duration;
+use std::path::Path;
 
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
@@ -30,27 +31,29 @@ impl Analysis {
         )
     }
 
-    fn interval_log(&self, what: &str, time: impl Fn(&Row) -> Option<u64>) -> Result<Vec<u8>> {
-        let failed = |error: String| HistoryError::io("write", Path::new(what))(std::io::Error::other(error));
+    fn interval_log(&self, title: &str, duration_of: impl Fn(&Row) -> Option<u64>) -> Result<Vec<u8>> {
+        let write_error =
+            |error: String| HistoryError::io("write", Path::new(title))(std::io::Error::other(error));
         let mut bytes = Vec::new();
         let mut serializer = V2DeflateSerializer::new();
         let mut log = IntervalLogWriterBuilder::new()
             .add_comment(&format!(
-                "{what}, nanoseconds; intervals by the time a request was due"
+                "{title}, nanoseconds; intervals by the time a request was due"
             ))
             .with_max_value_divisor(1e6)
             .begin_log_with(&mut bytes, &mut serializer)
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| write_error(error.to_string()))?;
 
         let mut values = histogram();
-        let mut written = Ok(());
+        // The callback cannot return an error, so the first one is kept here.
+        let mut write_result = Ok(());
         self.rows.by_second(|second, rows| {
             values.reset();
             for row in rows {
-                record_if_known(&mut values, time(row));
+                record_if_known(&mut values, duration_of(row));
             }
-            if written.is_ok() {
-                written =
+            if write_result.is_ok() {
+                write_result =
                     log.write_histogram(&values, Duration::from_secs(second), Duration::from_secs(1), None);
             }
         });
@@ -61,11 +64,12 @@ impl Analysis {
             let [start, length] = [window.from, window.length()].map(Duration::from_nanos);
             values.reset();
             self.rows
-                .scan(&[window], |row| record_if_known(&mut values, time(row)));
-            written = written.and_then(|()| log.write_histogram(&values, start, length, Tag::new(&tag)));
+                .scan(&[window], |row| record_if_known(&mut values, duration_of(row)));
+            write_result =
+                write_result.and_then(|()| log.write_histogram(&values, start, length, Tag::new(&tag)));
         }
 
-        written.map_err(|error| failed(format!("{error:?}")))?;
+        write_result.map_err(|error| write_error(format!("{error:?}")))?;
         drop(log);
         Ok(bytes)
     }

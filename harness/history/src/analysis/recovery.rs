@@ -38,13 +38,13 @@ impl Analysis {
             let time_to_recover = since_effect(recovered);
             // Without a recovery under load, the gap that is still open when the load ends is this fault's, and its length is unknown.
             let recovered_under_load = recovered.is_some() && recovered <= self.last_arrival;
-            let is_longest = |gap: &u64| !has_coverage || recovered_under_load || *gap >= final_gap;
+            let is_known_longest = |gap: &u64| !has_coverage || recovered_under_load || *gap >= final_gap;
             FaultTimes {
                 name: fault.name.clone(),
                 time_to_detect: since_effect(fault.detected.as_ref().map(|effect| effect.at)),
                 time_to_recover,
                 answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due)
-                    .filter(is_longest),
+                    .filter(is_known_longest),
             }
         };
         self.faults.iter().map(times).collect()
@@ -76,7 +76,9 @@ impl Analysis {
         arrivals
     }
 
-    /// Like [`Analysis::number_of`], but a lower bound on a time of faults. It exists even if an outage never ended.
+    /// Like [`Analysis::number_of`], but returns a lower bound on a fault's time, such as its time to recover.
+    /// It exists even if an outage never ended.
+    #[deprecated = "lower_bound"]
     pub fn at_least(
         &self,
         selection: &Selection,
@@ -101,15 +103,15 @@ impl Analysis {
         let mut lower_bounds = self.fault_times(selection);
         for (times, fault) in lower_bounds.iter_mut().zip(&self.faults) {
             let Some(effect) = &fault.effective else { continue };
-            let latest = |by_load: &BTreeMap<String, u64>| match &selection.load {
+            let latest_of_selected_loads = |by_load: &BTreeMap<String, u64>| match &selection.load {
                 Some(load) => by_load.get(load).copied(),
                 None => by_load.values().max().copied(),
             };
 
-            let proven_until = latest(&fault.aftermath.proven_by_load);
-            let failing_until = latest(&fault.failing_by_load);
-            // Without an outage, the time until the next success is only the spacing of the requests.
-            let unharmed = latest(&fault.recovered_by_load).map(|_| 0);
+            let proven_until = latest_of_selected_loads(&fault.aftermath.proven_by_load);
+            let failing_until = latest_of_selected_loads(&fault.failing_by_load);
+            // Without an outage, the time until the next success is only the spacing of the requests, so the bound is 0.
+            let unharmed = latest_of_selected_loads(&fault.recovered_by_load).map(|_| 0);
             if let Some(until) = proven_until.or(failing_until).or(unharmed) {
                 times.time_to_recover = Some(until.saturating_sub(effect.at));
             }
@@ -131,17 +133,18 @@ impl Analysis {
             return Vec::new();
         }
 
-        let due = summary.window("during").map_or(0, |during| during.counts.offered);
+        let requests_due = summary.window("during").map_or(0, |during| during.counts.offered);
         let outages = faults().filter(|fault| !fault.had_no_outage());
+        let outage_count = outages.clone().count() as u64;
         let mut coverage = vec![
             Coverage::required(
                 "requests in impact windows",
-                due,
+                requests_due,
                 "move the faults to a time with load, or raise the rate",
             ),
-            Coverage::optional("faults with an outage", outages.clone().count() as u64),
+            Coverage::optional("faults with an outage", outage_count),
         ];
-        if outages.clone().next().is_some() {
+        if outage_count > 0 {
             coverage.push(Coverage::required(
                 "outages that ended",
                 outages.filter(|fault| fault.recovered.is_some()).count() as u64,

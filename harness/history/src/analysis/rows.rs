@@ -18,6 +18,9 @@ const MAX_INSERTION_DISTANCE: usize = 32;
 /// Rows in a chunk: 448 KiB.
 const ROWS_PER_CHUNK: usize = if cfg!(test) { 64 } else { 8_192 };
 
+/// A row as the file stores it: seven words of eight bytes.
+type EncodedRow = [[u8; 8]; 7];
+
 #[derive(Debug)]
 struct Chunk {
     /// The due times of its first and last row.
@@ -32,13 +35,14 @@ pub(super) struct Rows {
     directory: PathBuf,
     chunks: Vec<Chunk>,
     /// The rows of the chunk that is being filled.
-    open: Vec<Row>,
+    open_chunk: Vec<Row>,
     file: Option<File>,
     /// The file could not be written, so all rows stay in memory.
     is_in_memory: bool,
+    /// The first error in reading the file, which [`Rows::verify`] reports.
     read_error: OnceLock<io::ErrorKind>,
     /// After [`Rows::cut_at_stop`]: the first due time that is left out.
-    cut: Option<u64>,
+    cutoff: Option<u64>,
     pub(super) count: u64,
     pub(super) last_due: u64,
 }
@@ -56,52 +60,54 @@ impl Rows {
         self.count += 1;
         self.last_due = self.last_due.max(row.intended);
         // Requests complete almost in the order in which they were due. If this keeps the rows sorted, sorting is one pass.
-        let later = self
-            .open
+        let later_rows = self
+            .open_chunk
             .iter()
             .rev()
             .take(MAX_INSERTION_DISTANCE)
             .take_while(|other| other.intended > row.intended);
-        self.open.insert(self.open.len() - later.count(), row);
-        if self.open.len() == ROWS_PER_CHUNK {
+        self.open_chunk
+            .insert(self.open_chunk.len() - later_rows.count(), row);
+        if self.open_chunk.len() == ROWS_PER_CHUNK {
             self.close_chunk();
         }
     }
 
     /// Makes the rows that were pushed visible to queries.
     pub(super) fn close_chunk(&mut self) {
-        self.open.sort_unstable_by_key(|row| row.intended);
-        let Some((first, last)) = self.open.first().zip(self.open.last()) else {
+        self.open_chunk.sort_unstable_by_key(|row| row.intended);
+        let Some((first, last)) = self.open_chunk.first().zip(self.open_chunk.last()) else {
             return;
         };
         let first = first.intended;
         let last = last.intended;
-        let is_full = self.open.len() == ROWS_PER_CHUNK;
-        if is_full && !self.is_in_memory && self.spill().is_err() {
+        // Only full chunks go to the file, so that the offset of each follows from its index.
+        let is_full = self.open_chunk.len() == ROWS_PER_CHUNK;
+        if is_full && !self.is_in_memory && self.write_open_chunk().is_err() {
             self.move_to_memory();
         }
         let rows = if is_full && !self.is_in_memory {
             Vec::new()
         } else {
-            self.open.clone()
+            self.open_chunk.clone()
         };
         self.chunks.push(Chunk { first, last, rows });
-        self.open.clear();
+        self.open_chunk.clear();
     }
 
-    fn spill(&mut self) -> io::Result<()> {
+    fn write_open_chunk(&mut self) -> io::Result<()> {
         let file = match self.file.take() {
             Some(file) => file,
             None => tempfile::tempfile_in(&self.directory).or_else(|_| tempfile::tempfile())?,
         };
-        let encoded: Vec<_> = self.open.iter().map(Row::encode).collect();
+        let encoded: Vec<_> = self.open_chunk.iter().map(Row::encode).collect();
         let bytes = encoded.as_flattened().as_flattened();
         self.file
             .insert(file)
             .write_all_at(bytes, (self.chunks.len() * bytes.len()) as u64)
     }
 
-    /// Frees the space on a full disk, which the results will need.
+    /// Reads all chunks back and deletes the file. The disk may be full, and the results will need the space.
     fn move_to_memory(&mut self) {
         for index in 0..self.chunks.len() {
             let mut rows = Vec::new();
@@ -113,23 +119,25 @@ impl Rows {
     }
 
     /// Appends the rows of a chunk to `rows`.
-    fn load(&self, index: usize, buffer: &mut Vec<[[u8; 8]; 7]>, rows: &mut Vec<Row>) {
-        match (&self.chunks[index].rows[..], &self.file) {
-            ([], Some(file)) => {
-                buffer.resize(ROWS_PER_CHUNK, [[0; 8]; 7]);
-                let bytes = buffer.as_flattened_mut().as_flattened_mut();
-                let offset = (index * bytes.len()) as u64;
-                match file.read_exact_at(bytes, offset) {
-                    Ok(()) => rows.extend(buffer.iter().map(Row::decode)),
-                    Err(error) => {
-                        self.read_error.get_or_init(|| error.kind());
-                    }
+    fn load(&self, index: usize, buffer: &mut Vec<EncodedRow>, rows: &mut Vec<Row>) {
+        let in_memory = &self.chunks[index].rows;
+        if in_memory.is_empty()
+            && let Some(file) = &self.file
+        {
+            buffer.resize(ROWS_PER_CHUNK, [[0; 8]; 7]);
+            let bytes = buffer.as_flattened_mut().as_flattened_mut();
+            let offset = (index * bytes.len()) as u64;
+            match file.read_exact_at(bytes, offset) {
+                Ok(()) => rows.extend(buffer.iter().map(Row::decode)),
+                Err(error) => {
+                    self.read_error.get_or_init(|| error.kind());
                 }
             }
-            (in_memory, _) => rows.extend_from_slice(in_memory),
+        } else {
+            rows.extend_from_slice(in_memory);
         }
-        if let Some(cut) = self.cut {
-            rows.retain(|row| row.end != End::Stopped && row.intended < cut);
+        if let Some(cutoff) = self.cutoff {
+            rows.retain(|row| row.end != End::Stopped && row.intended < cutoff);
         }
     }
 
@@ -168,7 +176,7 @@ impl Rows {
         let mut buffer = Vec::new();
         let mut rows = Vec::new();
         let mut pending = std::collections::BTreeMap::<u64, Vec<Row>>::new();
-        for (place, index) in order.iter().enumerate() {
+        for (position, index) in order.iter().enumerate() {
             rows.clear();
             self.load(*index, &mut buffer, &mut rows);
             for same_second in rows.chunk_by(|a, b| a.intended / SECOND == b.intended / SECOND) {
@@ -177,8 +185,9 @@ impl Rows {
                     .or_default()
                     .extend_from_slice(same_second);
             }
+            // Chunks overlap in time, so a second is complete only if the next chunk begins after it.
             let first_incomplete_second = order
-                .get(place + 1)
+                .get(position + 1)
                 .map_or(u64::MAX, |next| self.chunks[*next].first / SECOND);
             while let Some(second) = pending
                 .first_entry()
@@ -191,15 +200,15 @@ impl Rows {
 
     /// Leaves out the requests that a stop cut off, and those that were due after the last one that was sent.
     pub(super) fn cut_at_stop(&mut self) {
-        let mut cut = 0;
+        let mut cutoff = 0;
         let mut count = 0;
         let mut last_due = 0;
         self.scan(&[Window::ALWAYS], |row| {
             if row.end != End::Dropped {
-                cut = cut.max(row.intended + 1);
+                cutoff = cutoff.max(row.intended + 1);
             }
         });
-        self.cut = Some(cut);
+        self.cutoff = Some(cutoff);
         self.scan(&[Window::ALWAYS], |row| {
             count += 1;
             last_due = last_due.max(row.intended);

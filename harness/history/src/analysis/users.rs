@@ -21,7 +21,7 @@ use crate::window::Window;
 /// The tag of an iteration's row. The row of a sample is tagged with the index of its metric.
 const ITERATION_TAG: u8 = u8::MAX;
 /// More users than all agents together can have; it bounds the memory for a damaged history.
-const MAX_USER: usize = 1 << 22;
+const MAX_USER_INDEX: usize = 1 << 22;
 
 #[derive(Debug, Default)]
 pub(super) struct Users {
@@ -36,7 +36,7 @@ pub(super) struct Users {
 /// Which users of one load ran iterations, and when.
 #[derive(Clone, Debug, Default)]
 struct Activity {
-    /// By user.
+    /// For each user, whether it ran an iteration.
     took_part: Vec<bool>,
     /// For each second, the nanoseconds of all iterations within it.
     busy_nanos: Vec<u64>,
@@ -44,13 +44,13 @@ struct Activity {
 
 impl Activity {
     fn add(&mut self, user: u32, span: Window) {
-        let user = (user as usize).min(MAX_USER);
-        let last = (span.to / SECOND).min(LAST_SECOND);
+        let user = (user as usize).min(MAX_USER_INDEX);
+        let last_second = (span.to / SECOND).min(LAST_SECOND);
         self.took_part.resize(self.took_part.len().max(user + 1), false);
         self.took_part[user] = true;
         self.busy_nanos
-            .resize(self.busy_nanos.len().max(last as usize + 1), 0);
-        for second in span.from / SECOND..=last {
+            .resize(self.busy_nanos.len().max(last_second as usize + 1), 0);
+        for second in span.from / SECOND..=last_second {
             self.busy_nanos[second as usize] += span
                 .intersect(Window {
                     from: second * SECOND,
@@ -71,6 +71,7 @@ impl Users {
         metrics.sort();
         metrics.dedup();
         metrics.extend(STREAM_SAMPLES.map(|(name, is_duration)| (name.to_owned(), is_duration)));
+        // A tag is one byte, and its highest value is taken.
         metrics.truncate(ITERATION_TAG.into());
         Self {
             rows: Rows::new(directory),
@@ -119,12 +120,13 @@ impl Users {
             .ok()
     }
 
+    /// Records the samples of a request and the iteration that it ends, if any. The request is counted at the time `at`.
     pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
         for (name, value) in &done.samples {
             if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
                 // `at` is later than the due time if a fault caught the stream. A first event that had arrived by then
                 // stays at the due time, so that it does not count toward the fault.
-                let [_, (first_event, _), _] = STREAM_SAMPLES;
+                let [_events, (first_event, _), _event_gap] = STREAM_SAMPLES;
                 let precedes_fault = name == first_event && op.intended.saturating_add(value as u64) < at;
                 let sampled_at = if precedes_fault { op.intended } else { at };
                 self.rows
@@ -168,19 +170,19 @@ impl Analysis {
             _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
             _ => ITERATION_TAG,
         };
-        // The sample of a group is with its last request, which may have a name of its own.
-        let selected = if metric == Metric::GroupDuration {
+        // The sample of a group is stored with its last request, which may have a name of its own.
+        let class_matches = if metric == Metric::GroupDuration {
             self.classes.select(&selection.whole_load())
         } else {
             self.classes.select(selection)
         };
         let mut values = Values::default();
         // A failed iteration counts in `iterations`, but its duration is left out.
-        let is_count = metric == Metric::Iterations;
+        let includes_failed = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {
             if row.tag == tag
-                && selected[row.class as usize] == ClassMatch::Selected
-                && (row.end == End::Answered || is_count && row.end == End::Failed)
+                && class_matches[row.class as usize] == ClassMatch::Selected
+                && (row.end == End::Answered || (includes_failed && row.end == End::Failed))
             {
                 values.add(row.value());
             }
@@ -198,7 +200,8 @@ impl Analysis {
         let mut metrics = vec![Values::default(); self.users.metrics.len()];
         self.users.rows.scan(spans, |row| {
             if row.tag != ITERATION_TAG {
-                return metrics[usize::from(row.tag)].add(row.value());
+                metrics[usize::from(row.tag)].add(row.value());
+                return;
             }
             let (load, durations) = &mut loads[usize::from(self.classes.all[row.class as usize].load)];
             match row.end {
@@ -209,41 +212,42 @@ impl Analysis {
         });
 
         let seconds = (self.rows.last_due / SECOND) as usize + 1;
-        let loads = loads
+        let summaries = loads
             .into_iter()
-            .zip(&self.users.loads)
-            .zip(&self.classes.contract.loads);
-        let loads = loads.filter_map(|(((summary, durations), activity), contract)| {
-            let load = contract.name.clone();
-            if activity.took_part.is_empty() {
-                // Each iteration of a plain closed load is one request, and has no record of its own.
-                let counts = &groups
-                    .iter()
-                    .find(|group| group.name == load && contract.steps.is_empty())?
-                    .counts;
-                return Some(UserSummary {
+            .enumerate()
+            .filter_map(|(index, (summary, durations))| {
+                let activity = self.users.loads.get(index)?;
+                let contract = self.classes.contract.loads.get(index)?;
+                let load = contract.name.clone();
+                if activity.took_part.is_empty() {
+                    // Each iteration of a plain closed load is one request, and has no record of its own.
+                    let counts = &groups
+                        .iter()
+                        .find(|group| group.name == load && contract.steps.is_empty())?
+                        .counts;
+                    return Some(UserSummary {
+                        load,
+                        users: contract.users?.into(),
+                        completed: counts.answered,
+                        failed: counts.sent.saturating_sub(counts.answered),
+                        ..summary
+                    });
+                }
+                Some(UserSummary {
                     load,
-                    users: contract.users?.into(),
-                    completed: counts.answered,
-                    failed: counts.sent.saturating_sub(counts.answered),
+                    users: activity.took_part.iter().filter(|took_part| **took_part).count() as u64,
+                    active_per_second: activity
+                        .busy_nanos
+                        .iter()
+                        .take(seconds)
+                        .map(|busy_nanos| busy_nanos.div_ceil(SECOND))
+                        .collect(),
+                    completed: durations.len(),
+                    duration: Quantiles::of(&durations),
                     ..summary
-                });
-            }
-            Some(UserSummary {
-                load,
-                users: activity.took_part.iter().filter(|took_part| **took_part).count() as u64,
-                active_per_second: activity
-                    .busy_nanos
-                    .iter()
-                    .take(seconds)
-                    .map(|busy_nanos| busy_nanos.div_ceil(SECOND))
-                    .collect(),
-                completed: durations.len(),
-                duration: Quantiles::of(&durations),
-                ..summary
-            })
-        });
+                })
+            });
 
-        (loads.collect(), self.users.summarize_metrics(&metrics))
+        (summaries.collect(), self.users.summarize_metrics(&metrics))
     }
 }

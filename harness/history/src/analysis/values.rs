@@ -19,7 +19,7 @@ pub(super) struct Values {
     /// In ascending order of their values.
     buckets: BTreeMap<i64, Bucket>,
     pub(super) count: u64,
-    nonzero: u64,
+    nonzero_count: u64,
     sum: f64,
     min: Option<f64>,
 }
@@ -35,7 +35,8 @@ impl Values {
         bucket.count += 1;
         bucket.max = bucket.max.max(value);
         self.count += 1;
-        self.nonzero += u64::from(value != 0.0);
+        self.nonzero_count += u64::from(value != 0.0);
+        // Clamping keeps the sum finite.
         self.sum = (self.sum + value).clamp(f64::MIN, f64::MAX);
         self.min = Some(self.min.map_or(value, |min| min.min(value)));
     }
@@ -48,15 +49,16 @@ impl Values {
             _ if self.count == 0 => return None,
             Function::Sum => self.sum,
             Function::Avg => self.sum / count,
-            Function::Rate => self.nonzero as f64 / count,
+            Function::Rate => self.nonzero_count as f64 / count,
             Function::Min => self.min?,
             Function::Max => self.buckets.values().next_back()?.max,
+            // A percentile is the largest value of the bucket that contains its rank.
             _ => {
                 let rank = (function.share()? * count).ceil() as u64;
-                let mut seen = 0;
+                let mut cumulative_count = 0;
                 let found = self.buckets.values().find(|bucket| {
-                    seen += bucket.count;
-                    seen >= rank
+                    cumulative_count += bucket.count;
+                    cumulative_count >= rank
                 });
                 found?.max
             }

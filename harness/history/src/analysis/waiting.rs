@@ -19,8 +19,8 @@ use crate::window::{Window, merged};
 /// The requests of one load that were pending at one node in one second.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pending {
-    all: u64,
-    bad: u64,
+    requests: u64,
+    bad_requests: u64,
     /// The nanoseconds of this second that users spent on the bad ones.
     wasted_nanos: u64,
     /// The part of `wasted_nanos` that was spent on requests that hung.
@@ -34,13 +34,13 @@ impl Pending {
         if 2 * self.hung_nanos > u64::from(users) * SECOND {
             return self.wasted_nanos as f64;
         }
-        self.wasted_nanos as f64 * self.bad as f64 / self.all as f64
+        self.wasted_nanos as f64 * self.bad_requests as f64 / self.requests as f64
     }
 }
 
 impl Analysis {
     /// The share of `spans` in which the `users` of `load` waited for requests that took longer than `limit` nanoseconds, or
-    /// without a limit for requests that failed.
+    /// without a limit for requests that failed. The result is weighted by this load's share of the selected requests.
     pub fn waiting_share(
         &self,
         selection: &Selection,
@@ -50,10 +50,10 @@ impl Analysis {
         limit: Option<u64>,
     ) -> f64 {
         let spans = merged(spans.iter().map(|span| span.intersect(self.load_window())));
-        let selected = self.classes.select(selection);
+        let class_matches = self.classes.select(selection);
         let selected_endpoint = |row: &Row| {
             let class = &self.classes.all[row.class as usize];
-            (class.load == load && selected[row.class as usize] == ClassMatch::Selected)
+            (class.load == load && class_matches[row.class as usize] == ClassMatch::Selected)
                 .then_some((class.step, class.request))
         };
         let is_bad = |row: &Row| self.is_bad_request(row, limit);
@@ -66,11 +66,12 @@ impl Analysis {
             return 0.0;
         }
 
-        // An endpoint that is mostly slow takes much of the time by its nature, and its count shows that already.
+        // The waits for an endpoint whose requests are mostly bad do not count as lost time, because the share of bad
+        // requests already shows them.
         let mut good_minus_bad = BTreeMap::<_, i64>::new();
-        let mut requests = 0_u64;
+        let mut requests_of_all_loads = 0_u64;
         self.rows.scan(&spans, |row| {
-            requests += u64::from(selected[row.class as usize] != ClassMatch::Excluded);
+            requests_of_all_loads += u64::from(class_matches[row.class as usize] != ClassMatch::Excluded);
             if let Some(endpoint) = selected_endpoint(row) {
                 *good_minus_bad.entry(endpoint).or_default() += if is_bad(row) { -1 } else { 1 };
             }
@@ -79,7 +80,7 @@ impl Analysis {
         let faults: Vec<Window> = self.faults.iter().filter_map(FaultRecord::active).collect();
 
         // The successes of one node say nothing about the users who wait for another.
-        let mut nodes = BTreeMap::<Option<u16>, BTreeMap<u64, Pending>>::new();
+        let mut pending_by_node = BTreeMap::<Option<u16>, BTreeMap<u64, Pending>>::new();
         let mut requests_of_load = 0_u64;
         self.rows.scan(&[Window::ALWAYS], |row| {
             let Some(endpoint) = selected_endpoint(row) else {
@@ -99,18 +100,18 @@ impl Analysis {
             requests_of_load += u64::from(span.contains(wait.from));
             // A request that was due before the span counts in it only if it hung after a fault.
             if span.contains(wait.from) || (has_hung && follows_fault(wait, &faults)) {
-                let seconds = nodes
+                let seconds = pending_by_node
                     .entry(self.classes.all[row.class as usize].node)
                     .or_default();
                 add_wait(seconds, wait.intersect(*span), counts_as_bad, has_hung);
             }
         });
 
-        let users_per_node = users.div_ceil(nodes.len().max(1) as u32);
-        let seconds = nodes.values().flat_map(BTreeMap::values);
+        let users_per_node = users.div_ceil(pending_by_node.len().max(1) as u32);
+        let seconds = pending_by_node.values().flat_map(BTreeMap::values);
         let lost_nanos: f64 = seconds.map(|second| second.lost_nanos(users_per_node)).sum();
         let length: u64 = spans.iter().map(|span| span.length()).sum();
-        let share_of_load = requests_of_load as f64 / requests.max(1) as f64;
+        let share_of_load = requests_of_load as f64 / requests_of_all_loads.max(1) as f64;
         let total_user_nanos = length.max(1) as f64 * f64::from(users.max(1));
         (lost_nanos / total_user_nanos).min(1.0) * share_of_load
     }
@@ -144,8 +145,8 @@ fn add_wait(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, ha
             })
             .length();
         let pending = seconds.entry(second).or_default();
-        pending.all += 1;
-        pending.bad += u64::from(is_bad);
+        pending.requests += 1;
+        pending.bad_requests += u64::from(is_bad);
         pending.wasted_nanos += if is_bad { length } else { 0 };
         pending.hung_nanos += if has_hung { length } else { 0 };
     }
