@@ -16,7 +16,7 @@ const CHECKSUM_FILE: &str = "BLAKE3SUMS";
 /// If a file cannot be read or the list cannot be written.
 pub fn seal(directory: &Path) -> Result<()> {
     let mut files = Vec::new();
-    collect(directory, Path::new(""), &mut files)?;
+    list_files(directory, Path::new(""), &mut files)?;
     files.sort();
     let mut text = String::new();
     for file in files {
@@ -32,26 +32,27 @@ pub fn seal(directory: &Path) -> Result<()> {
 /// If there are no checksums or a file cannot be read.
 pub fn verify_seal(directory: &Path) -> Result<Vec<PathBuf>> {
     let text = read_checksum_file(directory)?;
-    let mut present = Vec::new();
-    collect(directory, Path::new(""), &mut present)?;
-    let mut wrong = Vec::new();
+    let mut unmatched_files = Vec::new();
+    list_files(directory, Path::new(""), &mut unmatched_files)?;
+    let mut changed = Vec::new();
     for line in text.lines() {
         let Some((sum, name)) = line.split_once("  ") else {
             continue;
         };
-        match present.iter().position(|file| file == Path::new(name)) {
-            None => wrong.push(PathBuf::from(name)),
-            Some(at) => {
-                let file = present.swap_remove(at);
+        match unmatched_files.iter().position(|file| file == Path::new(name)) {
+            None => changed.push(PathBuf::from(name)),
+            Some(index) => {
+                let file = unmatched_files.swap_remove(index);
                 if checksum(&directory.join(&file))? != sum {
-                    wrong.push(file);
+                    changed.push(file);
                 }
             }
         }
     }
-    wrong.extend(present);
-    wrong.sort();
-    Ok(wrong)
+    // What no line matched was added after the run.
+    changed.extend(unmatched_files);
+    changed.sort();
+    Ok(changed)
 }
 
 /// Like `verify_seal`, but returns no files for an unfinished run, which has no checksums.
@@ -86,14 +87,16 @@ pub fn describe_changes(files: &[PathBuf]) -> Option<String> {
 
 /// Updates the checksum of one file that was written after the end of the run. The others stay as they are, so that changes
 /// by others are not hidden. A run without checksums gets them all.
+#[deprecated = "update_checksum"]
 pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
     if !directory.join(CHECKSUM_FILE).exists() {
         return seal(directory);
     }
-    let line = format!("{}  {name}", checksum(&directory.join(name))?);
+    let new_line = format!("{}  {name}", checksum(&directory.join(name))?);
     let text = read_checksum_file(directory)?;
-    let is_other = |known: &&str| known.split_once("  ").is_none_or(|(_, file)| file != name);
-    let mut lines: Vec<&str> = text.lines().filter(is_other).chain([line.as_str()]).collect();
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines.retain(|line| line.split_once("  ").is_none_or(|(_, file)| file != name));
+    lines.push(&new_line);
     lines.sort_by_key(|line| line.split_once("  ").map(|(_, file)| Path::new(file)));
     write_verbatim(directory, CHECKSUM_FILE, (lines.join("\n") + "\n").as_bytes())
 }
@@ -107,23 +110,25 @@ fn read_checksum_file(directory: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// Regular files below `directory/below`, without temporary files, the data of programs and the list itself; links are not followed.
-fn collect(directory: &Path, below: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
-    let place = directory.join(below);
-    for entry in std::fs::read_dir(&place).map_err(HistoryError::io("list", &place))? {
-        let entry = entry.map_err(HistoryError::io("list", &place))?;
+/// Adds the regular files under `subdirectory` to `files`, as paths relative to `directory`. Skips links, temporary
+/// files, the data of programs and the checksum file.
+fn list_files(directory: &Path, subdirectory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
+    let path = directory.join(subdirectory);
+    for entry in std::fs::read_dir(&path).map_err(HistoryError::io("list", &path))? {
+        let entry = entry.map_err(HistoryError::io("list", &path))?;
         let name = entry.file_name();
         let kind = entry
             .file_type()
             .map_err(HistoryError::io("examine", &entry.path()))?;
-        let hidden = name.as_encoded_bytes().starts_with(b".");
-        if below.as_os_str().is_empty() && is_data(&name) {
+        let is_temporary = name.as_encoded_bytes().starts_with(b".");
+        let is_top_level = subdirectory.as_os_str().is_empty();
+        if is_top_level && is_data(&name) {
             continue;
         }
         if kind.is_dir() {
-            collect(directory, &below.join(&name), files)?;
-        } else if kind.is_file() && !hidden && name != CHECKSUM_FILE {
-            files.push(below.join(&name));
+            list_files(directory, &subdirectory.join(&name), files)?;
+        } else if kind.is_file() && !is_temporary && name != CHECKSUM_FILE {
+            files.push(subdirectory.join(&name));
         }
     }
     Ok(())

@@ -29,10 +29,11 @@ impl Selection {
 
     /// The name of the step or group that it selects.
     pub fn step(&self) -> Option<&str> {
-        Some(self.load.as_ref()?.split_once('.')?.1)
+        let (_load, step) = self.load.as_ref()?.split_once('.')?;
+        Some(step)
     }
 
-    /// The same for all steps of its load.
+    /// This selection widened to all steps of its load: `shopper.read` becomes `shopper`.
     #[must_use]
     pub fn whole_load(&self) -> Self {
         let load = self.load.as_ref().and_then(|name| name.split('.').next());

@@ -12,7 +12,7 @@ use crate::error::{HistoryError, Result};
 
 /// Records per page.
 const RECORDS_PER_PAGE: u64 = if cfg!(test) { 4 } else { 1_024 };
-/// Pages in memory. Each has a fixed slot, and a prime number keeps regular strides apart.
+/// Pages in memory. A page's slot is its number modulo this, which is prime so that evenly spaced pages rarely collide.
 const CACHED_PAGES: u64 = 61;
 /// The most values that [`Spill::repeated`] sorts at once: 16 MiB.
 const MAX_SORTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 1 << 21 };
@@ -20,6 +20,7 @@ const MAX_SORTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 1 << 21 };
 #[derive(Debug)]
 struct Page<const N: usize> {
     number: u64,
+    /// Each word is held as little-endian bytes, ready to be written to the file.
     records: Vec<[[u8; 8]; N]>,
     is_dirty: bool,
 }
@@ -29,10 +30,11 @@ struct Page<const N: usize> {
 pub struct Spill<const N: usize> {
     directory: Option<PathBuf>,
     file: Option<File>,
+    /// The page cache.
     slots: Vec<Option<Page<N>>>,
     /// The offset in the file of each page that was written.
     offsets: BTreeMap<u64, u64>,
-    /// The pages that a full disk did not take.
+    /// Evicted pages that stay in memory because writing them failed, as on a full disk.
     unwritten: BTreeMap<u64, Page<N>>,
     end: u64,
     read_error: Option<io::ErrorKind>,
@@ -100,6 +102,7 @@ impl<const N: usize> Spill<N> {
             part.clear();
             part.extend(words.filter(|word| word & (passes - 1) == pass));
             part.sort_unstable();
+            // A run of equal values has a second element only if the value is repeated.
             repeated.extend(part.chunk_by(u64::eq).filter_map(|same| same.get(1)));
         }
 
@@ -107,7 +110,7 @@ impl<const N: usize> Spill<N> {
         repeated
     }
 
-    /// Confirms all that was read so far.
+    /// Checks that every read so far has succeeded.
     ///
     /// # Errors
     /// If the temporary file could not be read.
@@ -117,14 +120,18 @@ impl<const N: usize> Spill<N> {
         self.read_error.map_or(Ok(()), |kind| Err(failed(kind.into())))
     }
 
+    /// Brings a page into the cache, evicting any other page from its slot.
     fn page(&mut self, number: u64) -> &mut Page<N> {
         self.slots.resize_with(CACHED_PAGES as usize, || None);
         let slot = (number % CACHED_PAGES) as usize;
-        if let Some(other) = self.slots[slot].take_if(|page| page.number != number)
-            && other.is_dirty
-            && self.store(&other).is_err()
+        let evicted = self.slots[slot].take_if(|page| page.number != number);
+        if let Some(evicted) = evicted
+            && evicted.is_dirty
         {
-            self.unwritten.insert(other.number, other);
+            let stored = self.store(&evicted);
+            if stored.is_err() {
+                self.unwritten.insert(evicted.number, evicted);
+            }
         }
 
         let page = self.slots[slot].take().unwrap_or_else(|| self.load(number));
@@ -139,8 +146,8 @@ impl<const N: usize> Spill<N> {
         };
 
         let bytes = page.records.as_flattened().as_flattened();
-        let end = (self.offsets.len() * bytes.len()) as u64;
-        let offset = *self.offsets.entry(page.number).or_insert(end);
+        let file_end = (self.offsets.len() * bytes.len()) as u64;
+        let offset = *self.offsets.entry(page.number).or_insert(file_end);
         self.file.insert(file).write_all_at(bytes, offset)
     }
 
@@ -165,7 +172,8 @@ impl<const N: usize> Spill<N> {
 }
 
 impl Spill<1> {
-    /// Appends a string of bytes, and returns its handle. That of the empty string is 0.
+    /// Appends a string of bytes, and returns its handle: the index of its first word. The word before that holds its
+    /// length. The empty string is not stored, and has the handle 0.
     pub fn push_bytes(&mut self, bytes: &[u8]) -> u64 {
         if bytes.is_empty() {
             return 0;
@@ -183,7 +191,10 @@ impl Spill<1> {
 
     /// The string with this handle.
     pub fn bytes(&mut self, handle: u64) -> Vec<u8> {
-        let [length] = handle.checked_sub(1).map_or([0], |index| self.get(index));
+        if handle == 0 {
+            return Vec::new();
+        }
+        let [length] = self.get(handle - 1);
         let words = (handle..handle + length.div_ceil(8)).flat_map(|index| self.get(index)[0].to_le_bytes());
         words.take(length as usize).collect()
     }

@@ -81,16 +81,19 @@ impl Code {
 
     /// The code of that name, in whatever case: `NOT_FOUND`, and also `NotFound` as Go and k6 write it.
     pub fn named(name: &str) -> Option<Self> {
-        if let Some(place) = GRPC_CODES.iter().position(|(known, _)| *known == name) {
-            return Some(Self(place as u8));
+        if let Some(number) = GRPC_CODES.iter().position(|(known, _)| *known == name) {
+            return Some(Self(number as u8));
         }
-        let plain = |name: &str| name.replace('_', "").to_ascii_uppercase();
-        let name = match plain(name).as_str() {
+        let normalize = |name: &str| name.replace('_', "").to_ascii_uppercase();
+        let name = match normalize(name).as_str() {
+            // Go's spelling.
             "CANCELED" => "CANCELLED".to_owned(),
             name => name.to_owned(),
         };
-        let place = GRPC_CODES.iter().position(|(known, _)| plain(known) == name)?;
-        Some(Self(place as u8))
+        let number = GRPC_CODES
+            .iter()
+            .position(|(known, _)| normalize(known) == name)?;
+        Some(Self(number as u8))
     }
 
     /// The code for a response without a gRPC status, from its HTTP status (`doc/http-grpc-status-mapping.md` of grpc/grpc).
@@ -108,7 +111,8 @@ impl Code {
 
     /// `NOT_FOUND`.
     pub fn name(self) -> &'static str {
-        GRPC_CODES[usize::from(self.0)].0
+        let (name, _) = GRPC_CODES[usize::from(self.0)];
+        name
     }
 
     /// From 0 to 16.
@@ -130,6 +134,7 @@ impl Status {
     pub const fn named(name: &str, meaning: Meaning) -> Self {
         let mut bytes = [0; 32];
         let mut length = 0_u8;
+        // Copied byte by byte, because a `const fn` cannot slice by a range.
         while (length as usize) < name.len() && (length as usize) < bytes.len() {
             bytes[length as usize] = name.as_bytes()[length as usize];
             length += 1;
@@ -141,7 +146,10 @@ impl Status {
     pub(crate) fn http(self) -> u16 {
         match self {
             Self::Http(status) => status,
-            Self::Grpc(code) => GRPC_CODES[usize::from(code.0)].1,
+            Self::Grpc(code) => {
+                let (_, http_status) = GRPC_CODES[usize::from(code.0)];
+                http_status
+            }
             Self::Named(_, Meaning::Done) => 200,
             Self::Named(_, Meaning::Refused) => 400,
             Self::Named(_, Meaning::Unknown) => 500,
@@ -171,7 +179,7 @@ impl Status {
         matches!(self, Self::Http(401) | Self::Grpc(Code::UNAUTHENTICATED))
     }
 
-    /// Whether it refuses a client that has logged in, or that many services take for one whose login has expired.
+    /// Whether it is 403 or `PERMISSION_DENIED`, which many services also return for an expired login.
     pub fn is_forbidden(self) -> bool {
         !matches!(self, Self::Named(..)) && self.http() == 403
     }
@@ -184,7 +192,7 @@ impl Status {
         }
     }
 
-    /// Whether a request that was refused with it may succeed later. The errors of commands do not say.
+    /// Whether a request that was refused with it may succeed later. The errors of commands do not tell, so all count.
     pub fn may_be_temporary(self) -> bool {
         matches!(self, Self::Named(..)) || matches!(self.http(), 408 | 429)
     }
@@ -232,6 +240,7 @@ impl Status {
     }
 
     /// Whether the status says nothing about whether the resource exists, as when access is denied or the server is busy.
+    #[deprecated = "leaves_existence_unknown"]
     pub fn leaves_open(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 401 | 403 | 407 | 408 | 421 | 425 | 429 | 500..),

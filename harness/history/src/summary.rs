@@ -27,6 +27,7 @@ const HISTOGRAM_MAX: u64 = 3_600_000_000_000;
 pub fn histogram() -> Histogram<u64> {
     let mut histogram = Histogram::new_with_bounds(1, HISTOGRAM_MAX, 3)
         .unwrap_or_else(|_| unreachable!("1 < an hour, and 3 digits are valid"));
+    // Turns off automatic resizing.
     histogram.auto(false);
     histogram
 }
@@ -136,7 +137,7 @@ pub struct Counts {
     pub failed: u64,
     /// Sent, not refused, and without an outcome.
     pub timeout: u64,
-    /// Of those, the ones that lost their connection instead of running out of time.
+    /// Of those in `timeout`, the ones that lost their connection instead of running out of time.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub reset: u64,
     /// Answered although the first attempt was not.
@@ -177,9 +178,11 @@ impl Counts {
     pub(crate) fn add(&mut self, row: &Row) {
         let answered = row.end == End::Answered;
         self.offered += 1;
-        self.sent += u64::from(row.lag().is_some());
-        self.late += u64::from(row.lag() > Some(LATE_THRESHOLD));
-        self.dropped += u64::from(row.lag().is_none());
+        // Only a request that was sent has a lag.
+        let lag = row.lag();
+        self.sent += u64::from(lag.is_some());
+        self.late += u64::from(lag.is_some_and(|lag| lag > LATE_THRESHOLD));
+        self.dropped += u64::from(lag.is_none());
         self.refused += u64::from(row.end == End::Refused);
         self.accepted += u64::from(row.accepted);
         self.answered += u64::from(answered);
@@ -187,8 +190,9 @@ impl Counts {
         self.timeout += u64::from(matches!(row.end, End::Unanswered | End::Stopped));
         self.undecided += u64::from(row.end == End::Undecided);
         self.recovered += u64::from(answered && row.retried);
-        self.bytes_sent += u64::from(row.bytes[0]);
-        self.bytes_received += u64::from(row.bytes[1]);
+        let [bytes_sent, bytes_received] = row.bytes;
+        self.bytes_sent += u64::from(bytes_sent);
+        self.bytes_received += u64::from(bytes_received);
     }
 
     /// Answered requests divided by sent requests; none if nothing was sent.
@@ -290,7 +294,7 @@ pub struct FaultTimes {
 pub struct Summary {
     /// See `SCHEMA_VERSION`.
     pub schema_version: u32,
-    /// True if the history ends in a torn frame: the trial is a prefix.
+    /// Whether the history ends in a partly written frame, so that the end of the trial is missing.
     pub torn: bool,
     /// The windows; the first is `always`.
     pub windows: Vec<WindowSummary>,
@@ -298,7 +302,7 @@ pub struct Summary {
     pub seconds: Vec<Second>,
     /// The faults.
     pub faults: Vec<FaultTimes>,
-    /// For a service under faults: what the times of its faults and failovers rest on.
+    /// For a service under faults: the evidence behind the recovery times of its faults and failovers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery: Vec<Coverage>,
     /// For a service: the results by load, endpoint and node.

@@ -25,7 +25,8 @@ use crate::workload::{FILE as WORKLOAD, WorkloadLine};
 const HISTORY: &str = "history.jsonl.zst";
 const SERIES: &str = "series.jsonl";
 const FAULTS: &str = "faults.jsonl";
-/// The fault log is written after the load, which shows the recoveries. Until the trial is finished, this file stands in.
+/// The fault log needs the recovery times, so it is written only after the load. Until the trial is finished, this file
+/// lists the faults that have ended.
 const ENDED_FAULTS: &str = "ended-faults.jsonl";
 const ROLES: &str = "roles.jsonl";
 const CONTRACT: &str = "contract.json";
@@ -34,7 +35,7 @@ const PLAN: &str = "plan.json";
 
 /// The harness's kinds of history lines, as they are stored.
 #[derive(Serialize)]
-enum Tagged<'a> {
+enum HistoryLine<'a> {
     #[serde(rename = "asked")]
     Request(&'a RequestRecord),
     #[serde(rename = "kept")]
@@ -48,8 +49,8 @@ enum Tagged<'a> {
 pub struct TrialWriter {
     directory: PathBuf,
     history: FrameWriter,
-    frames: BTreeMap<&'static str, FrameWriter>,
-    lines: BTreeMap<&'static str, LineWriter>,
+    compressed_files: BTreeMap<&'static str, FrameWriter>,
+    plain_files: BTreeMap<&'static str, LineWriter>,
     sample_defaults: Extra,
 }
 
@@ -60,10 +61,11 @@ impl TrialWriter {
         let mut writer = Self {
             directory: directory.to_owned(),
             history: FrameWriter::create(&directory.join(HISTORY))?,
-            frames: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            compressed_files: BTreeMap::new(),
+            plain_files: BTreeMap::new(),
             sample_defaults: Extra::default(),
         };
+        // Every trial has these two files, even if they stay empty.
         writer.lines(SERIES)?;
         writer.lines(FAULTS)?;
         Ok(writer)
@@ -78,20 +80,21 @@ impl TrialWriter {
     pub fn request(&mut self, record: impl Borrow<RequestRecord>) -> Result<()> {
         let record = record.borrow();
         if record.is_plain() {
+            // The common case has a faster, hand-written encoder.
             self.history.raw_line(|line| record.write_plain(line))
         } else {
-            self.history.line(&Tagged::Request(record))
+            self.history.line(&HistoryLine::Request(record))
         }
     }
 
     /// Records the read-back of an acknowledged write.
     pub fn read_back(&mut self, read: ReadBack) -> Result<()> {
-        self.history.line(&Tagged::ReadBack(&read))
+        self.history.line(&HistoryLine::ReadBack(&read))
     }
 
     /// Records a request outside the schedule.
     pub fn extra_request(&mut self, extra: &ExtraRequest) -> Result<()> {
-        self.history.line(&Tagged::Extra(extra))
+        self.history.line(&HistoryLine::Extra(extra))
     }
 
     /// Records a plug-in's history line: an object whose only key is one of [`Plugin::line_kinds`](crate::Plugin::line_kinds).
@@ -133,7 +136,7 @@ impl TrialWriter {
 
     /// The JSON Lines file `name`, which the first call creates.
     pub fn lines(&mut self, name: &'static str) -> Result<&mut LineWriter> {
-        Ok(match self.lines.entry(name) {
+        Ok(match self.plain_files.entry(name) {
             Entry::Occupied(file) => file.into_mut(),
             Entry::Vacant(slot) => slot.insert(LineWriter::create(&self.directory.join(name))?),
         })
@@ -141,7 +144,7 @@ impl TrialWriter {
 
     /// The compressed JSON Lines file `name`, which the first call creates.
     pub fn frames(&mut self, name: &'static str) -> Result<&mut FrameWriter> {
-        Ok(match self.frames.entry(name) {
+        Ok(match self.compressed_files.entry(name) {
             Entry::Occupied(file) => file.into_mut(),
             Entry::Vacant(slot) => slot.insert(FrameWriter::create(&self.directory.join(name))?),
         })
@@ -165,20 +168,24 @@ impl TrialWriter {
     /// Closes frames that are a second old; call it about once a second.
     pub fn tick(&mut self) -> Result<()> {
         self.history.tick()?;
-        self.frames.values_mut().try_for_each(FrameWriter::tick)
+        self.compressed_files.values_mut().try_for_each(FrameWriter::tick)
     }
 
     /// Closes the open frames, so that a reader sees everything written so far.
     pub fn flush(&mut self) -> Result<()> {
         self.history.flush()?;
-        self.frames.values_mut().try_for_each(FrameWriter::flush)
+        self.compressed_files
+            .values_mut()
+            .try_for_each(FrameWriter::flush)
     }
 
     /// Makes the trial durable.
     pub fn finish(self) -> Result<()> {
         self.history.finish()?;
-        self.frames.into_values().try_for_each(FrameWriter::finish)?;
-        self.lines.into_values().try_for_each(LineWriter::finish)?;
+        self.compressed_files
+            .into_values()
+            .try_for_each(FrameWriter::finish)?;
+        self.plain_files.into_values().try_for_each(LineWriter::finish)?;
         // It exists only if there were faults, and does no harm if it stays.
         let _ = std::fs::remove_file(self.directory.join(ENDED_FAULTS));
         sync_directory(&self.directory)
@@ -212,7 +219,7 @@ impl TrialReader {
         self.document(PROMISES)
     }
 
-    /// Stores the promises with a finished trial, so that it can be checked again without its file.
+    /// Stores the promises with a finished trial, so that it can be checked again without the experiment file.
     pub fn keep_promises(&self, promises: &Promises) -> Result<()> {
         write_json(&self.directory, PROMISES, promises)
     }
@@ -235,7 +242,7 @@ impl TrialReader {
             return Ok((samples, Tail::Clean));
         }
         let tail = for_each_line(&path, |mut sample: Sample| {
-            // Equal fields are shared: in a soak test they would be most of Tally's memory.
+            // A clone shares its data. Separate copies would take most of Tally's memory in a soak test.
             if let Some(last) = samples.last().filter(|last| last.extra == sample.extra) {
                 sample.extra = last.extra.clone();
             }
@@ -251,7 +258,8 @@ impl TrialReader {
 
     /// For a trial that was not finished: the faults that had ended, without the service's recovery.
     pub fn ended_faults(&self) -> Result<Vec<FaultRecord>> {
-        Ok(self.lines(ENDED_FAULTS)?.0)
+        let (faults, _tail) = self.lines(ENDED_FAULTS)?;
+        Ok(faults)
     }
 
     /// The observations of roles; empty without a cluster.

@@ -72,6 +72,7 @@ impl UsageAccumulator {
         if starts_new_second {
             let cpu_used = usage.cpu_time - self.cpu_at_second_start;
             let elapsed = sample.at.saturating_sub(self.second_started_at).max(1);
+            // `resize` also fills any seconds that had no sample. CPU use is known only for seconds that have ended.
             usage
                 .cpu_percent
                 .resize(second, cpu_used.saturating_mul(100) / elapsed);
@@ -87,13 +88,15 @@ impl UsageAccumulator {
 pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
     let mut programs: Vec<UsageAccumulator> = Vec::new();
     let add = |sample: UsageSample| {
-        let index = programs
+        let known = programs
             .iter()
-            .position(|program| program.usage.name == sample.program)
-            .unwrap_or(programs.len());
-        if index == programs.len() {
+            .position(|program| program.usage.name == sample.program);
+        let index = if let Some(index) = known {
+            index
+        } else {
             programs.push(UsageAccumulator::new(&sample));
-        }
+            programs.len() - 1
+        };
         programs[index].add(&sample);
     };
 

@@ -53,6 +53,7 @@ impl TrialValidity {
     }
 
     /// True if its times may be judged, compared and put in a headline.
+    #[deprecated = "is_valid"]
     pub const fn counts(&self) -> bool {
         self.0.is_empty()
     }
@@ -71,8 +72,11 @@ impl TrialValidity {
 
 /// True if at least one of `count` values lies beyond `share` of them (0.99 for p99). With fewer values the percentile is
 /// just the largest one.
+#[deprecated = "has_enough_samples"]
 pub fn is_decided(count: u64, share: f64) -> bool {
-    count as f64 * (1.0 - share) >= 1.0 - 1e-9
+    const ROUNDING_TOLERANCE: f64 = 1e-9;
+    let values_beyond = count as f64 * (1.0 - share);
+    values_beyond >= 1.0 - ROUNDING_TOLERANCE
 }
 
 /// The source of a trial's random numbers.
@@ -88,15 +92,17 @@ pub struct Draw {
 /// hardware, whose times always differ; in virtual time they follow from the random numbers.
 pub fn independent<T, D: PartialEq>(trials: Vec<T>, draw: impl Fn(&T) -> Option<D>) -> Vec<T> {
     let mut seen: Vec<D> = Vec::new();
-    let is_new = |trial: &T| match draw(trial) {
-        Some(draw) if seen.contains(&draw) => false,
-        Some(draw) => {
+    let mut kept = Vec::new();
+    for trial in trials {
+        if let Some(draw) = draw(&trial) {
+            if seen.contains(&draw) {
+                continue;
+            }
             seen.push(draw);
-            true
         }
-        None => true,
-    };
-    trials.into_iter().filter(is_new).collect()
+        kept.push(trial);
+    }
+    kept
 }
 
 #[cfg(test)]

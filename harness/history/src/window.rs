@@ -67,8 +67,10 @@ impl FaultRecord {
     /// The time in which it excuses errors: until its deadline, or without one until the service has recovered.
     pub fn excused(&self) -> Option<Window> {
         let effective = self.effective.as_ref().map(|effect| effect.at);
-        let ends = self.healed.as_ref().zip(self.recovered.as_ref());
-        let recovered = ends.map_or(u64::MAX, |(healed, recovered)| healed.at.max(recovered.at));
+        let recovered = match (&self.healed, &self.recovered) {
+            (Some(healed), Some(recovered)) => healed.at.max(recovered.at),
+            _ => u64::MAX,
+        };
         Some(Window {
             from: self.requested.into_iter().chain(effective).min()?,
             to: self.aftermath.deadline.unwrap_or(recovered),
@@ -84,14 +86,15 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
         .or(fault.requested)
         .unwrap_or(fault.planned);
     // A change that is never undone explains an outage for as long as that lasts.
-    let failing_until = if fault.aftermath.one_way {
+    let last_failure = if fault.aftermath.one_way {
         fault.failing_by_load.values().max()
     } else {
         None
     };
+    // The latest of the times that are known: `None` is less than any `Some`.
     let ended = time_of(&fault.healed)
         .max(time_of(&fault.recovered))
-        .max(failing_until.map(|last| last + 1));
+        .max(last_failure.map(|last| last + 1));
     let to = ended
         .unwrap_or(fault.planned.saturating_add(fault.duration))
         .min(fault.aftermath.deadline.unwrap_or(u64::MAX))
@@ -161,6 +164,7 @@ pub(crate) fn named(
         for (part, span) in spans {
             let name = format!("{part}:{}", without_occurrence(name));
             match windows.iter_mut().find(|(known, _)| *known == name) {
+                // The occurrences of a repeated fault share their windows.
                 Some((_, spans)) => spans.push(span),
                 None => windows.push((name, vec![span])),
             }
@@ -211,26 +215,26 @@ pub(crate) fn merged(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
     spans
 }
 
-/// The parts of `measure` that no fault covers.
-fn gaps(measure: Window, during: &[Window]) -> Vec<Window> {
-    let mut from = measure.from;
+/// The parts of `whole` outside the `covered` spans, which must be in order.
+fn gaps(whole: Window, covered: &[Window]) -> Vec<Window> {
+    let mut from = whole.from;
     let mut spans = Vec::new();
-    for span in during {
+    for span in covered {
         spans.push(
             Window {
                 from,
                 to: span.from.max(from),
             }
-            .intersect(measure),
+            .intersect(whole),
         );
         from = from.max(span.to);
     }
     spans.push(
         Window {
             from,
-            to: measure.to.max(from),
+            to: whole.to.max(from),
         }
-        .intersect(measure),
+        .intersect(whole),
     );
     spans.retain(|span| span.length() > 0);
     spans

@@ -19,7 +19,7 @@ pub use reaction::{WorkloadRise, WorkloadStage, WorkloadSummary};
 /// The file's name in a trial's folder.
 pub(crate) const FILE: &str = "workload.jsonl";
 
-/// Begins the file in the folder of a trial.
+/// Creates `workload.jsonl` in the folder of a trial.
 ///
 /// # Errors
 /// If it is there already or writing to disk fails.
@@ -27,7 +27,7 @@ pub fn write_workload(trial: &Path) -> Result<LineWriter> {
     LineWriter::create(&trial.join(FILE))
 }
 
-/// One line.
+/// One line of `workload.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WorkloadLine {
     /// Nanoseconds since the trial began; negative for the state before it.
@@ -103,7 +103,7 @@ pub const PROGRAM: &str = "Program";
 /// One condition of an autoscaler.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HpaCondition {
-    /// `ScalingActive`.
+    /// Its type, such as `ScalingActive`.
     pub kind: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
@@ -125,7 +125,7 @@ impl HpaCondition {
 pub struct PodState {
     /// Its name.
     pub name: String,
-    /// Never used again, unlike the name.
+    /// Its Kubernetes uid. Unlike the name, it is never reused.
     pub uid: String,
     /// The node that it runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]

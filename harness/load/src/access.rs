@@ -60,11 +60,12 @@ pub(crate) struct Access {
 impl Access {
     /// The access of the step with this `index`; `requests` are those of all steps.
     pub(crate) fn of_step(spec: &Scenario, index: usize, requests: &[Request]) -> Self {
-        let is_in_iteration = (spec.login.end..spec.teardown).contains(&index);
-        let mut later = requests.iter().take(spec.teardown).skip(index + 1);
+        let iteration = spec.login.end..spec.teardown;
+        let is_in_iteration = iteration.contains(&index);
+        let mut later = requests.iter().take(iteration.end).skip(index + 1);
         let precedes_sign_in =
             spec.login.is_empty() && later.any(|request| is_sign_in_url(request.path.text()));
-        let mut earlier = requests.iter().take(index).skip(spec.login.end);
+        let mut earlier = requests.iter().take(index).skip(iteration.start);
         Self {
             is_anonymous: !is_in_iteration || precedes_sign_in,
             follows_login: is_in_iteration && !spec.login.is_empty(),
@@ -106,9 +107,11 @@ impl Access {
     /// Whether an expired login may explain `done`. It does not explain a 403 if the step has never been served, and was
     /// also forbidden right after a login.
     pub(crate) fn may_have_expired(&self, done: &Completion) -> bool {
-        if done.status.is_some_and(Status::is_forbidden) && done.code.as_deref() != Some(SIGN_IN) {
+        let reached_sign_in_page = || done.code.as_deref() == Some(SIGN_IN);
+        if done.status.is_some_and(Status::is_forbidden) && !reached_sign_in_page() {
             let is_always_forbidden = self.was_forbidden.load(Ordering::Relaxed) && !self.was_served();
-            return done.is_denial() && !done.elsewhere && !is_always_forbidden;
+            let is_from_target = !done.elsewhere;
+            return done.is_denial() && is_from_target && !is_always_forbidden;
         }
         done.is_denial()
     }
@@ -142,6 +145,7 @@ pub(crate) fn path_of(url: &str) -> &str {
 }
 
 fn is_sign_in_path(path: &str) -> bool {
+    // `/session/new` is the convention of Rails.
     last_segment_is_one_of(path, &SIGN_IN_PAGE_NAMES) || path.ends_with("/session/new")
 }
 

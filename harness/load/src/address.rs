@@ -32,16 +32,18 @@ pub fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialE
                 .collect()
         }
     };
-    match found
+    if found
         .iter()
-        .find(|address| !may_load(service, &url.host, address.ip()))
+        .all(|address| may_receive_load(service, &url.host, address.ip()))
     {
-        Some(_) => Err(host_not_allowed(&url.host)),
-        None => Ok(found),
+        Ok(found)
+    } else {
+        Err(host_not_allowed(&url.host))
     }
 }
 
 /// The IPv4 and IPv6 loopback addresses.
+#[deprecated = "loopback_addresses"]
 pub fn own(port: u16) -> Vec<SocketAddr> {
     vec![
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
@@ -49,7 +51,7 @@ pub fn own(port: u16) -> Vec<SocketAddr> {
     ]
 }
 
-fn may_load(service: &Service, host: &str, address: IpAddr) -> bool {
+fn may_receive_load(service: &Service, host: &str, address: IpAddr) -> bool {
     let address = address.to_canonical();
     address.is_loopback() || is_allowed_host(service, host)
 }
@@ -107,13 +109,18 @@ pub(crate) fn tls_settings(service: &Service, url: &Url) -> Result<Tls, TrialErr
     };
 
     let mode = service.client.tls_mode;
-    let tls = match mode {
-        _ if connection.insecure => Tls::insecure(&url.host, &files),
-        Some(TlsMode::Prefer) if files.authorities.is_empty() => Tls::insecure(&url.host, &files),
-        Some(TlsMode::Prefer | TlsMode::VerifyCa) => Tls::any_name(&url.host, &files),
-        None => Tls::new(&url.host, &files),
+    let is_optional = mode == Some(TlsMode::Prefer);
+    let skips_verification = connection.insecure || (is_optional && files.authorities.is_empty());
+    let tls = if skips_verification {
+        Tls::insecure(&url.host, &files)
+    } else {
+        match mode {
+            // These modes verify who signed the certificate, but not its host name.
+            Some(TlsMode::Prefer | TlsMode::VerifyCa) => Tls::any_name(&url.host, &files),
+            None => Tls::new(&url.host, &files),
+        }
     };
-    tls.map(|tls| tls.optional(mode == Some(TlsMode::Prefer)))
+    tls.map(|tls| tls.optional(is_optional))
         .map_err(|error| TrialError::input(error.to_string(), "look at `ca`, `cert` and `key` in [target]"))
 }
 

@@ -45,11 +45,15 @@ struct Details {
     environment: BTreeMap<String, String>,
     /// What to mask before evidence is truncated.
     secrets: Vec<tally_secrets::Secret>,
+    /// The ports that templates can name.
     ports: Vec<(String, u16)>,
+    /// The encoded gRPC schema.
     schema: Option<Vec<u8>>,
     /// The content of [`tls_files`].
     tls: Vec<Vec<u8>>,
+    /// Encrypts the reported items, which may hold users' credentials.
     key: SealingKey,
+    /// Whether the agent runs as a Kubernetes pod.
     is_in_cluster: bool,
 }
 
@@ -85,6 +89,7 @@ pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<ser
     };
     let inputs = inputs::read(service, plan, &client.url.authority())?;
     let requests = crate::body_files::searchable(inputs.iter().flat_map(|input| &input.requests));
+    // Serialising puts all templates into one text, which can be searched for `env.NAME`.
     let text = serde_json::to_string(&(service, requests)).map_err(encoding_error)?;
     let mut environment = client.scope.environment.clone();
     environment.retain(|name, _| mentions_variable(&text, name));
@@ -130,13 +135,11 @@ fn endpoints(
         ports: details.ports.clone(),
         ..Scope::default()
     };
-    let both = origins::resolve(&service, &details.url, &scope).and_then(|others| {
-        Ok((
-            address::endpoint(&service, &details.url, address, &scope)?,
-            others,
-        ))
-    });
-    both.map_err(|error| error.to_string())
+    let other_origins =
+        origins::resolve(&service, &details.url, &scope).map_err(|error| error.to_string())?;
+    let target =
+        address::endpoint(&service, &details.url, address, &scope).map_err(|error| error.to_string())?;
+    Ok((target, other_origins))
 }
 
 /// Fails if this pod cannot connect to every address. The harness has found the service ready, so requests that failed
@@ -144,6 +147,7 @@ fn endpoints(
 fn check_reach(endpoint: &Endpoint) -> Result<(), String> {
     let begun = Instant::now();
     for address in std::iter::once(&endpoint.address).chain(&endpoint.others) {
+        // Network policies do not apply to loopback, so waiting would not help there.
         let give_up = || begun.elapsed() >= REACH_TIMEOUT || address.ip().is_loopback();
         let connect = || TcpStream::connect_timeout(address, REACH_TIMEOUT);
         if let Err(error) = poll_until(RETRY_PAUSE, give_up, connect) {
@@ -216,8 +220,10 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     updates.prepare(&loads, &options);
 
+    // Tells the harness about the items that the scenarios track; see the `items` module.
     let report_items = || items::report(&loads, &details.key, harness);
     let sender = Sender {
+        // `refuse_agents` rules out loads with a model.
         models: &[],
         service,
         plan: &plan,
@@ -236,7 +242,9 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         },
     };
     harness.run(trial_start, |cx| {
-        sender.send(cx, &AtomicU64::new(0)).inspect(|_| report_items())
+        // An agent shows no progress, so it does not read this counter.
+        let started_requests = AtomicU64::new(0);
+        sender.send(cx, &started_requests).inspect(|_| report_items())
     })
 }
 

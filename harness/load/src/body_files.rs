@@ -84,6 +84,7 @@ impl<'a> BodyFiles<'a> {
         Ok(())
     }
 
+    /// Renders the template `path` for each row, and reads the files. `key` is the experiment key, for errors.
     fn row_files(&mut self, path: &Path, key: &str, rows: &Rows) -> Result<RowFiles, TrialError> {
         let place = format!("`{key} = \"{}\"`", path.display());
         let invalid =
@@ -99,12 +100,13 @@ impl<'a> BodyFiles<'a> {
             columns: rows.columns.clone(),
             ..Scope::default()
         };
-        let bound = name.bind(&scope, Within::Text).map_err(invalid)?;
+        let bound_name = name.bind(&scope, Within::Text).map_err(invalid)?;
 
         let mut contents = BTreeMap::new();
-        for (_, row) in rows.used(u64::MAX) {
+        let all_rows = rows.used(u64::MAX);
+        for (_, row) in all_rows {
             let mut file = String::new();
-            bound.write(&Values { row, ..Values::NONE }, &mut file);
+            bound_name.write(&Values { row, ..Values::NONE }, &mut file);
             let content = self.content(Path::new(&file), key)?;
             contents.insert(file, content);
         }
@@ -141,7 +143,8 @@ impl<'a> BodyFiles<'a> {
     }
 }
 
-/// Refuses a file that is over its limit, or that cannot be read twice.
+/// Refuses a file that is over its limit, or that cannot be read twice, such as a pipe. A missing file is left for
+/// the read to report.
 pub(crate) fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
     match std::fs::metadata(file) {
         Ok(found) if !found.is_file() => Err(TrialError::input(
@@ -171,13 +174,12 @@ pub(crate) fn searchable<'a>(requests: impl IntoIterator<Item = &'a Request>) ->
     let mut searchable = Vec::new();
     for request in requests {
         let mut copy = request.without_binary_files();
-        // The templates of one file share their text.
-        if request
-            .body
-            .as_ref()
-            .is_some_and(|body| !seen.insert(body.text().as_ptr()))
-        {
-            copy.body = None;
+        if let Some(body) = &request.body {
+            // The templates of one file share their text, so its address identifies the file.
+            let is_first_use = seen.insert(body.text().as_ptr());
+            if !is_first_use {
+                copy.body = None;
+            }
         }
         searchable.push(copy);
     }

@@ -17,17 +17,17 @@ pub(crate) struct CarrierCounts {
 
 #[derive(Debug)]
 struct Counts {
-    /// The connections whose first request was one of the load.
+    /// The connections whose first request belonged to this load.
     connections: AtomicU64,
     /// A bit for each row that was used.
-    rows: Vec<AtomicU64>,
+    used_row_bits: Vec<AtomicU64>,
 }
 
 impl CarrierCounts {
     pub(crate) fn new(loads: &BoundLoads) -> Self {
         let counts = loads.loads.iter().map(|load| Counts {
             connections: AtomicU64::new(0),
-            rows: (0..load.rows.count().div_ceil(64))
+            used_row_bits: (0..load.rows.count().div_ceil(64))
                 .map(|_| AtomicU64::new(0))
                 .collect(),
         });
@@ -50,10 +50,11 @@ impl CarrierCounts {
         let row_owner = if load.has_login() {
             record.done.iteration.map(|iteration| iteration.user)
         } else {
-            record.done.timing.sent.and(Some(position.ordinal))
+            let was_sent = record.done.timing.sent.is_some();
+            was_sent.then_some(position.ordinal)
         };
         if let Some(row) = row_owner.and_then(|row_owner| load.rows.index(row_owner.into())) {
-            counts.rows[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
+            counts.used_row_bits[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
         }
     }
 
@@ -66,10 +67,11 @@ impl CarrierCounts {
     ) -> Vec<Carriers> {
         let counts_by_load = || (0..).zip(&self.counts);
         let totals = counts_by_load().map(|(index, counts)| {
+            // Loads that share a pool each report all of its connections.
             let sharing = counts_by_load().filter(|(other, _)| numbers.share_connections(index, *other));
             let connections = sharing.map(|(_, counts)| counts.connections.load(Ordering::Relaxed));
             let used = counts
-                .rows
+                .used_row_bits
                 .iter()
                 .map(|bits| bits.load(Ordering::Relaxed).count_ones());
             Carriers {

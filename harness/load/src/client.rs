@@ -40,7 +40,7 @@ pub struct ServiceClient<'a> {
     pub probe: Probe,
     /// The nodes that receive the load.
     pub nodes: Arc<RoutingTable>,
-    /// Empty until the server has described its methods, if there is no schema file.
+    /// The prepared requests. For gRPC without a schema file, empty until the server has described its methods.
     pub(crate) loads: BoundLoads,
     /// The directory for the output of programs and commands.
     pub logs: PathBuf,
@@ -70,6 +70,7 @@ impl<'a> ServiceClient<'a> {
         addresses: &[SocketAddr],
         scope: Scope,
     ) -> Result<Self, TrialError> {
+        // Fails early if the trial cannot be recorded.
         trial.writer()?;
         let mut client = Self {
             probe: Probe::new(trial.experiment, service, &url, addresses, &scope)?,
@@ -85,7 +86,7 @@ impl<'a> ServiceClient<'a> {
         };
         // All mistakes in the file are reported before anything is started.
         if !client.needs_reflection() {
-            client.bind()?;
+            client.bind_loads()?;
         }
         client.driver().start(service, &client.scope, &client.logs)?;
         Ok(client)
@@ -123,8 +124,13 @@ impl<'a> ServiceClient<'a> {
         let timeout = self.service.ready_timeout.min(DRIVER_START_TIMEOUT);
         let text = match started {
             Err(error) => format!("the driver could not be started again: {error}"),
-            Ok(()) if self.poll(timeout).is_err() => return false,
-            Ok(()) => "the driver did not reconnect: a new one reached the service".to_owned(),
+            Ok(()) => {
+                if self.poll(timeout).is_err() {
+                    // A new driver fails too, so the service is the cause.
+                    return false;
+                }
+                "the driver did not reconnect: a new one reached the service".to_owned()
+            }
         };
         self.driver()
             .note_stuck(text, "make the driver drop its connection after an error");
@@ -136,7 +142,7 @@ impl<'a> ServiceClient<'a> {
     }
 
     /// Reads the input files and prepares the requests of all loads.
-    fn bind(&mut self) -> Result<(), TrialError> {
+    fn bind_loads(&mut self) -> Result<(), TrialError> {
         let trial = self.trial;
         let authority = self.url.authority();
         let inputs = inputs::read(&self.service, trial.plan, &authority)?;
@@ -164,7 +170,8 @@ impl<'a> ServiceClient<'a> {
     pub fn wait_until_ready(&mut self) -> Result<(), TrialError> {
         if let Err((tries, why)) = self.poll(self.service.ready_timeout) {
             self.check_driver()?;
-            let hint = if self.probe.rejected_since().is_some() {
+            let is_login_rejected = self.probe.rejected_since().is_some();
+            let hint = if is_login_rejected {
                 ""
             } else {
                 "; is the service running there?"
@@ -205,6 +212,7 @@ impl<'a> ServiceClient<'a> {
     ///
     /// # Errors
     /// The number of tries, and the last reason.
+    #[deprecated = "probe_until_ready"]
     pub fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
         let until = Instant::now() + timeout;
         let give_up = || Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile();
@@ -224,7 +232,7 @@ impl<'a> ServiceClient<'a> {
         if self.needs_reflection() {
             let schema = schema::ask(&self.service, &self.url, self.probe.endpoint(), &self.scope)?;
             self.scope.schema = Some(schema);
-            self.bind()?;
+            self.bind_loads()?;
         }
         self.trial.step("the service is ready");
         Ok(())
@@ -243,9 +251,9 @@ impl<'a> ServiceClient<'a> {
             let nodes = Arc::clone(&self.nodes);
             let follow_deposed = self.service.client.follow_deposed;
             options.routing = Some(Routing::To(Arc::new(move |client| {
-                nodes
-                    .claimant(&role, if follow_deposed { client } else { 0 })
-                    .unwrap_or(0)
+                // Client 0 gets the node with the newest claim; the others are spread over all claimants.
+                let routed_as = if follow_deposed { client } else { 0 };
+                nodes.claimant(&role, routed_as).unwrap_or(0)
             })));
         }
         options
@@ -262,10 +270,12 @@ impl<'a> ServiceClient<'a> {
         options
     }
 
-    /// The addresses that were ready.
+    /// The addresses that the load is sent to.
     pub fn endpoints(&self) -> Vec<SocketAddr> {
         let endpoint = self.options().endpoint;
-        [&[endpoint.address][..], &endpoint.others].concat()
+        let mut addresses = vec![endpoint.address];
+        addresses.extend(&endpoint.others);
+        addresses
     }
 }
 

@@ -22,6 +22,7 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
     // An outage may also be on Tally's side: a driver may fail to reconnect, and a port-forward may break.
     let can_blame_service_for_outage =
         is_restored && service.client.driver.is_none() && !service.is_balanced() && !has_fixed_lock;
+    let uses_commands = service.syntax().is_some();
     Contract {
         loads: contracts(experiment, service),
         nodes: service.routed_nodes(),
@@ -31,12 +32,13 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
         planned_faults: plan.faults.len(),
         startup_fault: startup_fault(experiment).map(str::to_owned),
         outage_limit: can_blame_service_for_outage.then(|| tally_base::nanos(plan.default_deadline())),
-        has_named_statuses: service.is_grpc() || service.syntax().is_some(),
+        has_named_statuses: service.is_grpc() || uses_commands,
         ..Contract::default()
     }
 }
 
-/// How long the reads after the load wait for a service that serves nothing.
+/// How long the reads after the load wait for a service that serves nothing: the default recovery deadline if there
+/// were faults and all have ended, and otherwise the drain time.
 pub(crate) fn outage_timeout(plan: &Plan, faults: &[FaultRecord]) -> Duration {
     if !faults.is_empty() && faults.iter().all(|fault| fault.end().is_some()) {
         plan.default_deadline()
@@ -48,21 +50,24 @@ pub(crate) fn outage_timeout(plan: &Plan, faults: &[FaultRecord]) -> Duration {
 /// The name of the first fault that strikes while the programs start.
 pub fn startup_fault(experiment: &Experiment) -> Option<&str> {
     let found = experiment.faults.iter().find(|fault| {
-        matches!(fault.kind.primitive(), Some(Primitive::Disk(DiskFault::Crash(power))) if power.strikes_during(Moment::Startup))
+        let Some(Primitive::Disk(DiskFault::Crash(power_loss))) = fault.kind.primitive() else {
+            return false;
+        };
+        power_loss.strikes_during(Moment::Startup)
     });
     found.map(|fault| fault.name.as_str())
 }
 
 /// What may be assumed about the service's data before the first request.
 pub(crate) fn initial_state(service: &Service) -> InitialState {
-    let mut names = service
+    let mut placeholders = service
         .programs
         .iter()
         .flat_map(Program::words)
         .flat_map(Template::names);
     if !service.kind().has(Feature::FreshStart) {
         InitialState::Unknown
-    } else if names.any(|name| *name == Name::Folder) {
+    } else if placeholders.any(|name| *name == Name::Folder) {
         // A program is given `{{ folder }}`, the new data directory.
         InitialState::Empty
     } else {

@@ -27,23 +27,25 @@ const LOG_NAME: &str = "client.driver";
 ///
 /// # Errors
 /// If Tally's own executable cannot be found.
+#[deprecated = "wrap_in_host"]
 pub fn host(program: &mut Program) -> Result<(), TrialError> {
-    if program
+    let is_driver = program
         .environment
         .iter()
-        .any(|(name, _)| name == DRIVER_PORT_VARIABLE)
-    {
+        .any(|(name, _)| name == DRIVER_PORT_VARIABLE);
+    if is_driver {
         let tally = std::env::current_exe().map_err(|error| {
             TrialError::Environment(format!("Tally's own executable cannot be found: {error}"))
         })?;
-        let host = vec![
+        let host_command = vec![
             tally.display().to_string(),
             "serve".to_owned(),
             "driver".to_owned(),
         ];
-        let command = serde_json::Value::from(std::mem::replace(&mut program.command, host));
+        let driver_command = std::mem::replace(&mut program.command, host_command);
+        let command_json = serde_json::Value::from(driver_command);
         program.environment.extend([
-            (DRIVER_COMMAND.to_owned(), command.to_string()),
+            (DRIVER_COMMAND.to_owned(), command_json.to_string()),
             (KEY_VARIABLE.to_owned(), DRIVER_KEY.clone()),
         ]);
     }
@@ -56,6 +58,7 @@ pub(crate) struct Client {
     host: Option<Programs>,
     /// Whether the driver, and not the service, was found to be why a probe failed.
     pub(crate) was_stuck: bool,
+    /// The warnings about earlier driver processes, each with its remedy.
     past_warnings: Vec<(String, String)>,
 }
 
@@ -63,6 +66,7 @@ impl Client {
     /// Starts the driver. One that is already running is stopped first, and its warnings are kept.
     pub(crate) fn start(&mut self, service: &Service, scope: &Scope, logs: &Path) -> Result<(), TrialError> {
         self.past_warnings = self.warnings();
+        // Dropping the old host stops it, which frees the port for the new one.
         self.host = None;
         self.host = start_client(service, scope, logs)?;
         Ok(())
@@ -88,12 +92,10 @@ impl Client {
 }
 
 fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<Programs>, TrialError> {
-    let Some(((_, port), driver)) = scope
-        .ports
-        .iter()
-        .find(|(name, _)| name == DRIVER_PORT)
-        .zip(service.client.driver.as_ref())
-    else {
+    let Some(driver) = &service.client.driver else {
+        return Ok(None);
+    };
+    let Some((_, port)) = scope.ports.iter().find(|(name, _)| name == DRIVER_PORT) else {
         return Ok(None);
     };
 
@@ -121,7 +123,8 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
             .map(drop)
             .map_err(|error| error.to_string())
     };
-    host.until_ready(service.ready_timeout, &listens, &|| false)
+    let is_cancelled = || false;
+    host.until_ready(service.ready_timeout, &listens, &is_cancelled)
         .map_err(|error| TrialError::Setup(error.to_string()))?;
     Ok(Some(host))
 }

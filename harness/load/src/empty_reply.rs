@@ -25,6 +25,7 @@ impl Empty {
     pub(crate) fn of(request: &PreparedRequest, exchange: &Exchange) -> Option<Self> {
         let response = exchange.response.as_ref()?;
         match request.status(response) {
+            // Only protocols of commands, such as Redis and SQL, have this status. Their content has to be examined.
             Status::OK => request
                 .decode(response, Duration::ZERO, |view| {
                     if view.size() > MAX_EMPTY_REPLY_BYTES {
@@ -47,7 +48,9 @@ impl Empty {
             }),
             // The result of an SQL statement.
             Value::Object(result) => match result.get("rows")?.as_array()?.as_slice() {
+                // No rows were returned, and `count` says whether any were affected.
                 [] => is_zero(result.get("count")?).then_some(Self::Nothing),
+                // The single row of `SELECT count(*)` or `SELECT EXISTS (...)`.
                 [row] => is_zero(row.get("count").or_else(|| row.get("exists"))?).then_some(Self::Zero),
                 _ => None,
             },

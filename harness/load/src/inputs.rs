@@ -12,8 +12,10 @@ use tally_trial::TrialError;
 use crate::body_files::{BodyFiles, check_size};
 use crate::rows::{MAX_TABLE_BYTES, Rows};
 
-/// The most bytes of a targets file, and of all the bodies that it names together.
+/// The most bytes of a targets file.
 const MAX_TARGETS_BYTES: u64 = 256 << 20;
+/// The most bytes of all the bodies that a targets file names.
+const MAX_TARGET_BODIES_BYTES: u64 = 256 << 20;
 
 /// The requests and the table of one load.
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,24 +43,24 @@ pub(crate) fn read_for(
             .as_ref()
             .is_some_and(|scenario| !scenario.login.is_empty());
         // With a login, each user takes a row; otherwise each iteration does.
-        let rows = match planned.pattern.users() {
+        let rows_needed = match planned.pattern.users() {
             Some(users) if has_login => u64::from(users),
             _ => spec
                 .iterations
                 .count(&planned.pattern)
                 .unwrap_or(planned.requests),
         };
-        read_load_input(service, spec, &mut files, rows, plan.seed, authority)
+        read_load_input(service, spec, &mut files, rows_needed, plan.seed, authority)
     });
     inputs.collect()
 }
 
-/// Reads the files of a load of `count` requests. With `authority`, all targets must be for that server.
+/// Reads the files of one load. With `authority`, all targets must be for that server.
 fn read_load_input(
     service: &Service,
     spec: &RequestSpec,
     files: &mut BodyFiles<'_>,
-    count: u64,
+    rows_needed: u64,
     seed: u64,
     authority: Option<&str>,
 ) -> Result<Input, TrialError> {
@@ -76,7 +78,7 @@ fn read_load_input(
             data,
             &service.file(&data.file),
             &columns_used(spec, &requests),
-            count,
+            rows_needed,
             seed,
         )?,
         None => Rows::default(),
@@ -85,6 +87,20 @@ fn read_load_input(
         files.read_for_rows(request, &rows)?;
     }
     Ok(Input { requests, rows })
+}
+
+/// Reads the files of a load only for their content, without a number of requests, a seed or a server.
+fn read_without_plan(service: &Service, spec: &RequestSpec) -> Result<Input, TrialError> {
+    let rows_needed = 0;
+    let seed = 0;
+    read_load_input(
+        service,
+        spec,
+        &mut BodyFiles::new(service),
+        rows_needed,
+        seed,
+        None,
+    )
 }
 
 /// The columns that the requests and the variables of a load name; an empty name for `{{ row }}`.
@@ -114,7 +130,7 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
             continue;
         }
         // The trial reports what cannot be read.
-        let Ok(input) = read_load_input(service, spec, &mut BodyFiles::new(service), 0, 0, None) else {
+        let Ok(input) = read_without_plan(service, spec) else {
             continue;
         };
 
@@ -166,7 +182,7 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
             continue;
         }
 
-        let read = read_load_input(service, spec, &mut BodyFiles::new(service), 0, 0, None);
+        let read = read_without_plan(service, spec);
         if let Ok(Input { requests, rows }) = read {
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
@@ -177,7 +193,8 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
             columns.sort();
             let (names, order): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
             let rows = rows.used(u64::MAX).map(|(_, row)| {
-                serde_json::to_string(&order.iter().map(|column| &row[*column]).collect::<Vec<_>>())
+                let sorted_cells: Vec<_> = order.iter().map(|column| &row[*column]).collect();
+                serde_json::to_string(&sorted_cells)
             });
             service.loads[index].set_contents(&requests, &names, rows.flatten());
         }
@@ -195,13 +212,13 @@ pub(crate) fn variables() -> BTreeMap<String, String> {
 /// The environment variables of a run. Several missing ones are reported together.
 pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>, TrialError> {
     let environment = variables();
-    let after = service.checks.iter().filter_map(|check| check.after.as_ref());
+    let read_backs = service.checks.iter().filter_map(|check| check.after.as_ref());
     let requests = service
         .loads
         .iter()
         .flat_map(|spec| &spec.requests)
         .chain(&service.ready)
-        .chain(after.map(|after| &after.request));
+        .chain(read_backs.map(|read_back| &read_back.request));
     let templates = requests
         .flat_map(Request::templates)
         .chain(service.headers.iter().map(|(_, value)| value))
@@ -228,23 +245,19 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
 }
 
 /// Reads a `targets` file, which lists HTTP requests. If `authority` is given, all must go to that host and port.
-fn read_targets(
-    service: &Service,
-    named: &Path,
-    authority: Option<&str>,
-) -> Result<Vec<Request>, TrialError> {
-    let file = service.file(named);
-    let shown = named.display();
+fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Result<Vec<Request>, TrialError> {
+    let file = service.file(path);
+    let shown = path.display();
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
-    let total = Cell::new(0);
-    let read = |name: &str| {
+    let body_bytes = Cell::new(0);
+    let read_body = |name: &str| {
         let body =
             tally_tables::read_bytes(&folder.join(name), MAX_BODY).map_err(|problem| problem.to_string())?;
-        total.set(total.get() + body.len() as u64);
-        if total.get() > MAX_TARGETS_BYTES {
+        body_bytes.set(body_bytes.get() + body.len() as u64);
+        if body_bytes.get() > MAX_TARGET_BODIES_BYTES {
             return Err(format!(
                 "the bodies together are larger than {} MiB",
-                MAX_TARGETS_BYTES >> 20
+                MAX_TARGET_BODIES_BYTES >> 20
             ));
         }
         Ok(body)
@@ -253,7 +266,7 @@ fn read_targets(
     let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";
     let text = tally_tables::read_text(&file, MAX_TARGETS_BYTES)
         .map_err(|problem| TrialError::input(problem.to_string(), help))?;
-    let all = tally_request::targets(&text, &read)
+    let targets = tally_request::targets(&text, &read_body)
         .map_err(|why| TrialError::input(format!("{shown}: {why}"), help))?;
 
     let is_elsewhere = |target: &&Target, authority: &str| {
@@ -261,7 +274,7 @@ fn read_targets(
         !target.host.is_empty() && !Url::parse(&target.host).is_ok_and(is_same)
     };
     if let Some(authority) = authority
-        && let Some(other) = all.iter().find(|target| is_elsewhere(target, authority))
+        && let Some(other) = targets.iter().find(|target| is_elsewhere(target, authority))
     {
         return Err(TrialError::input(
             format!(
@@ -272,5 +285,5 @@ fn read_targets(
             "a load goes to one service: give each service its own file",
         ));
     }
-    Ok(all.into_iter().map(|target| target.request).collect())
+    Ok(targets.into_iter().map(|target| target.request).collect())
 }

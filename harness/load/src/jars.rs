@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Hop, RedirectCookies, Response};
 use tally_request::CookieJar;
 
-/// A clone is a snapshot, which shares the jars until one of them changes.
+/// The jars in the order of [`jar_index`], allocated on first use. A clone is a snapshot, which shares the jars until
+/// one of them changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<CookieJar>", into = "Vec<CookieJar>")]
 pub(crate) struct Jars(Option<Arc<Vec<CookieJar>>>);
@@ -25,7 +26,7 @@ impl From<Jars> for Vec<CookieJar> {
 
 static EMPTY: CookieJar = CookieJar::EMPTY;
 
-/// The target's jar comes first.
+/// `origin` is the index of another origin, or `None` for the target, whose jar comes first.
 fn jar_index(origin: Option<usize>) -> usize {
     origin.map_or(0, |index| index + 1)
 }
@@ -44,8 +45,11 @@ impl Jars {
 
     fn of_mut(&mut self, origin: Option<usize>) -> &mut CookieJar {
         let jars = Arc::make_mut(self.0.get_or_insert_default());
-        jars.resize_with(jars.len().max(jar_index(origin) + 1), CookieJar::default);
-        &mut jars[jar_index(origin)]
+        let index = jar_index(origin);
+        if index >= jars.len() {
+            jars.resize_with(index + 1, CookieJar::default);
+        }
+        &mut jars[index]
     }
 
     /// Stores the cookies of the final response to `request`, or of the `partial` one that stands in for it.
@@ -73,6 +77,7 @@ impl Jars {
 }
 
 impl RedirectCookies for Jars {
+    /// Stores the cookies that a redirect sets. The next request gets only the cookies of its own origin.
     fn follow(&mut self, hop: Hop<'_>) {
         let cookies = hop.response.set_cookies();
         let jar = self.of_mut(hop.from);

@@ -31,12 +31,12 @@ pub(crate) fn run(
     let began = cx.now();
     let overdue_at = overdue_from(plan, faults, deadline, began);
     let until = overdue_at.saturating_add(LONGEST_PROOF_TIME);
-    let open_loads = || open_loads(cx.now().saturating_sub(overdue_at));
+    let open_loads_now = || open_loads(cx.now().saturating_sub(overdue_at));
 
     // A request that hangs is recorded only when it times out, and may then reopen an outage that seemed to be over.
     loop {
         let round_start = cx.now();
-        let loads: Vec<_> = open_loads()
+        let loads: Vec<_> = open_loads_now()
             .into_iter()
             .map(|load| Overtime::new(plan, load, round_start, until, unused))
             .collect();
@@ -48,20 +48,23 @@ pub(crate) fn run(
         // The sender polls this as its cancellation check, which is the occasion to stop the decided loads.
         let review = || {
             if cx.now() >= next_review.load(Ordering::Relaxed) {
-                let open = open_loads();
+                let open = open_loads_now();
                 for overtime in loads.iter().filter(|overtime| !open.contains(&overtime.load)) {
                     overtime.set_decided();
                 }
-                // A review takes longer as the record grows.
+                // A review takes longer as the record grows, so the interval grows to 1% of the overtime so far.
                 let now = cx.now();
-                next_review.store(now + REVIEW_INTERVAL.max((now - began) / 100), Ordering::Relaxed);
+                let interval = REVIEW_INTERVAL.max((now - began) / 100);
+                next_review.store(now + interval, Ordering::Relaxed);
             }
             cx.is_cancelled()
         };
         let runs = loads
             .iter()
             .map(|overtime| Requests::of_overtime(sender.loads, sender.numbers, overtime));
-        sender.send_runs(runs.collect(), &Silent(|| cx.now(), review), &AtomicU64::new(0))?;
+        let reviewing_cx = Silent(|| cx.now(), review);
+        let started_requests = AtomicU64::new(0);
+        sender.send_runs(runs.collect(), &reviewing_cx, &started_requests)?;
 
         // If no load was stopped as decided, all have used up their time or their data rows, and another round cannot
         // help.

@@ -19,13 +19,14 @@ pub(crate) struct Numbers<'a> {
     /// The requests of the shared run.
     shared: Generated,
     /// The length of the schedule. It is cached because every request of a user needs it, and the plan computes it at each call.
-    scheduled: u32,
+    schedule_len: u32,
 }
 
 impl<'a> Numbers<'a> {
     pub(crate) fn of(plan: &'a Plan, loads: &BoundLoads) -> Self {
         let has_own_run = |load: &u16| {
-            loads.load(*load).has_users || plan.loads[usize::from(*load)].pattern.users().is_some()
+            let is_closed_loop = plan.loads[usize::from(*load)].pattern.users().is_some();
+            loads.load(*load).has_users || is_closed_loop
         };
         let (dedicated_loads, shared): (Vec<u16>, Vec<u16>) =
             (0..plan.loads.len() as u16).partition(has_own_run);
@@ -33,7 +34,7 @@ impl<'a> Numbers<'a> {
             plan,
             dedicated_loads,
             shared: plan.schedule.generated().of_loads(&shared),
-            scheduled: plan.schedule.len() as u32,
+            schedule_len: plan.schedule.len() as u32,
         }
     }
 
@@ -47,7 +48,7 @@ impl<'a> Numbers<'a> {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
-                let offset = n as u32 - self.scheduled;
+                let offset = n as u32 - self.schedule_len;
                 let runs = self.dedicated_loads.len() as u32;
                 (self.dedicated_loads[(offset % runs) as usize], offset / runs)
             }
@@ -95,10 +96,9 @@ impl<'a> Requests<'a> {
                 overtime: None,
             }
         };
-        let all = [None]
-            .into_iter()
-            .chain((0..numbers.dedicated_loads.len()).map(Some))
-            .map(new_run);
+        let shared_run = new_run(None);
+        let dedicated_runs = (0..numbers.dedicated_loads.len()).map(|index| new_run(Some(index)));
+        let all = std::iter::once(shared_run).chain(dedicated_runs);
         all.filter(|run| !run.is_empty() && !matches!(run.mode(), Loop::Closed { users: 0, .. }))
             .collect()
     }
@@ -147,22 +147,24 @@ impl<'a> Requests<'a> {
 impl Source for Requests<'_> {
     fn len(&self) -> usize {
         if self.overtime.is_some() {
+            // The overtime has no planned number of requests, so this is only an upper limit.
             return MAX_CLOSED_SERVICE as usize;
         }
         let Some(load) = self.load().map(|load| self.loads.load(load)) else {
             return self.share.len(self.numbers.shared.count()) as usize;
         };
-        let unused_numbers = u32::MAX - self.numbers.scheduled;
+        let unused_numbers = u32::MAX - self.numbers.schedule_len;
         let max_requests =
             u64::from(MAX_CLOSED_SERVICE.min(unused_numbers)) / self.numbers.dedicated_loads.len() as u64;
         // Users count their rows themselves, because an iteration may have several requests.
-        let rows = if load.has_users {
+        let iteration_limit = if load.has_users {
             None
         } else {
             load.max_iterations()
         };
         self.share
-            .len(rows.map_or(max_requests, |rows| rows.min(max_requests))) as usize
+            .len(iteration_limit.map_or(max_requests, |iteration_limit| iteration_limit.min(max_requests)))
+            as usize
     }
 
     fn is_sorted(&self) -> bool {
@@ -183,9 +185,10 @@ impl Source for Requests<'_> {
                 }
             }
             Some(dedicated_index) => ScheduledRequest {
-                n: u64::from(numbers.scheduled)
+                n: u64::from(numbers.schedule_len)
                     + dedicated_index as u64
                     + index * numbers.dedicated_loads.len() as u64,
+                // A closed loop reads this field as the think time.
                 due_ns: self.think,
             },
         }

@@ -169,51 +169,55 @@ impl ServiceLoad<'_> {
     }
 
     /// Notes what a request of the load or the overtime shows about the service.
-    fn observe(&self, done: &Completed) {
+    fn observe(&self, completed: &Completed) {
         if !self.trial.plan.faults.is_empty() {
-            self.unused.note(done.position);
+            self.unused.note(completed.position);
             let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
-            timeline.add(Line::Request(&done.record));
+            timeline.add(Line::Request(&completed.record));
         }
-        if done.record.done.needs_read_back
-            && let Some(node) = done.record.op.node
-        {
+        // Read-backs go to the node that acknowledges writes.
+        let is_acknowledged_write = completed.record.done.needs_read_back;
+        if is_acknowledged_write && let Some(node) = completed.record.op.node {
             self.client
                 .nodes
-                .acknowledge(node, done.record.done.timing.done.unwrap_or_default());
+                .acknowledge(node, completed.record.done.timing.done.unwrap_or_default());
         }
     }
 
-    fn started(&self) -> u64 {
+    fn counted_starts(&self) -> u64 {
         let all = self.started.load(Ordering::Relaxed);
         all.saturating_sub(self.denied_probes.load(Ordering::Relaxed))
     }
 
-    fn record_denied_probe(&self, done: Completed) {
-        self.unused.note(done.position);
+    fn record_denied_probe(&self, completed: Completed) {
+        self.unused.note(completed.position);
         self.denied_probes.fetch_add(1, Ordering::Relaxed);
         let extra = ExtraRequest {
             purpose: Purpose::Expiry,
-            request: done.record,
+            request: completed.record,
         };
         self.trial.write(|writer| writer.extra_request(&extra));
     }
 
-    fn record(&self, done: Completed) {
-        self.carriers.add(&self.client.loads, &done);
-        if done.is_denied_probe {
-            return self.record_denied_probe(done);
+    fn record(&self, completed: Completed) {
+        self.carriers.add(&self.client.loads, &completed);
+        if completed.is_denied_probe {
+            return self.record_denied_probe(completed);
         }
-        self.observe(&done);
-        if let Some(flights) = &self.flights
-            && !done.record.done.elsewhere
-        {
-            flights.add(&done.record);
+        self.observe(&completed);
+        let went_to_target = !completed.record.done.elsewhere;
+        if went_to_target && let Some(flights) = &self.flights {
+            flights.add(&completed.record);
         }
-        self.recorder.request(done.position, done.record, done.captured);
+        self.recorder
+            .request(completed.position, completed.record, completed.captured);
     }
 
-    fn read_models(&self, reader: &Reader<'_>, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
+    fn read_final_model_states(
+        &self,
+        reader: &Reader<'_>,
+        progress: &dyn Fn(usize, usize),
+    ) -> Result<(), TrialError> {
         if !self.models.is_empty() {
             let mut records = Vec::new();
             for model in &self.models {
@@ -324,8 +328,11 @@ impl Load for ServiceLoad<'_> {
         }
         // The agents' requests count against `max_rate`, so read-backs during the load get only the remainder.
         self.limits.count_request();
-        let done = serde_json::from_slice(&data.body);
-        done.map(|done| self.record(done)).is_ok()
+        let Ok(completed) = serde_json::from_slice(&data.body) else {
+            return false;
+        };
+        self.record(completed);
+        true
     }
 
     fn pace(&self) -> String {
@@ -335,7 +342,7 @@ impl Load for ServiceLoad<'_> {
 
     fn counts(&self) -> String {
         let counts = self.recorder.counts();
-        let started = self.started();
+        let started = self.counted_starts();
         let mut line = format!("sent {}  ok {}", counts.sent.max(started), counts.succeeded);
         if started > counts.sent {
             line += &format!("  in flight {}", started - counts.sent);
@@ -348,7 +355,7 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn figures(&self) -> Figures {
-        let started = self.started();
+        let started = self.counted_starts();
         Figures {
             users: crate::users::active(self.trial, &self.client.loads),
             ..self
@@ -359,7 +366,7 @@ impl Load for ServiceLoad<'_> {
 
     /// Reads back the latest acknowledged writes until the next fault starts or the load is sent. The rate is low because the load
     /// is being measured; everything is read back after the load.
-    fn after_fault(&self, ended: &[FaultRecord], sent: &AtomicBool) -> Result<(), TrialError> {
+    fn after_fault(&self, ended: &[FaultRecord], is_load_sent: &AtomicBool) -> Result<(), TrialError> {
         for model in &self.models {
             model.on_faults_ended(ended.len());
         }
@@ -368,17 +375,19 @@ impl Load for ServiceLoad<'_> {
         let starts = trial.plan.faults.iter().map(|fault| fault.start);
         let (begun, later): (Vec<u64>, Vec<u64>) = starts.partition(|start| *start <= now);
         let next_fault_start = later.into_iter().min().unwrap_or(u64::MAX);
-        let is_over =
-            || sent.load(Ordering::Acquire) || trial.is_cancelled() || trial.now() >= next_fault_start;
+        let is_over = || {
+            is_load_sent.load(Ordering::Acquire) || trial.is_cancelled() || trial.now() >= next_fault_start
+        };
         // While another fault is active, missing data cannot be distinguished from unreachable data.
         if begun.len() > ended.len() || is_over() {
             return Ok(());
         }
         let requests = self.recorder.counts().sent.clamp(1, u64::from(u32::MAX)) as u32;
+        let mean_request_interval = Duration::from_nanos(now) / requests;
         let pace = Pace {
             readers: 1,
             node: None,
-            think: Duration::from_nanos(now) / requests * READ_BACK_RATE_DIVISOR,
+            think: mean_request_interval * READ_BACK_RATE_DIVISOR,
         };
         self.with_reader(ended, &Silent(|| trial.now(), is_over), |reader| {
             reader.read_recent(pace)
@@ -387,6 +396,7 @@ impl Load for ServiceLoad<'_> {
 
     fn keep_trying(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
         let trial = self.trial;
+        // The loads whose outage is still undecided, `overdue` nanoseconds after the recovery deadline.
         let open_loads = |overdue| {
             let timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
             timeline.open_loads(faults, overdue)
@@ -406,10 +416,10 @@ impl Load for ServiceLoad<'_> {
         };
         let deadline = trial.experiment.promises(trial.plan).recovery;
         let cx = Silent(|| trial.now(), || self.must_stop());
-        let sent = AtomicBool::new(false);
+        let is_load_sent = AtomicBool::new(false);
         std::thread::scope(|scope| {
             // As under load, the writes from before the fault are read back before new ones can replace them.
-            let reading = scope.spawn(|| self.after_fault(faults, &sent));
+            let reading = scope.spawn(|| self.after_fault(faults, &is_load_sent));
             let result = crate::keep_trying::run(
                 &self.sender(&record),
                 &self.unused,
@@ -418,7 +428,7 @@ impl Load for ServiceLoad<'_> {
                 &open_loads,
                 &cx,
             );
-            sent.store(true, Ordering::Release);
+            is_load_sent.store(true, Ordering::Release);
             let read = reading
                 .join()
                 .map_err(|_| TrialError::Panicked("the read-back thread"));
@@ -457,17 +467,14 @@ impl Load for ServiceLoad<'_> {
             trial.show_counts(&format!("read back {done} of {all},"), &self.counts(), figures);
         };
         let read = self.with_reader(faults, &trial.with_grace(CANCELLED_READ_BACK_TIMEOUT), |reader| {
-            self.read_models(&reader, &progress)?;
+            self.read_final_model_states(&reader, &progress)?;
             reader.read_all(outage_timeout(trial.plan, faults), &progress)
         });
 
-        if let Some(role) = &self.client.service.client.follow
-            && self
-                .client
-                .loads
-                .loads
-                .iter()
-                .any(|load| !load.read_backs.is_empty())
+        let loads = &self.client.loads.loads;
+        let has_read_backs = loads.iter().any(|load| !load.read_backs.is_empty());
+        if has_read_backs
+            && let Some(role) = &self.client.service.client.follow
             && let Some((writer, other)) = self.client.nodes.rivals(role)
         {
             self.role_conflict_warning.get_or_init(|| {
@@ -479,6 +486,7 @@ impl Load for ServiceLoad<'_> {
             });
         }
 
+        // The teardown runs here, once, even if the read-back has failed.
         self.teardown_failures
             .get_or_init(|| untimed::tear_down(&self.client.loads));
         read.and_then(|()| self.client.check_driver())

@@ -46,7 +46,7 @@ pub(crate) struct ModelLoad<'a> {
     /// The prefix of this load's keys. No other load, trial or run has it, so the keys start empty.
     prefix: String,
 
-    /// See [`Service::late_grace`].
+    /// How long after its timeout a response is still awaited; see [`Service::late_grace`].
     pub(crate) grace: Duration,
     state: Mutex<State>,
 }
@@ -57,7 +57,7 @@ struct State {
     timeline: Timeline,
     /// The time of the latest request or response.
     now: u64,
-    /// Above the number of every request so far.
+    /// One more than the highest request number so far.
     next_number: u32,
     was_last_unanswered: bool,
 }
@@ -92,7 +92,8 @@ fn offered_operations(spec: &ModelSpec, load: &RequestSpec) -> Vec<Offered> {
 
 /// Fails if a read-back check applies to the load `name`, which has a model.
 pub(crate) fn refuse_read_backs(service: &Service, name: &str) -> Result<(), TrialError> {
-    if let Some(check) = service.checks_of(name, true).next() {
+    let is_read_back = true;
+    if let Some(check) = service.checks_of(name, is_read_back).next() {
         return Err(TrialError::input(
             format!(
                 "the check `{}` cannot read back the load `{name}`, whose model does that itself",
@@ -115,12 +116,8 @@ impl<'a> ModelLoad<'a> {
         initial: InitialState,
     ) -> Result<Vec<Self>, TrialError> {
         let mut models = Vec::new();
-        for ((load_spec, load), name) in service
-            .loads
-            .iter()
-            .zip(0..)
-            .zip(experiment.loads.iter().map(|load| &load.name))
-        {
+        for (load, (load_spec, declared)) in (0..).zip(service.loads.iter().zip(&experiment.loads)) {
+            let name = &declared.name;
             let Some(spec) = &load_spec.model else { continue };
             let generator = spec.model.generator(&Workload {
                 name: name.clone(),
@@ -139,7 +136,7 @@ impl<'a> ModelLoad<'a> {
 
             let operations = spec.operations.iter().zip(spec.functions());
             let extractors = operations.zip(0..).map(|((operation, function), ordinal)| {
-                let commands = loads
+                let command_count = loads
                     .request(RequestPosition { load, ordinal, n: 0 })
                     .bound
                     .commands()
@@ -148,7 +145,7 @@ impl<'a> ModelLoad<'a> {
                     operation,
                     function,
                     service.syntax(),
-                    commands,
+                    command_count,
                     &model_scope(load_spec, scope),
                 );
                 bound.map_err(|error| flawed(&format!("`{}` of the load `{name}`", function.name), error))
@@ -163,6 +160,7 @@ impl<'a> ModelLoad<'a> {
                 loads,
                 spec,
                 extractors: extractors.collect::<Result<_, _>>()?,
+                // Ten hex digits: 40 bits derived from the trial's tag and the load's name.
                 prefix: format!("k{:010x}", Stream::new(0, &loads.tag, name).word() >> 24),
                 state: Mutex::new(State {
                     generator,
@@ -195,6 +193,7 @@ impl<'a> ModelLoad<'a> {
             Moment {
                 timeline: &state.timeline,
                 now: state.now,
+                // Requests after the load have no user, and get a number that no user has.
                 user: user.unwrap_or(u32::MAX),
             },
         )
@@ -289,7 +288,8 @@ impl<'a> ModelLoad<'a> {
         })
     }
 
-    /// Tells the generator how request `n` ended at `now`, and returns what follows it.
+    /// Tells the generator how request `n` ended at `now`, and returns the next operation of its iteration with the
+    /// pause before it.
     fn observe(
         &self,
         call: &Call,
@@ -305,7 +305,8 @@ impl<'a> ModelLoad<'a> {
         self.with_generator(client, now, |generator, at| {
             let (next, pause) = generator.observe(at, call, ended)?;
             // The generator counts a pause from its own time, which may be later.
-            Some((next, if pause > 0 { pause + (at.now - now) } else { 0 }))
+            let adjusted_pause = if pause > 0 { pause + (at.now - now) } else { 0 };
+            Some((next, adjusted_pause))
         })
     }
 
@@ -313,9 +314,13 @@ impl<'a> ModelLoad<'a> {
     fn complete(&self, call: &Call, n: u32, client: Option<u32>, exchange: &Exchange) -> Attempt {
         let loads = self.loads;
         let sent = &exchange.sent;
-        let (done, _) = self.with_values(call, n, |values| {
-            completion(loads, loads.load(self.load), self.request(call), values, exchange)
-        });
+        let completion_of = |exchange: &Exchange| {
+            let (done, _captured) = self.with_values(call, n, |values| {
+                completion(loads, loads.load(self.load), self.request(call), values, exchange)
+            });
+            done
+        };
+        let done = completion_of(exchange);
         let op = Op::new(
             n.into(),
             self.load,
@@ -325,13 +330,13 @@ impl<'a> ModelLoad<'a> {
         let mut record = RequestRecord { op, done };
         let RequestRecord { op, done } = &mut record;
 
-        let reply = match exchange
-            .response
-            .as_ref()
-            .map(|response| result::reply(self, call, n, response, done))
-        {
+        let extracted = match &exchange.response {
+            Some(response) => result::reply(self, call, n, response, done),
+            None => Ok(None),
+        };
+        let reply = match extracted {
             // A result that the model understands is a success whatever the status, such as a 404 for an empty key.
-            Some(Ok(Some(reply))) => {
+            Ok(Some(reply)) => {
                 done.outcome = Outcome::Ok;
                 done.cause = None;
                 done.reason = None;
@@ -339,13 +344,13 @@ impl<'a> ModelLoad<'a> {
                 done.checks.fill(None);
                 Some(reply)
             }
-            Some(Err(why)) => {
+            Err(why) => {
                 done.outcome = Outcome::Unknown;
                 done.cause = Some(Cause::Undecided);
                 done.reason = Some(why);
                 None
             }
-            _ => None,
+            Ok(None) => None,
         };
 
         let ended = Ended {
@@ -353,7 +358,11 @@ impl<'a> ModelLoad<'a> {
             has_failed: done.outcome == Outcome::Fail,
             has_response: done.status.is_some(),
             may_be_temporary: done.status.is_some_and(Status::may_be_temporary),
-            repeats: done.attempts.saturating_sub(1) * u32::from(done.may_repeat),
+            repeats: if done.may_repeat {
+                done.attempts.saturating_sub(1)
+            } else {
+                0
+            },
             sent: sent.sent_ns,
             node: sent.node,
         };
@@ -367,15 +376,7 @@ impl<'a> ModelLoad<'a> {
             None
         };
         if let Some(timed_out) = &timed_out {
-            (*done, _) = self.with_values(call, n, |values| {
-                completion(
-                    loads,
-                    loads.load(self.load),
-                    self.request(call),
-                    values,
-                    timed_out,
-                )
-            });
+            *done = completion_of(timed_out);
         }
 
         op.node = sent.node;
@@ -384,14 +385,15 @@ impl<'a> ModelLoad<'a> {
         } else {
             op.step = Some(self.index(call) as u16);
         }
-        if let Some(f) = call.function.recorded_as {
+        if let Some(function_name) = call.function.recorded_as {
+            // A driver may still be running an operation that Tally gave up on, and consume a value later.
             let is_open = call.function.consumes()
                 && self.service.has_driver()
                 && (sent.indeterminate || sent.failure == Some(Failure::Timeout));
             op.input = Some(Box::new(json!(ModelInput {
                 until: timed_out.map(|_| sent.last_byte_ns),
                 is_open,
-                f: f.to_owned(),
+                f: function_name.to_owned(),
                 key: call.steps.is_empty().then_some(call.key),
                 value: self.spec.model.argument(call),
                 client: client.map(u64::from),
@@ -402,11 +404,11 @@ impl<'a> ModelLoad<'a> {
         }
 
         let parts = self.parts(call).into_iter();
-        let sent: Vec<_> = parts
+        let request_texts: Vec<_> = parts
             .map(|part| self.with_values(&part, n, |values| self.request(&part).transcript(values)))
             .collect();
         done.transcript = Some(Transcript {
-            request: sent.join("; "),
+            request: request_texts.join("; "),
             response: describe(exchange, self.request(call)),
         });
         Attempt { record, reply, next }

@@ -11,7 +11,7 @@ use crate::failures::FailureCount;
 /// The requests of a trial, divided in three ways.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Breakdown {
-    /// Where the load went.
+    /// The URL that the load was sent to.
     pub url: String,
     /// How many nodes could receive load, whether or not they did; 0 without a cluster, and in older summaries.
     #[serde(default, skip_serializing_if = "crate::is_default")]
@@ -86,7 +86,8 @@ pub struct CustomSummary {
     pub values: BTreeMap<String, f64>,
 }
 
-/// The requests of one load, endpoint or node. All but the series cover the measure phase.
+/// The requests of one load, endpoint or node. The per-second fields cover the whole trial, and the others only
+/// the measure phase.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Group {
     /// The name of the load or node; `LOAD.STEP` for a step.
@@ -107,7 +108,7 @@ pub struct Group {
     /// For one of several loads or nodes: its failed requests in each second of the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors_per_second: Vec<u64>,
-    /// Likewise its p95 latency in nanoseconds, or 0 without a success.
+    /// For one of several loads or nodes: its p95 latency in each second, in nanoseconds; 0 without a success.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub p95_per_second: Vec<u64>,
 }

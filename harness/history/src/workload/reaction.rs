@@ -24,6 +24,8 @@ const LOAD_RISE_FACTOR: f64 = 1.3;
 const SLOW_LATENCY_FACTOR: u64 = 2;
 /// Latency has recovered after this many consecutive seconds within its bound.
 const RECOVERY_SECONDS: usize = 3;
+/// How long after a decision the autoscaler may write the status that explains it.
+const STATUS_DELAY: u64 = 2 * SECOND;
 /// How long a change may take to reach an autoscaler: a metrics scrape and a sync, with room to spare.
 const METRIC_DELAY: u64 = 60 * SECOND;
 
@@ -47,7 +49,8 @@ pub enum WorkloadStage {
     Ready,
     /// The first second from which latency stayed within its bound again.
     LatencyBack,
-    /// The images of the new pod were on its node.
+    /// The images of the new pod were on its node. Declared out of order, because the other variants are indices into
+    /// the stored [`WorkloadRise::stages`].
     ImageThere,
 }
 
@@ -117,7 +120,7 @@ impl WorkloadRise {
         }
     }
 
-    /// The first stage that was seen.
+    /// The time of the earliest stage that was seen.
     pub fn begin(&self) -> u64 {
         self.stages.iter().flatten().min().copied().unwrap_or(0)
     }
@@ -184,16 +187,18 @@ impl WorkloadSummary {
             // A scale-up without a rise in load has no delay.
             is_open: rise.at(WorkloadStage::LoadRises).is_some(),
         };
-        // Column 0 of a size has the desired pods, and column 1 the existing ones.
-        let curve = |column: usize| {
-            self.sizes
-                .iter()
-                .map(move |(at, size)| (*at, f64::from(size[column])))
-        };
+        let desired_pods = self
+            .sizes
+            .iter()
+            .map(|&(at, [desired, _, _])| (at, f64::from(desired)));
+        let existing_pods = self
+            .sizes
+            .iter()
+            .map(|&(at, [_, existing, _])| (at, f64::from(existing)));
         Scaling {
             reactions: self.rises.iter().map(reaction).collect(),
-            pods: curve(1).collect(),
-            reversals: Some(reversals(curve(0))),
+            pods: existing_pods.collect(),
+            reversals: Some(reversals(desired_pods)),
             end: end.max(SECOND),
         }
     }
@@ -220,9 +225,9 @@ impl WorkloadSummary {
             WorkloadFact::Rule { name, spec } => Some((name, spec)),
             _ => None,
         });
-        if let Some(first) = rules.next() {
-            summary.autoscaler = Some(first.0.clone());
-            summary.changed = rules.any(|rule| rule != first);
+        if let Some((name, spec)) = rules.next() {
+            summary.autoscaler = Some(name.clone());
+            summary.changed = rules.any(|later| later != (name, spec));
         }
 
         summary.sizes = sizes(lines, end);
@@ -236,19 +241,18 @@ impl WorkloadSummary {
         summary.demand = demand(lines);
         summary.rises = find_rises(&summary.sizes, seconds);
 
+        // Backwards, because each rise needs to know when the next one begins.
         let mut next_rise = u64::MAX;
         for rise in summary.rises.iter_mut().rev() {
-            find_metric_seen(rise, lines);
+            record_metric_seen(rise, lines);
             pods.fill_stages(rise, faults);
             rise.decision_after_fault = rise.at(WorkloadStage::Decision).is_some_and(|decision| {
-                let risen = rise.at(WorkloadStage::LoadRises);
-                overlaps(
-                    faults,
-                    risen.unwrap_or(decision.saturating_sub(METRIC_DELAY)),
-                    decision + 1,
-                )
+                let earliest_cause = rise
+                    .at(WorkloadStage::LoadRises)
+                    .unwrap_or(decision.saturating_sub(METRIC_DELAY));
+                overlaps(faults, earliest_cause, decision + 1)
             });
-            find_latency_recovery(rise, seconds, faults, next_rise);
+            record_latency_recovery(rise, seconds, faults, next_rise);
             next_rise = rise.begin();
         }
         Some(summary)
@@ -268,49 +272,49 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
             continue;
         }
         match sizes.last_mut() {
-            Some(last) if last.0 == at => last.1 = size,
+            Some((last_at, last_size)) if *last_at == at => *last_size = size,
             _ => sizes.push((at, size)),
         }
     }
-    if let Some(first) = sizes.first_mut() {
-        first.0 = 0;
+    if let Some((first_at, _)) = sizes.first_mut() {
+        *first_at = 0;
     }
     sizes
 }
 
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
 fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
-    let mut found: Vec<WorkloadRise> = Vec::new();
+    let mut rises: Vec<WorkloadRise> = Vec::new();
     let mut is_scaling_up = false;
-    let mut searched_from = 0;
+    let mut last_scale_down = 0;
     for pair in sizes.windows(2) {
-        let (_, [before, ..]) = pair[0];
-        let (at, [after, ..]) = pair[1];
-        if after < before {
+        let (_, [desired_before, ..]) = pair[0];
+        let (at, [desired_after, ..]) = pair[1];
+        if desired_after < desired_before {
             is_scaling_up = false;
-            searched_from = at;
-        } else if after > before {
-            match found.last_mut() {
-                Some(last) if is_scaling_up => last.to = after,
+            last_scale_down = at;
+        } else if desired_after > desired_before {
+            match rises.last_mut() {
+                Some(last) if is_scaling_up => last.to = desired_after,
                 _ => {
                     let mut rise = WorkloadRise {
-                        from: before,
-                        to: after,
+                        from: desired_before,
+                        to: desired_after,
                         ..WorkloadRise::default()
                     };
                     rise.set_stage(
                         WorkloadStage::LoadRises,
-                        load_rise_time(seconds, searched_from, at),
+                        load_rise_time(seconds, last_scale_down, at),
                     );
                     rise.set_stage(WorkloadStage::Decision, Some(at));
-                    found.push(rise);
+                    rises.push(rise);
                 }
             }
             is_scaling_up = true;
         }
     }
 
-    if found.is_empty()
+    if rises.is_empty()
         && let Some(at) = load_rise_time(seconds, 0, u64::MAX)
     {
         let pods = sizes.first().map_or(0, |(_, [wanted, ..])| *wanted);
@@ -320,22 +324,22 @@ fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise
             ..WorkloadRise::default()
         };
         rise.set_stage(WorkloadStage::LoadRises, Some(at));
-        found.push(rise);
+        rises.push(rise);
     }
-    found
+    rises
 }
 
 /// The first second between `from` and `to` whose request count exceeds the midpoint of the lowest and highest level in that
 /// range.
 fn load_rise_time(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
     let inside = |second: &&Second| (from..=to).contains(&(second.second * SECOND));
-    let due: Vec<(u64, f64)> = seconds
+    let offered_by_time: Vec<(u64, f64)> = seconds
         .iter()
         .filter(inside)
         .map(|second| (second.second * SECOND, second.offered as f64))
         .collect();
     // Random arrivals vary from second to second, so a level is the mean of three seconds.
-    let levels: Vec<f64> = due
+    let levels: Vec<f64> = offered_by_time
         .windows(3)
         .map(|three| three.iter().map(|(_, offered)| offered).sum::<f64>() / 3.0)
         .collect();
@@ -345,16 +349,17 @@ fn load_rise_time(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
         return None;
     }
     let middle = f64::midpoint(low, high);
-    due.iter()
+    offered_by_time
+        .iter()
         .find(|(_, offered)| *offered >= middle)
         .map(|(at, _)| *at)
 }
 
 /// Records when the autoscaler first saw a metric above its target.
-fn find_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
+fn record_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
     let decision = rise.at(WorkloadStage::Decision);
     let from = rise.at(WorkloadStage::LoadRises).or(decision).unwrap_or(0);
-    let until = decision.map_or(u64::MAX, |at| at + 2 * SECOND);
+    let until = decision.map_or(u64::MAX, |at| at + STATUS_DELAY);
     let seen = lines.iter().find_map(|line| match &line.fact {
         WorkloadFact::Status {
             pressure: Some(pressure),
@@ -414,32 +419,32 @@ fn classify_seconds(seconds: &[Second], rise_second: u64, bound: u64) -> Vec<(u6
 
 /// Records whether the rise pushed latency over its bound, and when latency recovered. A slowdown that begins with a
 /// fault, or at or after `next_rise`, is not attributed to this rise.
-fn find_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
+fn record_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
     let has_fault = |first: u64, last: u64| overlaps(faults, first * SECOND, (last + 1) * SECOND);
-    let from = rise.begin() / SECOND;
-    let Some(bound) = latency_bound(seconds, faults, from) else {
+    let rise_second = rise.begin() / SECOND;
+    let Some(bound) = latency_bound(seconds, faults, rise_second) else {
         return;
     };
     rise.bound = Some(bound);
-    let calm_by_second = classify_seconds(seconds, from, bound);
+    let calm_by_second = classify_seconds(seconds, rise_second, bound);
 
     // Each pass takes the next slowdown, until one is found that no fault explains.
     let mut rest = &calm_by_second[..];
     while let Some(start) = rest.iter().position(|(_, calm)| !calm) {
         rest = &rest[start..];
-        let (began, _) = rest[0];
-        if began * SECOND >= next_rise {
+        let (first_slow_second, _) = rest[0];
+        if first_slow_second * SECOND >= next_rise {
             return;
         }
-        let length = rest
+        let slow_seconds = rest
             .windows(RECOVERY_SECONDS)
-            .position(|row| row.iter().all(|(_, calm)| *calm));
-        let recovered_second = length.map(|length| rest[length].0);
+            .position(|streak| streak.iter().all(|(_, calm)| *calm));
+        let recovered_second = slow_seconds.map(|slow_seconds| rest[slow_seconds].0);
         // Smoothing can move the beginning by a second.
-        if !has_fault(began.saturating_sub(1), began + 1) {
+        if !has_fault(first_slow_second.saturating_sub(1), first_slow_second + 1) {
             rise.latency_affected = true;
             rise.latency_masked = has_fault(
-                began,
+                first_slow_second,
                 recovered_second.unwrap_or(seconds.len() as u64).saturating_sub(1),
             );
             let recovered_second = if rise.latency_masked {
@@ -456,8 +461,8 @@ fn find_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: &[
         // Once a new pod is ready with latency still in bounds, the rise is known to have been harmless.
         rise.latency_masked |= rise
             .at(WorkloadStage::Ready)
-            .is_none_or(|ready| began * SECOND < ready);
-        rest = &rest[length.unwrap_or(rest.len())..];
+            .is_none_or(|ready| first_slow_second * SECOND < ready);
+        rest = &rest[slow_seconds.unwrap_or(rest.len())..];
     }
 }
 

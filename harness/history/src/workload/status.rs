@@ -21,22 +21,23 @@ pub(super) fn messages(
 ///
 /// A reading is left out if the ready pods changed since the previous reading, because it may describe the old pods.
 pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
-    let mut pods = None;
-    let mut has_changed = false;
+    let mut ready_pods: Option<u32> = None;
+    let mut changed_since_reading = false;
     let mut demand = Vec::new();
     for line in lines {
         match line.fact {
             WorkloadFact::Size { ready, .. } => {
-                has_changed |= pods.replace(ready).is_some_and(|before| before != ready);
+                changed_since_reading |= ready_pods.is_some_and(|before| before != ready);
+                ready_pods = Some(ready);
             }
             WorkloadFact::Status {
                 pressure: Some(pressure),
                 ..
             } => {
-                if !has_changed && let Some(pods) = pods {
-                    demand.push((trial_time(line.at), pressure * f64::from(pods)));
+                if !changed_since_reading && let Some(ready_pods) = ready_pods {
+                    demand.push((trial_time(line.at), pressure * f64::from(ready_pods)));
                 }
-                has_changed = false;
+                changed_since_reading = false;
             }
             _ => {}
         }

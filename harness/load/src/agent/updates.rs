@@ -40,7 +40,8 @@ pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
             .scenario
             .as_ref()
             .filter(|scenario| scenario.spec.has_setup())?;
-        Some((index, scenario.prepared.get()?.0.clone()))
+        let (session, _options) = scenario.prepared.get()?;
+        Some((index, session.clone()))
     });
     let sessions: Vec<_> = sessions.collect();
     (!sessions.is_empty()).then(|| json!(Update::Setup(sessions)))
@@ -70,7 +71,9 @@ pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> 
 /// What an agent has been told.
 #[derive(Default)]
 pub(super) struct Updates {
+    /// The session that each setup ended with, by the index of its load.
     sessions: OnceLock<Vec<(u16, Session)>>,
+    /// The indices of the nodes that should receive the load now.
     followed: Mutex<Vec<usize>>,
 }
 
@@ -90,9 +93,13 @@ impl Updates {
         let endpoint = options.endpoint.clone();
         let membership = Arc::clone(options.membership.get_or_insert_default());
         harness.on_update(move |update| {
+            // How long the update stays valid. Only one with addresses expires.
             let mut lease = None;
             match serde_json::from_value(update).map_err(|_| "it is another version of Tally")? {
-                Update::Setup(sessions) => drop(shared.sessions.set(sessions)),
+                Update::Setup(sessions) => {
+                    // The setup runs once, so a second message would be ignored.
+                    let _ = shared.sessions.set(sessions);
+                }
                 Update::Routes {
                     followed,
                     retired,
@@ -117,6 +124,7 @@ impl Updates {
     }
 
     /// Gives each scenario the variables of its setup. They arrive before the start time does.
+    #[deprecated = "apply_setup_sessions"]
     pub(super) fn prepare(&self, loads: &BoundLoads, options: &Options) {
         for (load, session) in self.sessions.get().into_iter().flatten() {
             if let Some(scenario) = &loads.load(*load).scenario {

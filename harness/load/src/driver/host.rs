@@ -50,7 +50,7 @@ enum Outcome {
 }
 
 impl Completion<'_> {
-    /// In the format of the engine's codec.
+    /// The response for the engine: outcome, code and JSON, as in `ok OK 42` or `fail BUSY "try later"`.
     fn response(&self) -> Result<String, String> {
         let outcome = match self.outcome {
             Outcome::Ok if self.error.is_some() => {
@@ -78,7 +78,7 @@ fn error_response(outcome: &str, code: &str, message: &str) -> String {
 
 /// Where the response to an operation goes.
 struct Caller {
-    /// None once the engine has closed it.
+    /// The connection that the operation came from; none once the engine has closed it.
     connection: Arc<Mutex<Option<TcpStream>>>,
     /// The engine's number for the operation, which the response repeats.
     serial: String,
@@ -156,6 +156,8 @@ impl Host {
         let connection = Arc::new(Mutex::new(Some(stream.try_clone()?)));
         let mut requests = BufReader::new(stream);
         let mut line = String::new();
+        // A line is a serial number, a space, and a JSON object without its opening brace, so that `submit` can put the
+        // id first. A line without the closing brace was cut off.
         while requests.read_line(&mut line).is_ok()
             && line.ends_with("}\n")
             && let Some((serial, members)) = line.split_once(' ')
@@ -181,17 +183,23 @@ impl Host {
     /// opening brace.
     fn submit(self: &Arc<Self>, process: &mut Option<Process>, caller: Caller, members: &str) {
         let is_restart_due = |process: &Process| {
-            lock(&process.open).is_none() && process.started.elapsed() >= RESTART_INTERVAL
+            let has_exited = lock(&process.open).is_none();
+            has_exited && process.started.elapsed() >= RESTART_INTERVAL
         };
         if process.as_ref().is_none_or(is_restart_due) && self.fatal_response.get().is_none() {
-            *process = self
-                .start()
-                .map_err(|error| self.give_up(&format!("`{}` cannot be started: {error}", self.command[0])))
-                .ok();
+            *process = match self.start() {
+                Ok(started) => Some(started),
+                Err(error) => {
+                    self.give_up(&format!("`{}` cannot be started: {error}", self.command[0]));
+                    None
+                }
+            };
         }
-        let (Some(process), None) = (process, self.fatal_response.get()) else {
-            return caller.respond(self.fatal_response.get().map_or("", String::as_str));
-        };
+        if let Some(response) = self.fatal_response.get() {
+            return caller.respond(response);
+        }
+        // Only a failed start leaves no process, and that was answered above.
+        let Some(process) = process else { return };
         process.last_id += 1;
         match &mut *lock(&process.open) {
             Some(open) if open.len() < MAX_OPEN_OPERATIONS => open.insert(process.last_id, caller),
@@ -204,6 +212,7 @@ impl Host {
             }
             None => return caller.respond(&error_response("fail", "DRIVER_EXITED", "the driver has exited")),
         };
+        // If this fails, the driver has exited, and `watch` completes the operation.
         let _ = write!(process.input, "{{\"id\":{},{members}", process.last_id);
     }
 
@@ -238,7 +247,7 @@ impl Host {
         let driver = Pid::from_child(&child);
         let result = std::thread::scope(|scope| {
             scope.spawn(|| kill_group_on_failure(driver));
-            let result = relay(&mut output, open);
+            let result = relay_completions(&mut output, open);
             let _gone = kill_process_group(driver, Signal::KILL);
             result
         });
@@ -280,7 +289,7 @@ fn kill_group_on_failure(driver: Pid) {
 }
 
 /// Returns when the output ends. A last line without a line break was cut off by the driver's exit.
-fn relay(output: &mut BufReader<ChildStdout>, open: &OpenOperations) -> Result<(), String> {
+fn relay_completions(output: &mut BufReader<ChildStdout>, open: &OpenOperations) -> Result<(), String> {
     let mut line = Vec::new();
     let mut number = 0_u64;
     while output
@@ -317,6 +326,7 @@ fn relay(output: &mut BufReader<ChildStdout>, open: &OpenOperations) -> Result<(
 
 /// Parses a line of the driver's output, and responds to the operation that it completes.
 fn complete(line: &[u8], open: &OpenOperations) -> Result<(), String> {
+    // NUL bytes suggest UTF-16, for which the JSON error would be confusing.
     if line.contains(&0) {
         return Err("not UTF-8".to_owned());
     }

@@ -27,7 +27,7 @@ pub(super) struct Pods {
 impl Pods {
     pub(super) fn of(lines: &[WorkloadLine]) -> Self {
         let mut pods = Self::default();
-        let mut restarts: BTreeMap<&str, u32> = BTreeMap::new();
+        let mut restarts_by_pod: BTreeMap<&str, u32> = BTreeMap::new();
         for line in lines {
             if let WorkloadFact::Pulled { uid } = &line.fact {
                 pods.record_image_pull(uid, trial_time(line.at));
@@ -36,10 +36,12 @@ impl Pods {
                 continue;
             };
             pods.record_stages(pod, line.at);
-            let known = restarts.entry(&pod.uid).or_insert(pod.restarts);
-            pods.restarts += pod.restarts.saturating_sub(*known);
-            *known = pod.restarts;
-            if !pod.stuck.is_empty() && line.at >= 0 && !pods.stuck.contains(&pod.stuck) {
+            // Restarts from before a pod was first seen do not count.
+            let previous = restarts_by_pod.entry(&pod.uid).or_insert(pod.restarts);
+            pods.restarts += pod.restarts.saturating_sub(*previous);
+            *previous = pod.restarts;
+            let is_during_trial = line.at >= 0;
+            if is_during_trial && !pod.stuck.is_empty() && !pods.stuck.contains(&pod.stuck) {
                 pods.stuck.push(pod.stuck.clone());
             }
         }
@@ -59,14 +61,15 @@ impl Pods {
     }
 
     fn record_stages(&mut self, pod: &PodState, at: i64) {
-        let reached = [true, pod.node.is_some(), pod.started, pod.ready];
+        // Any pod that is seen has been created.
+        let created = true;
+        let scheduled = pod.node.is_some();
+        let reached = [created, scheduled, pod.started, pod.ready];
         let stage_times = self.stage_times.entry(pod.uid.clone()).or_default();
-        for (stage_time, _) in stage_times
-            .iter_mut()
-            .zip(reached)
-            .filter(|(_, reached)| *reached)
-        {
-            stage_time.get_or_insert(trial_time(at));
+        for (stage_time, is_reached) in stage_times.iter_mut().zip(reached) {
+            if is_reached && stage_time.is_none() {
+                *stage_time = Some(trial_time(at));
+            }
         }
     }
 
@@ -84,18 +87,20 @@ impl Pods {
             let [created, ..] = **stage_times;
             created.is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
         };
+        // The last stage is compared first, and a stage that was never reached sorts last.
         let rank = |stage_times: &&[Option<u64>; 4]| {
             let [created, scheduled, started, ready] = stage_times.map(|at| at.unwrap_or(u64::MAX));
             [ready, started, scheduled, created]
         };
-        let new = self
+        let new_pods = self
             .stage_times
             .iter()
             .filter(|(_, stage_times)| is_new(stage_times));
-        let Some((uid, stage_times)) = new.min_by_key(|(_, stage_times)| rank(stage_times)) else {
+        let Some((uid, stage_times)) = new_pods.min_by_key(|(_, stage_times)| rank(stage_times)) else {
             return;
         };
 
+        // Watch skew can make a stage seem to precede the decision, so earlier times are raised to it.
         rise.set_stage(
             WorkloadStage::ImageThere,
             self.image_pulled_at.get(uid).map(|at| decision.max(*at)),
