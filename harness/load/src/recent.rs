@@ -9,23 +9,28 @@ const MAX_LATENCIES: usize = 2_048;
 /// The requests that completed since the display was last updated.
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
-    since: u64,
+    window_start_ns: u64,
     succeeded: u64,
     failed: u64,
+    /// A sample of the latencies of the successes, in nanoseconds.
     latencies: Vec<u64>,
     /// How often `latencies` has been halved. About one success in `2^halvings` is sampled.
     halvings: u32,
+    /// The figures of the previous window, which stay on display until this one ends.
     shown: Option<LastSecond>,
 }
 
 impl Recent {
     pub(crate) fn observe(&mut self, RequestRecord { op, done }: &RequestRecord) {
         if done.outcome != Outcome::Ok {
+            // A request that was never sent counts neither in the rate nor as an error.
             self.failed += u64::from(done.timing.sent.is_some());
             return;
         }
-        // Samples by a multiplicative hash of the count. Every nth success could always be the same step of a scenario.
-        if self.succeeded.wrapping_mul(0x9E37_79B9_7F4A_7C15).leading_zeros() >= self.halvings {
+        // Taking every nth success could always hit the same step of a scenario, so the count is hashed (by Fibonacci
+        // hashing). One hash in `2^k` has at least `k` leading zeros.
+        let hash = self.succeeded.wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        if hash.leading_zeros() >= self.halvings {
             self.latencies
                 .extend(done.timing.done.map(|end| end.saturating_sub(op.intended)));
         }
@@ -42,9 +47,9 @@ impl Recent {
         }
     }
 
-    /// Updated once a second; none in the first.
+    /// The figures of the last complete window; `None` during the first. Starts a new window once a second has passed.
     pub(crate) fn last_second(&mut self, now: u64) -> Option<LastSecond> {
-        let seconds = now.saturating_sub(self.since) as f64 / 1e9;
+        let seconds = now.saturating_sub(self.window_start_ns) as f64 / 1e9;
         if seconds >= 1.0 {
             let last = std::mem::take(self);
             // The ranks are in hundredths of a percent.
@@ -52,7 +57,7 @@ impl Recent {
                 .map(|rank| Some(Function::Percentile(rank).of_values(last.latencies.clone())? / 1e9));
             let [rate, errors] =
                 [last.succeeded + last.failed, last.failed].map(|count| count as f64 / seconds);
-            self.since = now;
+            self.window_start_ns = now;
             self.shown = Some(LastSecond {
                 rate,
                 errors,
@@ -64,7 +69,7 @@ impl Recent {
         self.shown
     }
 
-    /// `200/s  p95 3.1 ms  errors 0/s  `.
+    /// The figures for the status line, such as `200/s  p95 3.1 ms  errors 0/s  `.
     pub(crate) fn describe(&mut self, now: u64) -> String {
         let Some(LastSecond {
             rate, errors, p95, ..

@@ -29,10 +29,13 @@ pub(crate) struct Counts {
 pub(crate) struct AckedWrite {
     pub(crate) position: RequestPosition,
     /// When it was acknowledged.
+    #[deprecated = "acked_at"]
     pub(crate) at: u64,
     /// When a read-back last found it; 0 if none has.
+    #[deprecated = "last_seen_at"]
     pub(crate) seen: u64,
     /// When a read-back first missed it, unless it has been found since.
+    #[deprecated = "first_missed_at"]
     pub(crate) missed: Option<u64>,
     /// The node that lacked it.
     pub(crate) lacking_node: Option<u16>,
@@ -41,7 +44,7 @@ pub(crate) struct AckedWrite {
 impl AckedWrite {
     /// Packs the write into six words; the last is the handle of its captured value. An optional number is stored plus one,
     /// so that 0 means none.
-    fn encode(self, captured: u64) -> [u64; 6] {
+    fn encode(self, captured_handle: u64) -> [u64; 6] {
         let lacking_node = self.lacking_node.map_or(0, |node| u64::from(node) + 1);
         [
             u64::from(self.position.n) | u64::from(self.position.ordinal) << 32,
@@ -49,7 +52,7 @@ impl AckedWrite {
             self.at,
             self.seen,
             self.missed.map_or(0, |at| at + 1),
-            captured,
+            captured_handle,
         ]
     }
 
@@ -93,7 +96,7 @@ struct Table {
 
 impl Table {
     /// Keeps what the read-back needs of a request.
-    fn remember(
+    fn keep_for_read_back(
         &mut self,
         position: RequestPosition,
         RequestRecord { done, .. }: &RequestRecord,
@@ -111,8 +114,8 @@ impl Table {
                 missed: None,
                 lacking_node: None,
             };
-            let captured = self.captured.push_bytes(captured.as_bytes());
-            self.writes.push(write.encode(captured));
+            let captured_handle = self.captured.push_bytes(captured.as_bytes());
+            self.writes.push(write.encode(captured_handle));
         } else if done.outcome == Outcome::Unknown {
             let positions = self.interrupted.entry(position.load).or_default();
             if positions.len() < MAX_INTERRUPTED {
@@ -162,7 +165,7 @@ impl Recorder {
                 *series.errors.entry(cause).or_default() += 1;
             }
 
-            table.remember(position, &record, &captured);
+            table.keep_for_read_back(position, &record, &captured);
             self.writer.write(|writer| writer.request(record));
         });
     }
@@ -176,18 +179,18 @@ impl Recorder {
         captured: &str,
     ) {
         request.done.iteration = None;
-        self.with_table(|table| table.remember(position, &request, captured));
+        self.with_table(|table| table.keep_for_read_back(position, &request, captured));
         let purpose = Purpose::Recovery;
         self.writer
             .write(|writer| writer.extra_request(&ExtraRequest { purpose, request }));
     }
 
     /// The indices of the acknowledged writes that `wanted` accepts, the newest first.
+    #[deprecated = "newest_writes"]
     pub(crate) fn newest(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
         (0..self.acked_count()).rev().filter(move |index| {
-            wanted(&AckedWrite::decode(
-                self.with_table(|table| table.writes.get((*index).into())),
-            ))
+            let words = self.with_table(|table| table.writes.get((*index).into()));
+            wanted(&AckedWrite::decode(words))
         })
     }
 
@@ -209,8 +212,9 @@ impl Recorder {
     /// An acknowledged write, and the value captured from its response.
     pub(crate) fn acked(&self, index: u32) -> (AckedWrite, Box<str>) {
         self.with_table(|table| {
-            let words @ [.., captured] = table.writes.get(index.into());
-            let captured = table.captured.bytes(captured);
+            let words = table.writes.get(index.into());
+            let [.., captured_handle] = words;
+            let captured = table.captured.bytes(captured_handle);
             (
                 AckedWrite::decode(words),
                 String::from_utf8_lossy(&captured).into(),
@@ -218,12 +222,14 @@ impl Recorder {
         })
     }
 
+    /// Applies `change` to the acknowledged write with this index.
     pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
         self.with_table(|table| {
-            let words @ [.., captured] = table.writes.get(index.into());
+            let words = table.writes.get(index.into());
+            let [.., captured_handle] = words;
             let mut write = AckedWrite::decode(words);
             change(&mut write);
-            table.writes.set(index.into(), write.encode(captured));
+            table.writes.set(index.into(), write.encode(captured_handle));
         });
     }
 
@@ -233,11 +239,13 @@ impl Recorder {
     }
 
     /// The rate, latency and errors of the last second.
+    #[deprecated = "describe_last_second"]
     pub(crate) fn pace(&self, now: u64) -> String {
         self.with_table(|table| table.recent.describe(now))
     }
 
-    /// `started` includes the requests in flight. Steps of one name count together.
+    /// The live figures of the trial. `started` counts all requests so far, including those in flight. Steps with the
+    /// same name share one series.
     pub(crate) fn figures(&self, now: u64, started: u64, loads: &[tally_history::LoadContract]) -> Figures {
         self.with_table(|table| {
             let mut series = BTreeMap::<_, Series>::new();

@@ -79,6 +79,7 @@ pub(crate) struct BoundLoad {
     /// How many of its users in this process are active, for the status line.
     pub(crate) active_users: AtomicU32,
     /// Whether the load may send writes outside the schedule, as a rehearsal does.
+    #[deprecated = "allows_extra_writes"]
     pub(crate) takes_extra_writes: bool,
     /// How many iterations the load has sent outside the schedule.
     pub(crate) extra_iterations: AtomicU32,
@@ -94,10 +95,11 @@ impl BoundLoad {
     }
 
     /// Whether a checker relies on its acknowledgements.
+    #[deprecated = "has_checked_writes"]
     pub(crate) const fn writes(&self) -> bool {
         self.has_effect
             || !self.read_backs.is_empty()
-            || matches!(self.register, Some(BoundRegister::Writes(..)))
+            || matches!(self.register, Some(BoundRegister::Writes { .. }))
     }
 
     /// How many requests or iterations its rows are enough for, if each needs its own. With a login, rows belong to users.
@@ -133,10 +135,11 @@ impl BoundLoad {
     }
 
     /// Where a response has the value of the key, if this load reads keys.
+    #[deprecated = "value_extractor"]
     pub(crate) const fn read_value(&self) -> Option<&BoundCheck> {
         match &self.register {
-            Some(BoundRegister::Reads(_, value)) => Some(value),
-            Some(BoundRegister::Writes(..)) | None => None,
+            Some(BoundRegister::Reads { value, .. }) => Some(value),
+            Some(BoundRegister::Writes { .. }) | None => None,
         }
     }
 }
@@ -144,10 +147,15 @@ impl BoundLoad {
 /// How a load accesses the keys of a key-value store. See `tally_config::Register`.
 #[derive(Debug)]
 enum BoundRegister {
-    /// The key, and the value to write.
-    Writes(BoundTemplate, BoundTemplate),
-    /// The key, and the expression that extracts its value from the response.
-    Reads(BoundTemplate, BoundCheck),
+    Writes {
+        key: BoundTemplate,
+        value: BoundTemplate,
+    },
+    Reads {
+        key: BoundTemplate,
+        /// Extracts the value of the key from the response.
+        value: BoundCheck,
+    },
 }
 
 /// The requests of all loads.
@@ -194,8 +202,9 @@ fn check_grpc_fields<'a>(
     check: &BoundCheck,
     calls: impl Iterator<Item = &'a Call>,
 ) -> Result<(), TrialError> {
-    let missing: Option<Vec<String>> = calls.map(|call| check.never(call)).collect();
-    match missing.and_then(|missing| missing.into_iter().next()) {
+    // Collecting gives `None` as soon as the response of one call has all the fields.
+    let errors: Option<Vec<String>> = calls.map(|call| check.never(call)).collect();
+    match errors.and_then(|errors| errors.into_iter().next()) {
         Some(why) => Err(TrialError::input(
             format!("the check `{name}` refers to a field that no response has"),
             format!("{why}; names are those of JSON"),
@@ -205,16 +214,16 @@ fn check_grpc_fields<'a>(
 }
 
 impl BoundLoads {
-    /// Appends the id of request `n`. The trial's number comes last, so that no id of a trial contains another: a search for that of
-    /// request 8 must not find request 84.
+    /// Appends the id of request `n`, which is `RUN-N-TRIAL`. The trial's number comes last so that no id contains
+    /// another: a search for the id of request 8 must not find request 84.
     pub(crate) fn write_id(&self, n: u64, id: &mut String) {
-        let (run, trial) = self.tag.split_at(self.tag.rfind('-').unwrap_or(self.tag.len()));
+        let (run, dash_and_trial) = self.tag.split_at(self.tag.rfind('-').unwrap_or(self.tag.len()));
         id.extend([run, "-"]);
         id.push_str(itoa::Buffer::new().format(n));
-        id.push_str(trial);
+        id.push_str(dash_and_trial);
     }
 
-    /// Keeps the other origins for all that is sent from now on.
+    /// Stores the other servers that requests may go to, unless they are already set, and returns the stored ones.
     pub(crate) fn keep_origins(&self, origins: Origins) -> Arc<Origins> {
         Arc::clone(self.reachable.get_or_init(|| Arc::new(origins)))
     }
@@ -224,7 +233,7 @@ impl BoundLoads {
         self.reachable.get()?.index(origin)
     }
 
-    /// Whether another origin, or the target, is reached over TLS.
+    /// Whether the origin with this index is reached over TLS. `None` stands for the service itself.
     pub(crate) fn is_secure_at(&self, origin: Option<usize>) -> bool {
         let other = origin.zip(self.reachable.get());
         other.map_or(self.is_secure, |(index, origins)| origins.is_secure(index))
@@ -234,12 +243,14 @@ impl BoundLoads {
     pub(crate) fn forbidden_origin(&self, location: &str) -> Option<Origin> {
         let (scheme, rest) = location.split_once("//")?;
         let is_secure = match &*scheme.to_ascii_lowercase() {
+            // `//host/path` keeps the scheme of the service.
             "" => self.is_secure,
             "http:" => false,
             "https:" => true,
             _ => return None,
         };
-        let origin = Origin::new(is_secure, rest.split(['/', '?', '#']).next()?)?;
+        let authority = rest.split(['/', '?', '#']).next()?;
+        let origin = Origin::new(is_secure, authority)?;
         let is_own = Origin::new(self.is_secure, &self.authority).as_ref() == Some(&origin);
         (!is_own && self.origin_index(&origin).is_none()).then_some(origin)
     }
@@ -259,6 +270,7 @@ impl BoundLoads {
 
     /// Calls `use_values` on a request's values, including the value captured from its response. The request's id is the same on every
     /// call.
+    #[deprecated = "values_with_capture"]
     pub(crate) fn values_after<T>(
         &self,
         position: RequestPosition,
@@ -266,10 +278,9 @@ impl BoundLoads {
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let load = self.load(position.load);
-        if let Some(session) = load
-            .scenario
-            .as_ref()
-            .and_then(|scenario| scenario.reader(position.ordinal))
+        // A scenario's write is read back with the session that its iteration left behind.
+        if let Some(scenario) = &load.scenario
+            && let Some(session) = scenario.reader(position.ordinal)
         {
             return use_values(&session.values(&load.rows));
         }
@@ -289,6 +300,7 @@ impl BoundLoads {
     }
 
     /// Runs `describe` with the credentials in a request's row masked. A table may have millions, too many to mask everywhere.
+    #[deprecated = "with_row_masked"]
     pub(crate) fn masking_row<T>(&self, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
         let load = self.load(position.load);
         if load.secret_columns.is_empty() {
@@ -310,11 +322,11 @@ impl BoundLoads {
                 text
             };
             Some(match register {
-                BoundRegister::Writes(key, value) => RegisterOp::Write {
+                BoundRegister::Writes { key, value } => RegisterOp::Write {
                     key: text(key),
                     value: canonical(&text(value)).into_owned(),
                 },
-                BoundRegister::Reads(key, _) => RegisterOp::Read { key: text(key) },
+                BoundRegister::Reads { key, .. } => RegisterOp::Read { key: text(key) },
             })
         })
     }
@@ -329,7 +341,7 @@ impl BoundLoads {
         self.values(position, |values| self.request(position).write(values, bytes));
     }
 
-    /// A request as evidence.
+    /// The text of a request for reports, with its credentials masked.
     pub(crate) fn as_sent(&self, position: RequestPosition) -> String {
         let load = self.load(position.load);
         match &load.scenario {
@@ -340,7 +352,7 @@ impl BoundLoads {
         }
     }
 
-    /// `POST /orders`.
+    /// The request line as the experiment has it, such as `POST /orders`.
     pub(crate) fn line(&self, position: RequestPosition) -> &str {
         let lines = &self.load(position.load).lines;
         &lines[position.ordinal as usize % lines.len()]

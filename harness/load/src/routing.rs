@@ -27,21 +27,21 @@ pub struct RoutingTable {
     /// The targets that claim each role, the newest claim first. While nobody does, its last holder.
     claimants: Mutex<BTreeMap<String, Vec<usize>>>,
     /// When each target last acknowledged a write that will be read back; 0 if it never has.
-    acknowledged: Vec<AtomicU64>,
+    last_ack_at: Vec<AtomicU64>,
     pub(crate) membership: Arc<Membership>,
 }
 
 impl RoutingTable {
-    /// No node has a role yet.
+    /// A table in which no node has a role yet.
     pub fn new(targets: Vec<TargetNode>) -> Self {
         Self {
-            acknowledged: targets.iter().map(|_| AtomicU64::new(0)).collect(),
+            last_ack_at: targets.iter().map(|_| AtomicU64::new(0)).collect(),
             targets,
             ..Self::default()
         }
     }
 
-    /// Empty unless the target is a cluster.
+    /// The nodes that receive load; empty unless the target is a cluster.
     pub fn targets(&self) -> &[TargetNode] {
         &self.targets
     }
@@ -61,15 +61,18 @@ impl RoutingTable {
 
     /// The shard of each target; empty unless they are a Redis Cluster.
     pub(crate) fn shards(&self) -> Vec<Option<usize>> {
-        let of_all = |shards: &Arc<Shards>| {
+        let shard_of_each_target = |shards: &Arc<Shards>| {
             (0..self.targets.len())
                 .map(|node| shards.shard_of(node))
                 .collect()
         };
-        self.membership.shards.get().map_or_else(Vec::new, of_all)
+        self.membership
+            .shards
+            .get()
+            .map_or_else(Vec::new, shard_of_each_target)
     }
 
-    /// Warns of the nodes of a Redis Cluster that redirects may name, and that are not targets.
+    /// A warning and its help text, if a Redis Cluster may redirect to nodes that are not targets.
     pub(crate) fn warning(&self) -> Option<(String, String)> {
         let strangers = self.membership.shards.get()?.strangers();
         (!strangers.is_empty()).then(|| {
@@ -84,6 +87,7 @@ impl RoutingTable {
     }
 
     /// The indices of the targets that have not been retired.
+    #[deprecated = "live_targets"]
     pub(crate) fn live(&self) -> impl Iterator<Item = usize> {
         (0..self.targets.len()).filter(|node| !self.membership.is_retired(*node))
     }
@@ -111,9 +115,11 @@ impl RoutingTable {
 
     /// The holder of `role` to read back from. A deposed primary that is restarted has the newest claim, but not the newest writes:
     /// it counts only once it acknowledges writes again.
+    #[deprecated = "read_back_node"]
     pub(crate) fn writer(&self, role: &str) -> Option<usize> {
-        let last_ack = |node: &usize| self.acknowledged[*node].load(Ordering::Relaxed);
+        let last_ack = |node: &usize| self.last_ack_at[*node].load(Ordering::Relaxed);
         self.with_claimants(role, |claimants| match claimants.first()? {
+            // It has never acknowledged a write, so it is taken for a new holder, not for a deposed one.
             newest if last_ack(newest) == 0 => Some(*newest),
             _ => claimants.iter().copied().max_by_key(last_ack),
         })
@@ -128,12 +134,12 @@ impl RoutingTable {
 
     /// Notes that `node` acknowledged a write.
     pub(crate) fn acknowledge(&self, node: u16, at: u64) {
-        if let Some(last_ack) = self.acknowledged.get(usize::from(node)) {
+        if let Some(last_ack) = self.last_ack_at.get(usize::from(node)) {
             last_ack.fetch_max(at, Ordering::Relaxed);
         }
     }
 
-    /// `nodes` claim `role`, the newest claim first. Those that receive no load are ignored.
+    /// Notes that `nodes` claim `role`, the newest claim first. Those that receive no load are ignored.
     pub fn set_claimants<'a>(&self, role: &str, nodes: impl Iterator<Item = &'a str>) {
         let index = |node: &str| self.targets.iter().position(|target| target.name == node);
         let indices: Vec<usize> = nodes.filter_map(index).collect();
@@ -146,7 +152,8 @@ impl RoutingTable {
 
 /// Assigns clients to `nodes` round-robin, by the client's number; none if there are no nodes.
 pub(crate) fn spread(nodes: &[usize], client: u64) -> Option<usize> {
-    Some(nodes[client.checked_rem(nodes.len() as u64)? as usize])
+    let index = client.checked_rem(nodes.len() as u64)?;
+    Some(nodes[index as usize])
 }
 
 /// Finds out whether the nodes of `endpoint` are a Redis Cluster.

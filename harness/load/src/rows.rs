@@ -29,12 +29,12 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Reads the table that `data` names, which lies at `file`, for `requests` requests. `used` are the columns that they name;
-    /// an empty name stands for the whole row.
+    /// Reads the table of `data` from `file`, for a load of this many `requests`. `used_columns` are those that its
+    /// templates name; an empty name stands for `{{ row }}`.
     pub(crate) fn read(
         data: &Data,
         file: &Path,
-        used: &[&str],
+        used_columns: &[&str],
         requests: u64,
         seed: u64,
     ) -> Result<Self, TrialError> {
@@ -57,10 +57,13 @@ impl Rows {
         if let Some(title) = table.doubtful_title().map(str::to_owned) {
             let is_title = |name: &str| name.eq_ignore_ascii_case(&title);
             let is_like_a_name = title.split_whitespace().count() <= 2 && !title.contains(char::is_numeric);
-            if used.iter().any(|name| is_title(name)) && !table.headers().iter().any(|name| is_title(name)) {
+            let is_used_as_column = used_columns.iter().any(|name| is_title(name));
+            let uses_only_whole_row =
+                !used_columns.is_empty() && used_columns.iter().all(|name| name.is_empty());
+            if is_used_as_column && !table.headers().iter().any(|name| is_title(name)) {
                 given_columns = vec![title];
                 table = Table::open_with(file, &given_columns).map_err(input_error)?;
-            } else if is_like_a_name && !used.is_empty() && used.iter().all(|name| name.is_empty()) {
+            } else if is_like_a_name && uses_only_whole_row {
                 let title = title.escape_debug();
                 return Err(TrialError::input(
                     format!(
@@ -134,15 +137,16 @@ impl Rows {
 
     /// The rows that `requests` requests can use, each with its index.
     pub(crate) fn used(&self, requests: u64) -> impl Iterator<Item = (usize, &[Cell])> {
-        let used = match self.order {
+        let limit = match self.order {
             RowOrder::Circular | RowOrder::Queue => usize::try_from(requests).unwrap_or(usize::MAX),
             RowOrder::Random => usize::MAX,
         };
         let rows = self.rows.iter().map(Vec::as_slice);
-        rows.enumerate().take(used)
+        rows.enumerate().take(limit)
     }
 
     /// How many rows can be taken, unless they are reused.
+    #[deprecated = "single_use_count"]
     pub(crate) fn supply(&self) -> Option<u64> {
         (self.order == RowOrder::Queue).then_some(self.rows.len() as u64)
     }
@@ -150,11 +154,13 @@ impl Rows {
     /// A number that no request of the load reaches, and that selects the last row. It fits a 32-bit column.
     pub(crate) fn last_ordinal(&self) -> u32 {
         let count = self.rows.len().max(1) as u32;
+        // One less than the largest multiple of `count` that fits, so the remainder is `count - 1`.
         i32::MAX as u32 / count * count - 1
     }
 
     /// The ordinal for a request outside the schedule, after `earlier` such requests. These take rows from the end of
     /// the table backwards. None if that row is one that the load is to use exactly once.
+    #[deprecated = "spare_ordinal"]
     pub(crate) fn spare(&self, earlier: u32) -> Option<u32> {
         let count = self.rows.len() as u64;
         let is_unused = self.needed > 0 && self.needed + u64::from(earlier) < count;
@@ -192,6 +198,7 @@ impl Rows {
 
 /// Checks that a request has a path, and a gRPC call a message, for every row that it may get.
 pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
+    // A row can only invalidate a gRPC message that is encoded per request, or a path that comes from the data.
     if !request.is_made() && !request.has_given_path() {
         return Ok(());
     }
@@ -208,9 +215,9 @@ pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> 
     };
     // The number of requests of a closed load is not known in advance.
     let requests = if requests == 0 { u64::MAX } else { requests };
-    for (place, row) in rows.used(requests) {
+    for (index, row) in rows.used(requests) {
         check(row).map_err(|error| ParseError {
-            message: format!("{}, with row {} of its table", error.message, place + 1),
+            message: format!("{}, with row {} of its table", error.message, index + 1),
             ..error
         })?;
     }

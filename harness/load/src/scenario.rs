@@ -85,10 +85,8 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn stream_end(&self, user: u32, lane: usize) -> Option<tally_clients::StreamEnd> {
-        self.steps.scenario.steps[self.users[user as usize].iteration.step(lane)]
-            .load
-            .stream
-            .clone()
+        let step = self.users[user as usize].iteration.step(lane);
+        self.steps.scenario.steps[step].load.stream.clone()
     }
 
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
@@ -129,6 +127,7 @@ impl Behavior for ScenarioUsers<'_> {
         let sent = &exchange.sent;
         let position = turn.position;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
+        // An iteration that was stuck from its start has one unsent request, which only records the reason.
         let next = if let Some(why) = &user.iteration.stuck_reason {
             done.reason = Some(why.clone());
             Next::End(Some(PAUSE_AFTER_STUCK))
@@ -146,6 +145,7 @@ impl Behavior for ScenarioUsers<'_> {
 
         let op = Op {
             node: sent.node,
+            // The history does not count the setup steps, which come before the login.
             step: Some((step - steps.scenario.spec.login.start) as u16),
             ..Op::new(
                 sent.n,
@@ -165,12 +165,11 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn record(&mut self, turn: Turn, mut completed: Completed, record: &dyn Fn(Completed)) {
-        if self.users[turn.user as usize]
-            .iteration
-            .renewal
-            .is_probing(turn.lane)
-        {
-            return self.denials.hold(turn, completed);
+        let renewal = &self.users[turn.user as usize].iteration.renewal;
+        if renewal.is_probing(turn.lane) {
+            // The request was denied and is sent again. Its record waits for that result.
+            self.denials.hold(turn, completed);
+            return;
         }
         if let Some(denial) = self.denials.settle(turn, &mut completed) {
             record(denial);

@@ -6,9 +6,9 @@ pub(super) struct Writes(Vec<u64>);
 
 impl Writes {
     pub(super) fn insert(&mut self, write: u32) {
-        let word = write as usize / 64;
-        self.0.resize(self.0.len().max(word + 1), 0);
-        self.0[word] |= 1 << (write % 64);
+        let word_index = write as usize / 64;
+        self.0.resize(self.0.len().max(word_index + 1), 0);
+        self.0[word_index] |= 1 << (write % 64);
     }
 
     pub(super) fn count(&self) -> usize {
@@ -19,7 +19,7 @@ impl Writes {
         let words = self.0.iter().enumerate().filter(|(_, word)| **word != 0);
         let writes = words.flat_map(|(index, word)| {
             (0..64)
-                .filter(move |bit| word >> bit & 1 == 1)
+                .filter(move |bit| (word >> bit) & 1 == 1)
                 .map(move |bit| index as u32 * 64 + bit)
         });
         writes.rev()

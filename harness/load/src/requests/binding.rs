@@ -63,21 +63,21 @@ impl BoundLoads {
                 scenario.timed_groups = experiment.timed_groups(&load.name);
             }
 
-            // Iterations are recorded for a scenario, for a load with iteration settings, for a closed loop of virtual
-            // users, and if an expectation counts them; never for a model.
+            let is_closed_loop_of_users = bound.has_users && load.pattern.users().is_some();
+            let expects_iterations = experiment
+                .expectations
+                .iter()
+                .any(tally_config::Expectation::counts_iterations);
             let records_iterations = spec.model.is_none()
                 && (spec.scenario.is_some()
                     || !spec.iterations.is_default()
-                    || bound.has_users && load.pattern.users().is_some()
-                    || experiment
-                        .expectations
-                        .iter()
-                        .any(tally_config::Expectation::counts_iterations));
+                    || is_closed_loop_of_users
+                    || expects_iterations);
 
-            // Users keep cookies, and those that think start one after another.
-            let has_cookies = service.syntax().is_none() && !service.is_grpc();
+            // A closed loop needs virtual users to keep HTTP cookies, or to stagger their starts if there is a think time.
+            let is_http = service.syntax().is_none() && !service.is_grpc();
             let needs_users = match load.pattern {
-                Pattern::Closed { think, .. } => has_cookies || !think.is_zero(),
+                Pattern::Closed { think, .. } => is_http || !think.is_zero(),
                 _ => false,
             };
 
@@ -170,8 +170,8 @@ impl BoundLoad {
             .iter()
             .chain(read_backs.iter().map(|check| &check.request))
         {
-            let fits = check_rows(&request.bound, &rows, planned.requests);
-            fits.map_err(|error| flawed(&place("a request"), error))?;
+            check_rows(&request.bound, &rows, planned.requests)
+                .map_err(|error| flawed(&place("a request"), error))?;
         }
 
         for check in &read_backs {
@@ -226,7 +226,7 @@ fn bind_checks(
     Ok(checks)
 }
 
-/// Binds the checks that read the writes of a load without a scenario back.
+/// Binds the read-back checks of a load that has no scenario.
 fn bind_read_backs(
     load: &str,
     service: &Service,
@@ -234,7 +234,7 @@ fn bind_read_backs(
     scope: &Scope,
     authority: &str,
 ) -> Result<Vec<ReadBackCheck>, TrialError> {
-    let varies = |name: &Name| {
+    let is_per_iteration = |name: &Name| {
         matches!(
             name,
             Name::Id | Name::Number | Name::Captured | Name::Row(_) | Name::Variable(_)
@@ -242,7 +242,7 @@ fn bind_read_backs(
     };
     let mut read_backs = Vec::new();
     for check in service.checks_of(load, true) {
-        let bound = ReadBackCheck::bind(check, service, plan, scope, authority, &varies);
+        let bound = ReadBackCheck::bind(check, service, plan, scope, authority, &is_per_iteration);
         let place = format!("the check `{}` of the load `{load}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }
@@ -256,22 +256,25 @@ fn requests_need_users(
     templates: &[Request],
     service: &Service,
 ) -> bool {
+    let is_closed_loop_on_cluster = load.pattern.users().is_some() && !service.routed_nodes().is_empty();
     spec.think.is_some()
         || spec.model.is_some()
         || !spec.connect.is_shared()
-        || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
+        || is_closed_loop_on_cluster
         || matches!(load.pattern, Pattern::Users { .. })
         || reads_clock(templates, service)
 }
 
 fn bind_register(register: &Register, scope: &Scope) -> Result<BoundRegister, ParseError> {
     Ok(match register {
-        Register::Writes { key, value } => {
-            BoundRegister::Writes(key.bind(scope, Within::Text)?, value.bind(scope, Within::Text)?)
-        }
-        Register::Reads { key, value } => {
-            BoundRegister::Reads(key.bind(scope, Within::Text)?, value.bind(scope)?)
-        }
+        Register::Writes { key, value } => BoundRegister::Writes {
+            key: key.bind(scope, Within::Text)?,
+            value: value.bind(scope, Within::Text)?,
+        },
+        Register::Reads { key, value } => BoundRegister::Reads {
+            key: key.bind(scope, Within::Text)?,
+            value: value.bind(scope)?,
+        },
     })
 }
 
@@ -302,7 +305,8 @@ fn reads_clock(requests: &[Request], service: &Service) -> bool {
 pub(crate) fn model_scope(spec: &RequestSpec, scope: &Scope) -> Scope {
     let mut scope = scope.clone();
     if spec.model.is_some() {
-        (scope.variables, scope.captures) = (spec.file_variables(0), true);
+        scope.variables = spec.file_variables(0);
+        scope.captures = true;
     }
     scope
 }

@@ -6,7 +6,9 @@ use tally_request::Check;
 
 use super::steps::checks_of;
 
-/// In the order of `BoundLoad::checks`, because the history has their results by position.
+/// The checks of the load `name`. They are in the order of `BoundLoad::checks`, because the history stores
+/// their results by position.
+#[deprecated = "of_load"]
 pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<CheckContract> {
     let Some(scenario) = &spec.scenario else {
         let checks = service.checks_of(name, false);
@@ -17,7 +19,8 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Check
 
     let mut contracts = Vec::new();
     // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before them.
-    for (number, (index, step)) in (0..).zip((scenario.login.start..).zip(scenario.measured())) {
+    for (number, step) in (0_u16..).zip(scenario.measured()) {
+        let index = scenario.login.start + usize::from(number);
         for check in checks_of(name, scenario, index, service) {
             contracts.push(check_contract(&check.name, &check.that, Some(number)));
         }

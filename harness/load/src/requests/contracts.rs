@@ -1,5 +1,7 @@
 //! Describes each load for the *contract*, the stored record that tells the checkers what to examine in a trial.
 
+use std::collections::BTreeSet;
+
 use tally_config::{Experiment, Register, Scenario, Service};
 use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
 
@@ -9,16 +11,20 @@ use super::{checks, tolerances};
 pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
     let loads = experiment.loads.iter().zip(&service.loads);
     let contracts = loads.map(|(load, spec)| {
-        let has_checks = service.checks_of(&load.name, false).next().is_some()
+        let has_response_check = |name: &str| service.checks_of(name, false).next().is_some();
+        let has_checks = has_response_check(&load.name)
             || spec.scenario.iter().flat_map(Scenario::measured).any(|step| {
-                step.check.is_some()
-                    || service
-                        .checks_of(&format!("{}.{}", load.name, step.name), false)
-                        .next()
-                        .is_some()
+                step.check.is_some() || has_response_check(&format!("{}.{}", load.name, step.name))
             });
 
         let groups = experiment.timed_groups(&load.name).into_iter();
+        // Each metric is a name, and whether its samples are durations.
+        let custom_metrics = spec
+            .samples()
+            .map(|sample| (sample.name.clone(), sample.from.is_duration()));
+        let group_durations = groups.map(|group| (group_sample(&group.name), true));
+        let metrics: BTreeSet<_> = custom_metrics.chain(group_durations).collect();
+
         LoadContract {
             name: load.name.clone(),
             steps: spec.step_names(),
@@ -30,18 +36,12 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
                 .collect(),
             checks: checks::of(&load.name, spec, service),
             tolerances: tolerances::of(&load.name, spec, service),
-            metrics: spec
-                .samples()
-                .map(|sample| (sample.name.clone(), sample.from.is_duration()))
-                .chain(groups.map(|group| (group_sample(&group.name), true)))
-                .collect::<std::collections::BTreeSet<_>>()
-                .into_iter()
-                .collect(),
+            metrics: metrics.into_iter().collect(),
             has_checks,
-            model: spec.model.as_ref().map(|spec| ModelContract {
-                model: spec.model,
+            model: spec.model.as_ref().map(|model_spec| ModelContract {
+                model: model_spec.model,
                 deadline: tally_base::nanos(
-                    service.connection.deadline() + service.late_grace(spec, experiment.phases.drain),
+                    service.connection.deadline() + service.late_grace(model_spec, experiment.phases.drain),
                 ),
             }),
             reads_keys: matches!(spec.register, Some(Register::Reads { .. })),

@@ -28,12 +28,11 @@ impl SecretKeys {
         sent: impl IntoIterator<Item = &'a str>,
         secret_variables: &[&str],
     ) -> Self {
-        let secret_paths = experiment
-            .split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c))
-            .filter(|path| {
-                path.split_once('.')
-                    .is_some_and(|(name, _)| secret_variables.contains(&name))
-            });
+        let is_path_char = |c: char| c.is_alphanumeric() || "_-.".contains(c);
+        let secret_paths = experiment.split(|c: char| !is_path_char(c)).filter(|path| {
+            path.split_once('.')
+                .is_some_and(|(name, _)| secret_variables.contains(&name))
+        });
         let keys = secret_paths
             .chain(sent)
             .filter_map(|path| path.rsplit('.').find(|key| key.parse::<usize>().is_err()));
@@ -43,7 +42,8 @@ impl SecretKeys {
 
     /// The credentials inside `text`, which is the value of the variable `name`.
     pub(super) fn find(&self, name: &str, text: &str) -> Vec<String> {
-        if !text.trim_start().starts_with(['{', '[']) {
+        let looks_like_json = text.trim_start().starts_with(['{', '[']);
+        if !looks_like_json {
             return bearer_token(text)
                 .into_iter()
                 .chain(signatures(text).map(str::to_owned))
@@ -59,19 +59,19 @@ impl SecretKeys {
                 Value::Object(fields) => {
                     pending.extend(fields.iter().map(|(key, field)| (key.as_str(), field)));
                 }
-                Value::String(text) if self.contains(key) => {
+                Value::String(text) if self.is_secret(key) => {
                     found.push(text.clone());
                     found.extend(bearer_token(text));
                 }
                 Value::String(text) => found.extend(signatures(text).map(str::to_owned)),
-                Value::Number(number) if self.contains(key) => found.push(number.to_string()),
+                Value::Number(number) if self.is_secret(key) => found.push(number.to_string()),
                 _ => {}
             }
         }
         found
     }
 
-    fn contains(&self, key: &str) -> bool {
+    fn is_secret(&self, key: &str) -> bool {
         self.0.contains(key) || is_credential_name(key)
     }
 }

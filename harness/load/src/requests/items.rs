@@ -20,6 +20,9 @@ use crate::rows::Rows;
 /// How many items stay in memory once there is an [`Archive`].
 const MAX_ITEMS_IN_MEMORY: usize = 4_096;
 
+/// The creation time of an item whose first version is not a write.
+const NOT_CREATED: u64 = 0;
+
 /// The state of a virtual user, from which its requests are rendered. A clone is a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Session {
@@ -94,8 +97,9 @@ pub(crate) struct Table {
     /// first version is not a write. A `Spill<N>` is a table with `N` numbers per row that can overflow to disk.
     keys: Spill<2>,
     /// For each key that several items share, by its hash: `[latest, second latest]` creation time.
-    created: BTreeMap<u64, [u64; 2]>,
+    latest_creations: BTreeMap<u64, [u64; 2]>,
     /// By how many nanoseconds the clocks of two agents may differ.
+    #[deprecated = "clock_skew_ns"]
     pub(crate) skew: u64,
     /// Whether an agent may have created items that it did not report.
     pub(crate) is_incomplete: bool,
@@ -116,6 +120,7 @@ struct Archive {
 }
 
 impl Archive {
+    /// Returns `None` if the item cannot be serialized or encrypted.
     fn add(&mut self, iteration: u32, item: &Item) -> Option<()> {
         let encrypted_json = self.key.seal(serde_json::to_vec(item).ok()?)?;
         self.handles.set(
@@ -160,6 +165,7 @@ pub(crate) struct Reader {
     /// Such a review has taken place.
     pub(crate) is_reviewed: bool,
     /// The read-back has paused since the user's last login, so the session may have expired in the meantime.
+    #[deprecated = "has_paused_since_login"]
     pub(crate) is_aged: bool,
 }
 
@@ -168,27 +174,29 @@ impl Items {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stores an item, if a version of it was acknowledged. `key` are the variables by which it is read back.
-    pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key: &[usize]) {
+    /// Stores an item, if a version of it was acknowledged. It is read back by the values of `key_variables`.
+    pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key_variables: &[usize]) {
         let is_acknowledged_effect = |version: &Version| version.is_acknowledged && version.effect.is_some();
         let Some(latest) = versions.iter().rposition(is_acknowledged_effect) else {
             return;
         };
         let variables = &versions[latest].session.variables;
-        let key = (!key.is_empty()).then(|| {
-            key.iter()
+        let key = (!key_variables.is_empty()).then(|| {
+            key_variables
+                .iter()
                 .flat_map(|index| [variables[*index].text(), "\n"])
                 .collect::<String>()
         });
 
         let table = &mut *self.lock();
         if let Some(key) = &key {
-            let created = if versions[0].effect == Some(Effect::Write) {
-                versions[0].span.1
+            let (_, first_ended_at) = versions[0].span;
+            let created_at = if versions[0].effect == Some(Effect::Write) {
+                first_ended_at
             } else {
-                0
+                NOT_CREATED
             };
-            table.keys.push([hash(key), created]);
+            table.keys.push([hash(key), created_at]);
         }
         let item = Item {
             user,
@@ -221,20 +229,21 @@ impl Items {
     /// Prepares [`Items::is_reused`], once all items are stored.
     pub(crate) fn find_reused_keys(&self) {
         let table = &mut *self.lock();
-        table.created = table
+        table.latest_creations = table
             .keys
             .repeated()
             .into_iter()
-            .map(|key| (key, [0; 2]))
+            .map(|key| (key, [NOT_CREATED; 2]))
             .collect();
         for index in 0..table.keys.end() {
             let [key, created_at] = table.keys.get(index);
-            if let Some(created) = table.created.get_mut(&key) {
-                // Keeps the two latest of the three times.
-                *created = [
-                    created[0].max(created_at),
-                    created[0].min(created_at).max(created[1]),
-                ];
+            if let Some([latest, second_latest]) = table.latest_creations.get_mut(&key) {
+                if created_at > *latest {
+                    *second_latest = *latest;
+                    *latest = created_at;
+                } else if created_at > *second_latest {
+                    *second_latest = created_at;
+                }
             }
         }
     }
@@ -255,7 +264,7 @@ impl Items {
         table.by_iteration
     }
 
-    /// None while the iteration is running.
+    /// The item of an iteration; `None` while that is running, or if it had no acknowledged effect.
     pub(crate) fn get(&self, iteration: u32) -> Option<Arc<Item>> {
         let mut table = self.lock();
         let recent = table.by_iteration.get(&iteration).cloned();
@@ -264,19 +273,17 @@ impl Items {
 
     /// Whether the service may have given the item's key to another one after `since`, as SQLite does with the id of a deleted row.
     pub(crate) fn is_reused(&self, item: &Item, since: u64) -> bool {
-        item.key.as_ref().is_some_and(|key| {
-            let table = self.lock();
-            // 0 stands for no creation, and the end of the first version is this item's own creation.
-            let is_later_creation = |created_at: &u64| {
-                ![0, item.versions[0].span.1].contains(created_at) && created_at + table.skew > since
-            };
-            table.is_incomplete
-                || table
-                    .created
-                    .get(&hash(key))
-                    .into_iter()
-                    .flatten()
-                    .any(is_later_creation)
+        let Some(key) = &item.key else { return false };
+        let table = self.lock();
+        if table.is_incomplete {
+            return true;
+        }
+        let Some(creations) = table.latest_creations.get(&hash(key)) else {
+            return false;
+        };
+        let (_, own_creation) = item.versions[0].span;
+        creations.iter().any(|&created_at| {
+            created_at != NOT_CREATED && created_at != own_creation && created_at + table.skew > since
         })
     }
 }

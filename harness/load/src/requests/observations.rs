@@ -28,7 +28,8 @@ impl Mismatch {
     /// Whether both replies show the item, and this one fails no clause that `other` passes.
     fn resembles(&self, other: &Self) -> bool {
         let mut pairs = self.clauses.iter().zip(&other.clauses);
-        [self.state, other.state] == [Found::Changed; 2]
+        self.state == Found::Changed
+            && other.state == Found::Changed
             && pairs.all(|(clause, other)| clause.holds || !other.holds)
     }
 }
@@ -36,7 +37,9 @@ impl Mismatch {
 /// A rehearsed item after its deletion. It fails the check, but so does a live item that has not had all of its steps yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Deletion {
+    /// The steps that the item had been through.
     pub(crate) steps: Vec<usize>,
+    /// How the deleted item failed the check.
     pub(crate) deleted: Mismatch,
     /// How the same item failed the check earlier, before it reached the state that the check expects.
     pub(crate) unfinished: Vec<Mismatch>,
@@ -50,7 +53,8 @@ impl Deletion {
             if !self.deleted.resembles(state) {
                 return true;
             }
-            // One clause fails for both, as `state == 'paid'` does, so the values decide.
+            // A clause such as `state == 'paid'` fails for both the deleted and the unfinished item, so the values
+            // that it read must tell them apart.
             let mut clauses = reply
                 .clauses
                 .iter()
@@ -81,6 +85,7 @@ pub(crate) struct Observations {
     /// It failed for an item that existed before the load, so it may be a check of deletions.
     pub(crate) fails_for_old_item: bool,
     /// In the rehearsal, a missing item got "not found" or no rows.
+    #[deprecated = "has_seen_empty_reply"]
     pub(crate) has_seen_nothing: bool,
     /// Its request was the same for two items, so it reads a listing, such as that of a category.
     pub(crate) shares_requests: bool,
@@ -118,6 +123,7 @@ impl Observations {
     }
 
     /// Whether a deleted item has come back: `reply` shows a live item, although `steps` deleted it in the rehearsal.
+    #[deprecated = "has_reappeared"]
     pub(crate) fn has_returned(&self, steps: &[usize], reply: &Mismatch) -> bool {
         let flips_check =
             |step: &&usize| matches!(self.changes.get(*step), Some(Change::Write | Change::Delete));
@@ -142,25 +148,30 @@ impl Observations {
         })
     }
 
+    /// Notes what `step` did to an item.
+    ///
     /// A step may do nothing in one iteration and something in the next, so the greater change counts.
     pub(crate) fn note_change(&mut self, step: usize, change: Change) {
         let known = self.changes.entry(step).or_insert(change);
         *known = change.max(*known);
     }
 
+    /// Notes whether the effect of `step` made a difference to the check.
+    ///
     /// One difference is enough: an update may happen to send the value that the item has.
     pub(crate) fn note_visibility(&mut self, step: usize, is_visible: bool) {
         *self.visibility.entry(step).or_default() |= is_visible;
     }
 
     /// Whether the `effect` of a step makes a difference to the check; none if there was no occasion to see.
+    #[deprecated = "sees_effect_of"]
     pub(crate) fn sees(&self, step: usize) -> Option<bool> {
         self.visibility.get(&step).copied()
     }
 
-    /// What a step does to the item: what it `declares`, or else what it was seen to do.
-    pub(crate) fn effect(&self, step: usize, declares: Option<Effect>) -> Option<Effect> {
-        declares.or_else(|| match self.changes.get(&step)? {
+    /// What a step does to the item: its `declared` effect, or else what it was seen to do.
+    pub(crate) fn effect(&self, step: usize, declared: Option<Effect>) -> Option<Effect> {
+        declared.or_else(|| match self.changes.get(&step)? {
             Change::Unchanged => None,
             Change::Write | Change::Update => Some(Effect::Write),
             Change::Delete => Some(Effect::Delete),

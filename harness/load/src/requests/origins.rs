@@ -4,7 +4,7 @@ use tally_config::{Service, Url};
 use tally_request::{Scope, Template, Within};
 use tally_trial::TrialError;
 
-/// The most origins of an experiment.
+/// The maximum number of other servers in one experiment.
 const MAX_ORIGINS: usize = 64;
 
 /// The URL that the origin of a step stands for.
@@ -13,8 +13,9 @@ pub(crate) fn url(origin: &Template, scope: &Scope) -> Result<Url, TrialError> {
     let bound = origin
         .bind(scope, Within::Text)
         .map_err(|error| invalid((error.message, error.help)))?;
-    // Without the environment, only the rest of the step can be validated.
-    let text = if scope.any_environment && origin.names().next().is_some() {
+    let has_placeholders = origin.names().next().is_some();
+    // Without the environment, the host is unknown. A stand-in lets the rest of the step be validated.
+    let text = if scope.any_environment && has_placeholders {
         Some("localhost")
     } else {
         bound.fixed()
@@ -29,18 +30,18 @@ pub(crate) fn urls(service: &Service, scope: &Scope) -> Result<Vec<Url>, TrialEr
         .iter()
         .flat_map(|spec| &spec.scenario)
         .flat_map(|scenario| &scenario.steps);
-    let mut all = Vec::new();
+    let mut distinct = Vec::new();
     for origin in steps.filter_map(|step| step.origin.as_ref()) {
         let url = url(origin, scope)?;
-        if !all.contains(&url) {
-            all.push(url);
+        if !distinct.contains(&url) {
+            distinct.push(url);
         }
-        if all.len() > MAX_ORIGINS {
+        if distinct.len() > MAX_ORIGINS {
             return Err(TrialError::input(
                 format!("the steps go to more than {MAX_ORIGINS} servers"),
                 "leave some out",
             ));
         }
     }
-    Ok(all)
+    Ok(distinct)
 }

@@ -31,13 +31,15 @@ pub(super) fn check(
             continue;
         }
 
-        // Where only the row varies, a search for a repetition ends after one round of the table at the latest.
-        let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
+        // `n` can stay 0, because templates that use `id` or `n` are unique and are not searched. If only the row
+        // varies, a repetition turns up within one round of the table.
+        let positions =
+            || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
         if has_reads
             && let Some(Register::Writes { key, value }) = &spec.register
             && !is_unique_per_request([key, value])
         {
-            let mut writes = requests().filter_map(|position| match loads.register_op(position)? {
+            let mut writes = positions().filter_map(|position| match loads.register_op(position)? {
                 RegisterOp::Write { key, value } => Some((key, value)),
                 RegisterOp::Read { .. } => None,
             });
@@ -54,11 +56,11 @@ pub(super) fn check(
         }
 
         for (check, bound) in service.checks_of(name, true).zip(&loads.load(load).read_backs) {
-            let is_shared = check
+            let may_repeat_request = check
                 .after
                 .as_ref()
                 .is_some_and(|after| !is_unique_per_request(after.request.templates()));
-            if !is_shared || !check.that.singles_out_a_request() {
+            if !may_repeat_request || !check.that.singles_out_a_request() {
                 continue;
             }
 
@@ -68,7 +70,7 @@ pub(super) fn check(
                 loads.values(*position, |values| bound.request.write(values, &mut bytes));
                 !read_requests.insert(bytes)
             };
-            if let Some(position) = requests().find(is_repeated) {
+            if let Some(position) = positions().find(is_repeated) {
                 let request = loads.masking_row(position, || {
                     loads.values(position, |values| bound.request.transcript(values))
                 });
@@ -86,8 +88,8 @@ pub(super) fn check(
 }
 
 /// Fails unless an `atomic` check can look up a write that got no response. There is nothing to capture from such a
-/// write, and an absent item proves that nothing was written only if the item is new, so it must be named by `{{ id
-/// }}`.
+/// write, and an absent item proves that nothing was written only if the item is new, so it must be named by
+/// `{{ id }}`.
 fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialError> {
     let Some(after) = check.after.as_ref().filter(|after| after.atomic) else {
         return Ok(());
@@ -105,7 +107,9 @@ fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialErro
         .cloned()
         .chain(check.that.names())
         .chain(after.count.iter().flat_map(|count| count.names()));
-    if !is_scenario && item_names.any(|name| *name == Name::Id) && names.all(|name| name != Name::Captured) {
+    let is_named_by_id = item_names.any(|name| *name == Name::Id);
+    let uses_capture = names.any(|name| name == Name::Captured);
+    if !is_scenario && is_named_by_id && !uses_capture {
         return Ok(());
     }
     Err(TrialError::input(

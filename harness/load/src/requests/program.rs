@@ -7,6 +7,9 @@ use tally_request::{BoundCheck, Check, ParseError, Request, Scope, Template};
 
 use super::variables::{Assignment, assignments, indices, variable};
 
+/// The target of a forward jump until the real one is known.
+const UNPATCHED: usize = 0;
+
 /// One action of a virtual user. Jump targets are indices of instructions; steps and variables are given by index too.
 #[derive(Debug)]
 pub(crate) enum Instruction {
@@ -21,13 +24,16 @@ pub(crate) enum Instruction {
     /// Jumps to the first target whose cumulative weight is above a random number of the stream `salt`.
     Choose {
         salt: u64,
+        /// The cumulative weight and the first instruction of each branch.
         targets: Vec<(u64, usize)>,
     },
     JumpUnless(BoundCheck, usize),
     Jump(usize),
     /// Begins a loop, which has an index in [`Program::loops`].
+    #[deprecated = "EnterLoop"]
     Enter(usize),
     /// Begins the next pass of the innermost loop, or ends it and jumps to the target.
+    #[deprecated = "NextPass"]
     Pass(usize),
     End,
 }
@@ -39,6 +45,7 @@ pub(crate) struct Loop {
     pub(crate) repeat: Option<Repeat>,
     /// The loop variable, and the list whose elements it takes.
     pub(crate) each: Option<Assignment>,
+    /// The `while` condition.
     pub(crate) as_long_as: Option<BoundCheck>,
     pub(crate) until: Option<BoundCheck>,
 }
@@ -48,11 +55,16 @@ pub(crate) struct Program {
     pub(crate) instructions: Vec<Instruction>,
     pub(crate) loops: Vec<Loop>,
     /// The index of the first instruction of the setup. The next three fields give the same for the other parts.
+    #[deprecated = "setup_start"]
     pub(crate) setup: usize,
+    #[deprecated = "login_start"]
     pub(crate) login: usize,
+    #[deprecated = "iteration_start"]
     pub(crate) iteration: usize,
+    #[deprecated = "teardown_start"]
     pub(crate) teardown: usize,
     /// The variables that conditions test, and that must not keep the value of an earlier iteration.
+    #[deprecated = "condition_variables"]
     pub(crate) tested: Vec<usize>,
 }
 
@@ -93,12 +105,13 @@ impl Compiler<'_> {
         self.program.instructions.len()
     }
 
+    /// Appends an instruction and returns its index.
     fn push(&mut self, instruction: Instruction) -> usize {
         self.program.instructions.push(instruction);
         self.next_index() - 1
     }
 
-    /// Points the jump at index `at`, which was pushed with the placeholder target 0, to the next instruction.
+    /// Points the jump at index `at`, which was pushed with the target [`UNPATCHED`], to the next instruction.
     fn patch_jump(&mut self, at: usize) {
         let next_index = self.next_index();
         if let Instruction::Jump(target) | Instruction::JumpUnless(_, target) | Instruction::Pass(target) =
@@ -112,21 +125,21 @@ impl Compiler<'_> {
     fn compile_part(&mut self, flow: &[Vec<Branch>]) -> Result<usize, ParseError> {
         let start = self.next_index();
         for (salt, choice) in (0..).zip(flow) {
-            self.choice(choice, salt)?;
+            self.compile_choice(choice, salt)?;
         }
         self.push(Instruction::End);
         Ok(start)
     }
 
     /// Compiles a nested flow. Bit 32 keeps the salts of its random choices apart from those of the top level.
-    fn flow(&mut self, flow: &[Vec<Branch>]) -> Result<(), ParseError> {
+    fn compile_flow(&mut self, flow: &[Vec<Branch>]) -> Result<(), ParseError> {
         flow.iter()
-            .try_for_each(|choice| self.choice(choice, 1 << 32 | self.next_index() as u64))
+            .try_for_each(|choice| self.compile_choice(choice, 1 << 32 | self.next_index() as u64))
     }
 
-    fn choice(&mut self, choice: &[Branch], salt: u64) -> Result<(), ParseError> {
+    fn compile_choice(&mut self, choice: &[Branch], salt: u64) -> Result<(), ParseError> {
         if let [only] = choice {
-            return self.branch(only);
+            return self.compile_branch(only);
         }
         // A placeholder, which becomes `Choose` once the targets are known.
         let at = self.push(Instruction::End);
@@ -136,8 +149,8 @@ impl Compiler<'_> {
         for branch in choice {
             cumulative_weight += u64::from(branch.weight);
             targets.push((cumulative_weight, self.next_index()));
-            self.branch(branch)?;
-            exits.push(self.push(Instruction::Jump(0)));
+            self.compile_branch(branch)?;
+            exits.push(self.push(Instruction::Jump(UNPATCHED)));
         }
         for exit in exits {
             self.patch_jump(exit);
@@ -146,29 +159,30 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn branch(&mut self, branch: &Branch) -> Result<(), ParseError> {
+    fn compile_branch(&mut self, branch: &Branch) -> Result<(), ParseError> {
         let Some(block) = &branch.block else {
             for start in branch.steps.clone() {
-                self.send(Range {
+                self.emit_send(Range {
                     start,
                     end: start + 1,
                 });
             }
             return Ok(());
         };
-        let Some(condition) = self.condition(block.condition.as_ref())? else {
+        let Some(condition) = self.bind_condition(block.condition.as_ref())? else {
             return self.compile_block(block, branch);
         };
-        let jump_to_otherwise = self.push(Instruction::JumpUnless(condition, 0));
+        let jump_to_otherwise = self.push(Instruction::JumpUnless(condition, UNPATCHED));
         self.compile_block(block, branch)?;
-        let exit = self.push(Instruction::Jump(0));
+        let exit = self.push(Instruction::Jump(UNPATCHED));
         self.patch_jump(jump_to_otherwise);
-        self.flow(&block.otherwise)?;
+        self.compile_flow(&block.otherwise)?;
         self.patch_jump(exit);
         Ok(())
     }
 
-    fn condition(&mut self, check: Option<&Check>) -> Result<Option<BoundCheck>, ParseError> {
+    /// Binds a condition, and adds its variables to [`Program::tested`].
+    fn bind_condition(&mut self, check: Option<&Check>) -> Result<Option<BoundCheck>, ParseError> {
         let Some(check) = check else { return Ok(None) };
         self.program
             .tested
@@ -180,21 +194,21 @@ impl Compiler<'_> {
     fn compile_block(&mut self, block: &Block, branch: &Branch) -> Result<(), ParseError> {
         let mut loop_start = None;
         if block.is_loop() {
-            self.require(block.each.as_slice(), Vec::new());
+            self.emit_require(block.each.as_slice(), Vec::new());
             let bound = Loop {
                 steps: branch.steps.clone(),
                 repeat: block.repeat,
                 each: assignments(block.each.as_slice(), self.scope)?.pop(),
-                as_long_as: self.condition(block.as_long_as.as_ref())?,
-                until: self.condition(block.until.as_ref())?,
+                as_long_as: self.bind_condition(block.as_long_as.as_ref())?,
+                until: self.bind_condition(block.until.as_ref())?,
             };
             self.push(Instruction::Enter(self.program.loops.len()));
             self.program.loops.push(bound);
-            loop_start = Some(self.push(Instruction::Pass(0)));
+            loop_start = Some(self.push(Instruction::Pass(UNPATCHED)));
         }
 
         if !block.set.is_empty() {
-            self.require(&block.set, Vec::new());
+            self.emit_require(&block.set, Vec::new());
             self.push(Instruction::Set(assignments(&block.set, self.scope)?));
         }
         for metric in &block.metrics {
@@ -205,8 +219,8 @@ impl Compiler<'_> {
         }
 
         match &block.parallel {
-            Some(steps) => self.send(steps.clone()),
-            None => self.flow(&block.body)?,
+            Some(steps) => self.emit_send(steps.clone()),
+            None => self.compile_flow(&block.body)?,
         }
         if let Some(think) = block.think {
             self.program.instructions.push(Instruction::Pause(think));
@@ -219,19 +233,19 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn send(&mut self, steps: Range<usize>) {
+    fn emit_send(&mut self, steps: Range<usize>) {
         for index in steps.clone() {
             let step = &self.spec.steps[index];
             let checked: Vec<_> = step.check.iter().flat_map(Check::names).collect();
             let names = self.requests[index].templates().flat_map(Template::names);
-            self.require(&step.set, indices(names.chain(&checked), self.scope).collect());
+            self.emit_require(&step.set, indices(names.chain(&checked), self.scope).collect());
         }
         self.push(Instruction::Send(steps));
     }
 
     /// Emits a `Require` for the variables that must have a value before the assignments in `set` run: those that they
     /// read, and those `needed` afterwards, unless `set` assigns them first.
-    fn require(&mut self, set: &[(String, Template)], mut needed: Vec<usize>) {
+    fn emit_require(&mut self, set: &[(String, Template)], mut needed: Vec<usize>) {
         for (name, value) in set.iter().rev() {
             needed.retain(|other| *other != variable(name, self.scope));
             needed.extend(indices(value.names(), self.scope));

@@ -32,9 +32,11 @@ pub(crate) struct ReadBackCheck {
     /// Whether the check has `atomic`, and so also reads back writes that got no response.
     pub(crate) is_atomic: bool,
     /// The names by which its path or body selects the item.
+    #[deprecated = "item_names"]
     pub(crate) item: Vec<Name>,
     /// Whether the check uses none of `id`, `n` and `captured`. In a load without steps, a later write can then hide a lost
     /// one.
+    #[deprecated = "may_share_item"]
     pub(crate) is_shared: bool,
     /// Whether it is the same for all writes, and so says nothing about any of them.
     pub(crate) is_constant: bool,
@@ -44,6 +46,7 @@ pub(crate) struct ReadBackCheck {
     /// and `captured`. The request may then return several items.
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
+    #[deprecated = "needs_captured_value"]
     pub(crate) names_captured: bool,
     /// Whether it looks at more than the status.
     pub(crate) reads_content: bool,
@@ -63,14 +66,15 @@ impl ReadBackCheck {
 
     /// Whether its item may exist before the load does anything, because nothing in the item's name is new.
     pub(crate) fn may_name_old_item(&self) -> bool {
-        let is_named = self
+        let is_named_by_number_or_row = self
             .item
             .iter()
             .any(|name| matches!(name, Name::Number | Name::Row(_)));
-        is_named && !self.names_captured && !self.item.contains(&Name::Id)
+        is_named_by_number_or_row && !self.names_captured && !self.item.contains(&Name::Id)
     }
 
-    /// None if the check is on the response itself. `is_per_iteration` says whether a name has its own value in each iteration.
+    /// Binds `check`; `None` if it is not a read-back, but a check of the load's own responses.
+    /// `is_per_iteration` says whether a name has its own value in each iteration.
     pub(super) fn bind(
         check: &tally_config::ServiceCheck,
         service: &Service,
@@ -83,7 +87,7 @@ impl ReadBackCheck {
             return Ok(None);
         };
 
-        let item = after.request.body.iter().chain([&after.request.path]);
+        let path_and_body = after.request.body.iter().chain([&after.request.path]);
         // Every second piece lies outside the condition's string literals.
         let mut unquoted = check.that.text().split(['\'', '"']).step_by(2);
         if after.request.line().starts_with("HEAD ")
@@ -97,6 +101,7 @@ impl ReadBackCheck {
             });
         }
 
+        let is_unique = |name: &Name| matches!(name, Name::Id | Name::Number | Name::Captured);
         let is_fixed = |name: &Name| matches!(name, Name::Environment(_) | Name::Port(_) | Name::Folder);
         let names: Vec<Name> = after
             .request
@@ -118,16 +123,14 @@ impl ReadBackCheck {
             .iter()
             .map(|name| name.among(&scope.variables))
             .any(is_compared_but_not_sent)
-            && !request_names
-                .iter()
-                .any(|name| matches!(name, Name::Id | Name::Number | Name::Captured));
+            && !request_names.iter().any(is_unique);
 
         Ok(Some(Self {
             may_be_search,
             unseen_headers: that.headers().into(),
             absent_operands: OnceLock::new(),
             observed: Mutex::default(),
-            item: item
+            item: path_and_body
                 .flat_map(Template::names)
                 .map(|name| name.among(&scope.variables))
                 .collect(),
@@ -137,9 +140,7 @@ impl ReadBackCheck {
             reads_content: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),
-            is_shared: !names
-                .iter()
-                .any(|name| matches!(name, Name::Id | Name::Number | Name::Captured)),
+            is_shared: !names.iter().any(is_unique),
             name: check.name.clone(),
             on_all_nodes: after.on_all_nodes,
             is_atomic: after.atomic,

@@ -13,13 +13,15 @@ pub(crate) fn holds_only_if_absent(check: &ReadBackCheck, values: &Values<'_>) -
         |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
     let n = values.n.to_string();
     let id = format!("\"{}\"", values.id);
+    // A missing item gives an empty reply or a count of 0. A present one gives a count of 1, its number or its id.
     let passes_if_absent = any_passes(&[None, Some("0")]);
     passes_if_absent && !any_passes(&[Some("1"), Some(&n), Some(&id)])
 }
 
 /// Whether the check passes for a reply of its protocol that has the JSON value `content`, or for the empty reply.
 pub(crate) fn passes(check: &ReadBackCheck, values: &Values<'_>, content: Option<&str>) -> bool {
-    let (request, headers): (_, &Headers<'_>) = (&check.request, &|_| None);
+    let request = &check.request;
+    let no_headers: &Headers<'_> = &|_| None;
     let syntax = request.protocol.scheme().map(|scheme| scheme.syntax);
     let body = match (syntax, content) {
         (Some(tally_request::Syntax::Sql), None) => r#"{"rows":[],"value":null,"count":0}"#.to_owned(),
@@ -29,14 +31,20 @@ pub(crate) fn passes(check: &ReadBackCheck, values: &Values<'_>, content: Option
         (Some(_), None) => "null".to_owned(),
         (_, content) => content.unwrap_or_default().to_owned(),
     };
-    // Command protocols have a syntax, gRPC has a call, and HTTP has neither.
-    let status = match (syntax, request.bound.call(), content) {
-        (Some(_), ..) => Status::OK,
-        (None, Some(_), None) => Status::Grpc(Code::NOT_FOUND),
-        (None, Some(_), Some(_)) => Status::Grpc(Code::OK),
-        (None, None, _) => Status::Http(if content.is_some() { 200 } else { 404 }),
+    let is_command_protocol = syntax.is_some();
+    let is_grpc = request.bound.call().is_some();
+    let status = if is_command_protocol {
+        Status::OK
+    } else if is_grpc {
+        Status::Grpc(if content.is_some() {
+            Code::OK
+        } else {
+            Code::NOT_FOUND
+        })
+    } else {
+        Status::Http(if content.is_some() { 200 } else { 404 })
     };
-    let view = ResponseView::of_commands(status, headers, body.as_bytes(), Duration::ZERO);
-    (!status.is_gone() || check.that.expects_for(status, values))
-        && check.that.judge(&view, values) == CheckOutcome::Passed
+    let view = ResponseView::of_commands(status, no_headers, body.as_bytes(), Duration::ZERO);
+    let is_status_accepted = !status.is_gone() || check.that.expects_for(status, values);
+    is_status_accepted && check.that.judge(&view, values) == CheckOutcome::Passed
 }

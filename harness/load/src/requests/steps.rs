@@ -35,6 +35,7 @@ pub(crate) struct BoundStep {
     /// The index of its server among the [other origins](origins::urls).
     pub(crate) origin: Option<usize>,
     /// If it follows a captured URL: its request for another origin, without the credentials.
+    #[deprecated = "cross_origin_request"]
     pub(crate) foreign: Option<PreparedRequest>,
     /// The variables that are assigned before the request is sent.
     pub(crate) set: Vec<Assignment>,
@@ -45,6 +46,7 @@ pub(crate) struct BoundStep {
     /// Without its response, a read-back does not know where the item is or what it should contain.
     pub(crate) needs_response: bool,
     /// It sets a variable that a read-back compares.
+    #[deprecated = "sets_compared_variable"]
     pub(crate) sets_compared: bool,
 }
 
@@ -74,7 +76,7 @@ impl BoundStep {
         }
         let mut foreign = None;
         if request.path.starts_with_captured() {
-            foreign = Some(bind_foreign(&request, spec, scope, authority)?);
+            foreign = Some(bind_cross_origin(&request, spec, scope, authority)?);
         }
         let mut prepared = match origin {
             Some((_, url)) => PreparedRequest::to_origin(&request, scope, url.secure, &url.authority())?,
@@ -96,6 +98,7 @@ impl BoundStep {
             .metrics
             .iter()
             .map(|metric| Ok((metric.name.clone(), metric.from.bind(scope)?)));
+        // Puts the origin before the path: `GET /token` becomes `GET https://auth.example/token`.
         let line = match &step.origin {
             Some(origin) => request.line().replacen(' ', &format!(" {}", origin.text()), 1),
             None => request.line(),
@@ -142,7 +145,7 @@ fn has_accept(headers: &[(String, Template)]) -> bool {
 
 /// Prepares `request` for a captured URL that leads to another server. Removes the headers that hold credentials, and
 /// those inherited from the load except `Content-*`. `authority` is a placeholder until that server is known.
-fn bind_foreign(
+fn bind_cross_origin(
     request: &Request,
     spec: &Scenario,
     scope: &Scope,
@@ -161,9 +164,10 @@ fn bind_foreign(
 
     let mut request = request.clone();
     request.headers.retain(|header| {
-        let name = header.0.to_ascii_lowercase();
+        let (name, value) = header;
+        let name = name.to_ascii_lowercase();
         let is_inherited = spec.headers.contains(header) && !name.starts_with("content-");
-        !is_inherited && name != "host" && !is_credential_name(&name) && !header.1.names().any(is_credential)
+        !is_inherited && name != "host" && !is_credential_name(&name) && !value.names().any(is_credential)
     });
     // Its generated values must not change those of the requests that are bound after it.
     let scope = &Scope {
@@ -183,24 +187,31 @@ pub(crate) struct BoundScenario {
     /// The groups whose passes are timed.
     pub(crate) timed_groups: Vec<Group>,
     /// The variables that steps follow as URLs.
+    #[deprecated = "url_variables"]
     pub(crate) followed: Vec<usize>,
     /// The variables of [`COUNTERS`], as far as they are used.
     pub(crate) counters: [Option<usize>; 3],
     /// The variables that outlast an iteration: those of the setup and the login.
+    #[deprecated = "lasting_variables"]
     pub(crate) lasting: Vec<usize>,
     /// The variables that are replaced when a user logs in again for a read-back.
     login_variables: Vec<usize>,
-    /// The variables and the columns that hold credentials.
+    /// The variables that hold credentials.
+    #[deprecated = "secret_variables"]
     pub(crate) secrets: Vec<usize>,
+    /// The columns of the data table that hold credentials.
     secret_columns: Vec<usize>,
     secret_keys: SecretKeys,
     /// The names of all variables.
     names: Vec<String>,
     /// The variables that the service assigns, and by which read-backs find an item.
+    #[deprecated = "key_variables"]
     pub(crate) key: Vec<usize>,
     /// The session of a user before any step.
+    #[deprecated = "blank_session"]
     pub(crate) blank: Session,
     /// The session that the setup ended with, and how to send further steps outside the load.
+    #[deprecated = "after_setup"]
     pub(crate) prepared: OnceLock<(Session, Options)>,
     pub(crate) items: Items,
     /// The steps that changed nothing for any check in the rehearsal. Agents do not know them.
@@ -245,6 +256,7 @@ pub(super) fn bind(
     for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
         let request = &bound.request().bound;
         if request.has_given_path() {
+            // 0 stands for an unknown number of requests, so every row is checked.
             let checked = check_rows(request, &input.rows, 0);
             checked.map_err(|error| flawed(&format!("the step `{name}.{}`", step.name), error))?;
         }
@@ -312,11 +324,12 @@ fn bind_steps(
             .find(|(_, known)| Some(*known) == url.as_ref());
         let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
         let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
-        bound.needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
-            || bound
-                .captures
-                .iter()
-                .any(|(variable, _)| compared.contains(variable));
+        let sets_key = step.variables().any(|name| key.contains(&variable(name, scope)));
+        let captures_compared = bound
+            .captures
+            .iter()
+            .any(|(variable, _)| compared.contains(variable));
+        bound.needs_response = sets_key || captures_compared;
         bound.sets_compared = step
             .variables()
             .any(|name| compared.contains(&variable(name, scope)));
@@ -396,6 +409,7 @@ impl BoundScenario {
         authority: &str,
     ) -> Result<Self, TrialError> {
         let steps = bind_steps(name, spec, requests, service, scope, authority)?;
+        // Everything that the load may send, as JSON, in which to search for credentials.
         let definition = serde_json::json!([spec, searchable(requests), service.headers, service.checks]);
         let secrets = secret_variables(spec, requests, &definition, scope);
         let (mut key, _) = read_back_variables(name, service, scope);
@@ -449,12 +463,14 @@ impl BoundScenario {
     }
 
     /// The session to read an iteration's item back with: that of its last write, with the credentials of a later login.
+    #[deprecated = "read_back_session"]
     pub(super) fn reader(&self, iteration: u32) -> Option<Session> {
         let item = self.items.get(iteration)?;
         Some(self.reader_of(&item, &item.versions[item.latest]))
     }
 
-    /// The same for any `version` of an item.
+    /// The session of one `version` of an item, with the credentials of a later login if there was one.
+    #[deprecated = "read_back_session_at"]
     pub(crate) fn reader_of(&self, item: &Item, version: &Version) -> Session {
         let mut session = version.session.clone();
         if let Some(reader) = self.items.lock().readers.get(&item.user)
@@ -559,7 +575,7 @@ fn secret_variables(
     let cookies = captures
         .filter(|capture| capture.from.text().to_lowercase().contains("cookie"))
         .map(|capture| &capture.name);
-    let named = spec.steps[spec.login.clone()]
+    let from_login_or_cookie = spec.steps[spec.login.clone()]
         .iter()
         .flat_map(Step::variables)
         .chain(cookies);
@@ -568,18 +584,17 @@ fn secret_variables(
         .iter()
         .flat_map(|request| &request.headers)
         .filter(|(name, _)| is_credential_header(name));
-    let sent = indices(headers.flat_map(|(_, value)| value.names()), scope);
+    let in_credential_headers = indices(headers.flat_map(|(_, value)| value.names()), scope);
 
     let sources = credential_sources(definition);
-    let all = named
-        .chain(
-            scope
-                .variables
-                .iter()
-                .filter(|name| sources.iter().any(|path| is_within(path, name))),
-        )
+    let sent_as_credentials = scope
+        .variables
+        .iter()
+        .filter(|name| sources.iter().any(|path| is_within(path, name)));
+    let all = from_login_or_cookie
+        .chain(sent_as_credentials)
         .map(|name| variable(name, scope))
-        .chain(sent)
+        .chain(in_credential_headers)
         .chain(credential_indices(&scope.variables));
     Vec::from_iter(all.collect::<BTreeSet<_>>())
 }

@@ -7,6 +7,7 @@ use super::steps::checks_of;
 
 /// A step with `tolerate` has its own limit. The load's covers the other steps that can fail a check, so that unchecked ones do
 /// not dilute the share.
+#[deprecated = "of_load"]
 pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Tolerance> {
     let mut tolerances = Vec::new();
     let mut steps_under_load_limit = Vec::new();
@@ -14,19 +15,21 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Toler
         let polled = scenario.polled_steps();
         // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before
         // them.
-        for (number, (index, step)) in (0..).zip((scenario.login.start..).zip(scenario.measured())) {
+        for (number, step) in (0_u16..).zip(scenario.measured()) {
+            let index = scenario.login.start + usize::from(number);
             if let Some(millionths) = step.tolerate {
                 tolerances.push(Tolerance {
                     name: format!("{name}.{}", step.name),
                     steps: vec![number],
                     millionths,
                 });
-            } else if polled.contains(&index) {
-                // Its many polls would hide the one that fails, so it tolerates nothing.
-            } else if step.check.is_some()
+                continue;
+            }
+            let can_fail_check = step.check.is_some()
                 || !step.captures.is_empty()
-                || checks_of(name, scenario, index, service).next().is_some()
-            {
+                || checks_of(name, scenario, index, service).next().is_some();
+            // A polled step tolerates nothing, because its many polls would hide the one that fails.
+            if can_fail_check && !polled.contains(&index) {
                 steps_under_load_limit.push(number);
             }
         }

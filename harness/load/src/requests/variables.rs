@@ -7,7 +7,7 @@ use tally_request::{BoundTemplate, Cell, CellType, Name, ParseError, Scope, Temp
 pub(crate) struct Assignment {
     pub(crate) variable: usize,
     template: BoundTemplate,
-    /// Whether it is a JSON list or object, in whose strings values are escaped.
+    /// Whether the template is a JSON list or object. Values that go into its strings are then escaped.
     is_json: bool,
 }
 
@@ -22,6 +22,7 @@ impl Assignment {
     }
 }
 
+#[deprecated = "bind_assignments"]
 pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<Vec<Assignment>, ParseError> {
     let bind = |(name, value): &(String, Template)| {
         let is_json = value.is_structured();
@@ -36,11 +37,13 @@ pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<V
 }
 
 /// The index of the variable `name` in the sorted list of `scope`.
+#[deprecated = "variable_index"]
 pub(super) fn variable(name: &str, scope: &Scope) -> usize {
     scope.variables.partition_point(|other| other.as_str() < name)
 }
 
 /// The indices of those `names` that are variables.
+#[deprecated = "variable_indices"]
 pub(super) fn indices<'a>(
     names: impl Iterator<Item = &'a Name>,
     scope: &Scope,

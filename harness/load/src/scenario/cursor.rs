@@ -39,29 +39,31 @@ pub(super) enum Stop {
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     /// The index of the next instruction.
-    at: usize,
+    next_instruction: usize,
     /// The random seed for choices and generated values. Each pass of a loop has its own.
     pub(super) draw: u64,
     /// The loops that it is in, the innermost last.
-    frames: Vec<Frame>,
+    running_loops: Vec<RunningLoop>,
     /// The steps of the widest loop that began another pass on the way to its current place.
+    #[deprecated = "repeated_steps"]
     pub(super) repeated: Range<usize>,
     /// Set in a rehearsal, which visits every branch instead of drawing one: how often each branch has been taken, by the
     /// index of its first instruction.
+    #[deprecated = "branch_counts"]
     pub(super) branches: Option<BTreeMap<usize, u32>>,
 }
 
 /// A loop in progress: its index in the program's loops, and how many passes it has begun.
 #[derive(Debug)]
-struct Frame {
+struct RunningLoop {
     index: usize,
     passes: u64,
-    bound: Bound,
+    limit: Limit,
 }
 
 /// What ends a loop, apart from its conditions.
 #[derive(Debug)]
-enum Bound {
+enum Limit {
     Unbounded,
     Passes(u64),
     Deadline(u64),
@@ -81,6 +83,7 @@ pub(super) struct Pauses {
 }
 
 impl Pauses {
+    #[deprecated = "starting_at"]
     pub(super) const fn at(from: u64) -> Self {
         Self {
             from,
@@ -95,11 +98,11 @@ impl Pauses {
 }
 
 impl Cursor {
-    pub(super) const fn new(at: usize, draw: u64) -> Self {
+    pub(super) const fn new(start: usize, draw: u64) -> Self {
         Self {
-            at,
+            next_instruction: start,
             draw,
-            frames: Vec::new(),
+            running_loops: Vec::new(),
             repeated: 0..0,
             branches: None,
         }
@@ -107,27 +110,28 @@ impl Cursor {
 
     /// The `until` or `while` condition of the innermost running loop that has no other limit.
     pub(super) fn unbounded_loop_condition<'a>(&self, steps: Steps<'a>) -> Option<&'a str> {
-        let frame = self
-            .frames
+        let running = self
+            .running_loops
             .iter()
-            .rfind(|frame| matches!(frame.bound, Bound::Unbounded))?;
+            .rfind(|running| matches!(running.limit, Limit::Unbounded))?;
         let Loop {
             as_long_as, until, ..
-        } = &steps.scenario.program.loops[frame.index];
+        } = &steps.scenario.program.loops[running.index];
         until.as_ref().or(as_long_as.as_ref()).map(BoundCheck::text)
     }
 
     /// Whether it is repeating a loop that waits for a condition.
     pub(super) fn is_polling(&self, steps: Steps<'_>) -> bool {
-        self.frames.last().is_some_and(|frame| {
-            let spec = &steps.scenario.program.loops[frame.index];
-            frame.passes > 1 && (spec.until.is_some() || spec.as_long_as.is_some())
+        self.running_loops.last().is_some_and(|running| {
+            let spec = &steps.scenario.program.loops[running.index];
+            running.passes > 1 && (spec.until.is_some() || spec.as_long_as.is_some())
         })
     }
 
     /// The random numbers of the current instruction.
     const fn random(&self) -> Random {
-        Random::new(!self.draw, self.at as u64)
+        // The seed is inverted to keep these apart from the numbers that choose branches.
+        Random::new(!self.draw, self.next_instruction as u64)
     }
 
     /// Runs up to the next request.
@@ -139,11 +143,11 @@ impl Cursor {
         pauses: &mut Pauses,
     ) -> Stop {
         let program = &steps.scenario.program;
-        let mut passes = 0;
+        let mut idle_passes = 0;
         self.repeated = 0..0;
         loop {
-            self.at += 1;
-            match &program.instructions[self.at - 1] {
+            self.next_instruction += 1;
+            match &program.instructions[self.next_instruction - 1] {
                 Instruction::Send(range) => return Stop::Send(range.clone()),
                 Instruction::End => return Stop::End,
                 Instruction::Require(needed) => {
@@ -166,40 +170,43 @@ impl Cursor {
                     pauses.total = Some(pauses.total.unwrap_or(0).saturating_add(pause));
                 }
                 Instruction::Choose { targets, .. } if let Some(branches) = &mut self.branches => {
-                    self.at = least_taken(targets, branches);
+                    self.next_instruction = least_taken(targets, branches);
                 }
                 Instruction::Choose { salt, targets } => {
                     let (total_weight, _) = targets[targets.len() - 1];
                     let drawn = Random::new(self.draw, *salt).up_to(total_weight - 1);
-                    self.at = targets[targets.partition_point(|(sum, _)| *sum <= drawn)].1;
+                    let branch =
+                        targets.partition_point(|(cumulative_weight, _)| *cumulative_weight <= drawn);
+                    let (_, target) = targets[branch];
+                    self.next_instruction = target;
                 }
-                Instruction::Jump(target) => self.at = *target,
+                Instruction::Jump(target) => self.next_instruction = *target,
                 Instruction::JumpUnless(condition, target) => {
                     match condition_holds("if", condition, steps, session, latest) {
                         Ok(true) => {}
-                        Ok(false) => self.at = *target,
+                        Ok(false) => self.next_instruction = *target,
                         Err(stop) => return stop,
                     }
                 }
                 Instruction::Enter(index) => {
-                    match self.loop_bound(&program.loops[*index], steps, session, pauses.end()) {
-                        Ok(bound) => self.frames.push(Frame {
+                    match self.loop_limit(&program.loops[*index], steps, session, pauses.end()) {
+                        Ok(limit) => self.running_loops.push(RunningLoop {
                             index: *index,
                             passes: 0,
-                            bound,
+                            limit,
                         }),
                         Err(stop) => return stop,
                     }
                 }
-                Instruction::Pass(_) if passes > MAX_IDLE_PASSES => {
+                Instruction::Pass(_) if idle_passes > MAX_IDLE_PASSES => {
                     return Stop::Stuck(format!("a loop made {MAX_IDLE_PASSES} passes without a request"));
                 }
                 Instruction::Pass(exit) => {
-                    passes += 1;
+                    idle_passes += 1;
                     let goes_on = self.begin_pass(steps, session, latest, pauses.end());
                     if !matches!(goes_on, Ok(true)) {
-                        self.frames.pop();
-                        self.at = *exit;
+                        self.running_loops.pop();
+                        self.next_instruction = *exit;
                     }
                     if let Err(stop) = goes_on {
                         return stop;
@@ -209,26 +216,28 @@ impl Cursor {
         }
     }
 
-    fn loop_bound(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Bound, Stop> {
+    fn loop_limit(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Limit, Stop> {
         let Some(each) = &spec.each else {
             return Ok(match spec.repeat {
-                None => Bound::Unbounded,
+                None => Limit::Unbounded,
                 Some(Repeat::Times(min_passes, max_passes)) => {
-                    Bound::Passes(min_passes + self.random().up_to(max_passes - min_passes))
+                    Limit::Passes(min_passes + self.random().up_to(max_passes - min_passes))
                 }
-                Some(Repeat::For(time)) => Bound::Deadline(now.saturating_add(nanos(time))),
+                Some(Repeat::For(time)) => Limit::Deadline(now.saturating_add(nanos(time))),
             });
         };
         let value = each.value(&steps.values(session));
-        let range = value
-            .range()
-            .map(|range| (range.size_hint().0, Bound::Range(range)));
-        match range.or_else(|| {
+        let count_and_limit = if let Some(range) = value.range() {
+            // A range of `i64` has no `len`.
+            let (count, _) = range.size_hint();
+            Some((count, Limit::Range(range)))
+        } else {
             value
                 .elements()
-                .map(|all| (all.len(), Bound::List(all.into_iter())))
-        }) {
-            Some((count, bound)) if count as u64 <= MAX_PASSES => Ok(bound),
+                .map(|all| (all.len(), Limit::List(all.into_iter())))
+        };
+        match count_and_limit {
+            Some((count, limit)) if count as u64 <= MAX_PASSES => Ok(limit),
             _ => Err(Stop::Stuck(format!(
                 "`each.{}` is not a list or a range of at most {MAX_PASSES} values",
                 steps.variable_name(each.variable)
@@ -236,7 +245,7 @@ impl Cursor {
         }
     }
 
-    /// Begins the next pass of the innermost loop, if it has one.
+    /// Begins the next pass of the innermost loop. Returns `false` if the loop has ended instead.
     fn begin_pass(
         &mut self,
         steps: Steps<'_>,
@@ -244,7 +253,7 @@ impl Cursor {
         latest: Latest<'_>,
         now: u64,
     ) -> Result<bool, Stop> {
-        let Some(Frame { index, passes, bound }) = self.frames.last_mut() else {
+        let Some(RunningLoop { index, passes, limit }) = self.running_loops.last_mut() else {
             return Ok(false);
         };
         let spec = &steps.scenario.program.loops[*index];
@@ -256,24 +265,24 @@ impl Cursor {
             return Ok(false);
         }
 
-        let (has_reached_bound, value) = match bound {
-            Bound::Unbounded if *passes == MAX_PASSES => {
+        let (has_reached_limit, value) = match limit {
+            Limit::Unbounded if *passes == MAX_PASSES => {
                 return Err(Stop::Stuck(format!(
                     "a loop had not ended after {MAX_PASSES} passes"
                 )));
             }
-            Bound::Unbounded => (false, None),
-            Bound::Passes(max_passes) => (passes == max_passes, None),
-            Bound::Deadline(end) => (now >= *end, None),
-            Bound::Range(range) => (
+            Limit::Unbounded => (false, None),
+            Limit::Passes(max_passes) => (passes == max_passes, None),
+            Limit::Deadline(end) => (now >= *end, None),
+            Limit::Range(range) => (
                 false,
                 range
                     .next()
                     .map(|number| Cell::new(number.to_string(), CellType::Json)),
             ),
-            Bound::List(list) => (false, list.next()),
+            Limit::List(list) => (false, list.next()),
         };
-        if has_reached_bound {
+        if has_reached_limit {
             return until.map_or(Ok(false), |until| {
                 Err(Stop::Exhausted(format!(
                     "`{}` was still false after {passes} passes",
@@ -284,6 +293,7 @@ impl Cursor {
 
         match (&spec.each, value) {
             (Some(each), Some(value)) => session.variables[each.variable] = value,
+            // The list or range has run out.
             (Some(_), None) => return Ok(false),
             (None, _) => {}
         }

@@ -11,6 +11,7 @@ use crate::outcome::Completed;
 use crate::users::Turn;
 
 /// Puts a denial down to an expired login. The step's checks apply once its user has logged in again.
+#[deprecated = "attribute_to_expired_login"]
 pub(super) fn excuse(done: &mut Completion) {
     done.session_expired = true;
     done.failed_check = None;
@@ -45,7 +46,7 @@ impl HeldDenials {
                 excuse(denial_result);
             }
         } else if !is_served(probe_result) {
-            // Nothing speaks against an expiry, and the probe counts with its own error.
+            // The probe failed in another way, so the login may still have expired. The probe keeps its own error.
             excuse(denial_result);
         }
         Some(denial)

@@ -26,14 +26,14 @@ pub(super) enum Sequel {
 /// The passes that a user is in.
 #[derive(Debug, Default)]
 pub(super) struct Passes {
-    /// By group.
+    /// The pass in progress for each timed group, by the group's index.
     open: Vec<Option<OpenPass>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct OpenPass {
     /// When its first request was due.
-    began: u64,
+    began_ns: u64,
     has_failed: bool,
 }
 
@@ -54,18 +54,18 @@ impl Passes {
                 continue;
             }
             let mut current = pass.unwrap_or(OpenPass {
-                began: sent.intended_ns,
+                began_ns: sent.intended_ns,
                 has_failed: false,
             });
-            current.began = current.began.min(sent.intended_ns);
+            current.began_ns = current.began_ns.min(sent.intended_ns);
             current.has_failed |= has_failed;
             *pass = Some(current);
 
             if ends_pass(group, sequel) {
                 *pass = None;
                 if !current.has_failed {
-                    let took = sent.last_byte_ns.saturating_sub(current.began);
-                    samples.push((group_sample(&group.name), took.into()));
+                    let duration_ns = sent.last_byte_ns.saturating_sub(current.began_ns);
+                    samples.push((group_sample(&group.name), duration_ns.into()));
                 }
             }
         }

@@ -15,11 +15,10 @@ pub fn iterate(
     recorder: &Recorder,
     send: &mut dyn FnMut(u32, &[u8]) -> Exchange,
 ) -> u32 {
-    let Some(mut users) =
-        Steps::of(loads, first.load).map(|steps| ScenarioUsers::new(steps, tally_config::Think::NONE))
-    else {
+    let Some(steps) = Steps::of(loads, first.load) else {
         return first.n;
     };
+    let mut users = ScenarioUsers::new(steps, tally_config::Think::NONE);
 
     let mut position = first;
     loop {
@@ -38,15 +37,16 @@ pub fn iterate(
 
         let mut bytes = Vec::new();
         users.write(turn, &mut bytes);
-        let (done, next) = users.complete(turn, &send(position.n, &bytes));
-        users.record(turn, done, &|done| {
-            if !done.is_denied_probe {
-                recorder.request(done.position, done.record, done.captured);
+        let (completed, next) = users.complete(turn, &send(position.n, &bytes));
+        users.record(turn, completed, &|completed| {
+            // A denied request that was repeated to test the login, and denied again, counts only once.
+            if !completed.is_denied_probe {
+                recorder.request(completed.position, completed.record, completed.captured);
             }
         });
         position.n += 1;
         if matches!(next, Next::End(_)) {
-            users.end(0);
+            users.end(turn.user);
             return position.n;
         }
     }

@@ -36,8 +36,10 @@ pub(crate) struct Read<'a> {
     /// The kind of empty reply that is a miss even if it passes the check.
     pub(crate) missing: Option<Empty>,
     /// The load is still running. Nobody logs in again and not all items are known, so a miss proves nothing yet.
+    #[deprecated = "is_during_load"]
     pub(crate) is_early: bool,
     /// A miss is followed by a read under another name.
+    #[deprecated = "has_more_names"]
     pub(crate) is_searching: bool,
 }
 
@@ -100,7 +102,8 @@ pub(crate) fn is_overwritten(
         || observed
             .state_after(&steps_of(&item)[..=last.index])
             .is_some_and(Found::is_miss);
-    Some(item.versions[item.latest].n != position.n || (expects_miss && was_written))
+    let has_later_effect = item.versions[item.latest].n != position.n;
+    Some(has_later_effect || (expects_miss && was_written))
 }
 
 /// The key that the service gave to the item which this write created; none if a step may have deleted it since.
@@ -112,8 +115,8 @@ pub(crate) fn assigned_key(
     let scenario = Steps::of(loads, position.load)?.scenario;
     let item = scenario.items.get(position.ordinal)?;
     let changes = relevant_changes(scenario, &item, &check.observed());
-    let is_kept = changes.iter().all(|change| change.effect == Effect::Write);
-    if is_kept && item.versions[0].n == position.n {
+    let has_no_delete = changes.iter().all(|change| change.effect == Effect::Write);
+    if has_no_delete && item.versions[0].n == position.n {
         item.key.clone()
     } else {
         None
@@ -135,12 +138,13 @@ pub(crate) fn unseen_request(
     let scenario = Steps::of(loads, position.load)?.scenario;
     let item = scenario.items.get(position.ordinal)?;
     let steps = steps_of(&item);
-    let acknowledged = item
+    let last_acknowledged = item
         .versions
         .iter()
         .rposition(|version| version.is_acknowledged)?;
     let observed = check.observed();
-    let last = (acknowledged..steps.len()).find(|last| observed.state_after(&steps[..=*last]).is_none())?;
+    let last =
+        (last_acknowledged..steps.len()).find(|last| observed.state_after(&steps[..=*last]).is_none())?;
     Some(scenario.steps[steps[last]].line().to_owned())
 }
 
@@ -162,6 +166,7 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
 }
 
 /// A session for each name besides the latest that the item has had, or may have got, since this write.
+#[deprecated = "sessions_for_other_names"]
 pub(crate) fn other_names(
     loads: &BoundLoads,
     position: RequestPosition,
@@ -173,8 +178,8 @@ pub(crate) fn other_names(
     let Some(item) = scenario.items.get(position.ordinal) else {
         return Vec::new();
     };
-    let since = item.versions.iter().skip_while(|version| version.n != position.n);
-    let writes = since.filter(|version| version.effect == Some(Effect::Write));
+    let since_write = item.versions.iter().skip_while(|version| version.n != position.n);
+    let writes = since_write.filter(|version| version.effect == Some(Effect::Write));
 
     let keys = item_variables(loads, position.load, check);
     let name = |version: &Version| {
@@ -210,18 +215,19 @@ fn has_login_changed_read(
             .iter()
             .zip(values.variables)
             .enumerate()
-            .any(|(index, (name, now))| {
+            .any(|(index, (name, current_value))| {
                 check.item.contains(&Name::Variable(name.clone()))
                     && item
                         .versions
                         .iter()
-                        .all(|version| version.session.variables[index].text() != now.text())
+                        .all(|version| version.session.variables[index].text() != current_value.text())
                     && !is_credential_name(name)
             })
     })
 }
 
 /// Runs `describe` with the credentials of a write's reader masked.
+#[deprecated = "with_credentials_masked"]
 pub(crate) fn masked<T>(loads: &BoundLoads, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
     match Steps::of(loads, position.load) {
         Some(steps) => tally_secrets::with_issued(
@@ -233,6 +239,7 @@ pub(crate) fn masked<T>(loads: &BoundLoads, position: RequestPosition, describe:
 }
 
 /// What `read` shows of the write at `position`, and why; `None` if its load has no scenario.
+#[deprecated = "judge_read"]
 pub(crate) fn found(
     loads: &BoundLoads,
     position: RequestPosition,
@@ -302,6 +309,7 @@ pub(crate) fn found(
         .response
         .as_ref()
         .map(|response| check.request.protocol.status(response));
+    // An undecided reply without an error status may be a denial too, such as a sign-in page.
     let is_denied = found == Found::Unknown
         && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
 
@@ -343,12 +351,14 @@ fn learn_from_read(
     let Some(last) = changes.iter().rposition(|change| change.is_certain) else {
         return;
     };
-    let found = results[last].0;
+    let (found, _) = results[last];
+    // Only a read that agrees with the last certain change shows how a correct service responds.
     match changes[last].effect {
         Effect::Write if found == Found::Kept => {
             if let Some(before) = last.checked_sub(1)
                 && changes[before].effect == Effect::Write
             {
+                // The write is visible to the check if the values of the write before it no longer pass.
                 observed.note_visibility(changes[last].version.step, results[before].0.is_miss());
             }
         }
@@ -452,7 +462,8 @@ impl Evidence<'_> {
             mismatches,
             ..
         } = *self;
-        let name = |index: usize| &scenario.spec.steps[changes[index].version.step].name;
+        let (_, check_failure) = &results[required];
+        let step_name = |index: usize| &scenario.spec.steps[changes[index].version.step].name;
         // The values of a step without an `effect` go into later writes, although the service may always ignore them.
         let is_ignored = |index: &usize| {
             let step = changes[*index].version.step;
@@ -466,7 +477,7 @@ impl Evidence<'_> {
                 Found::Unknown,
                 format!(
                     "the check wants the values of the step `{}`, which was never seen to change an item",
-                    name(index)
+                    step_name(index)
                 ),
             ),
             (kept, Effect::Delete)
@@ -476,7 +487,7 @@ impl Evidence<'_> {
                     Found::Gone,
                     format!(
                         "the item is still there, although the step `{}` deleted it",
-                        name(required)
+                        step_name(required)
                     ),
                 )
             }
@@ -484,17 +495,17 @@ impl Evidence<'_> {
                 Found::Gone,
                 format!(
                     "the item is as the step `{}` left it, without the later `{}`: {}",
-                    name(older),
-                    name(required),
-                    results[required].1
+                    step_name(older),
+                    step_name(required),
+                    check_failure
                 ),
             ),
             (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
                 Found::Gone,
                 format!(
                     "the item is as it was before the step `{}`: {}",
-                    name(required),
-                    results[required].1
+                    step_name(required),
+                    check_failure
                 ),
             ),
             _ => results[required].clone(),

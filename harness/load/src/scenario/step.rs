@@ -76,6 +76,7 @@ impl<'a> Steps<'a> {
     }
 
     /// The `{{ id }}` of the setup. An id has only letters, digits and `-`, whatever the load is called.
+    #[deprecated = "setup_id"]
     pub(super) fn id(self) -> String {
         let escape_char = |c: char| {
             if c.is_ascii_alphanumeric() || c == '-' {
@@ -121,9 +122,11 @@ impl<'a> Steps<'a> {
 
     /// Adds a line to the trace, if there is one.
     pub(super) fn trace_note(self, is_failure: bool, text: impl FnOnce() -> String) {
+        // A note belongs to no step.
+        const NO_STEP: usize = usize::MAX;
         if let Some(trace) = &self.loads.trace {
             trace.add(
-                (&self.scenario.name, usize::MAX),
+                (&self.scenario.name, NO_STEP),
                 Entry::note(text(), is_failure),
                 Vec::new(),
             );
@@ -171,9 +174,9 @@ impl<'a> Steps<'a> {
         let step = &self.scenario.steps[index];
         if let Some(foreign) = &step.foreign
             && let Some(origin) = step.request().foreign_origin(&self.values(session))
-            && let Some(index) = self.loads.origin_index(&origin)
+            && let Some(origin_index) = self.loads.origin_index(&origin)
         {
-            return (Cow::Owned(foreign.readdressed(&origin)), Some(index));
+            return (Cow::Owned(foreign.readdressed(&origin)), Some(origin_index));
         }
         (Cow::Borrowed(step.request()), step.origin)
     }
@@ -224,12 +227,13 @@ impl<'a> Steps<'a> {
     }
 
     /// Evaluates the assignments of a `set`, and stores the results in `session`.
+    #[deprecated = "assign"]
     pub(super) fn set(self, set: &[Assignment], session: &mut Session) {
         for assignment in set {
             // A variable that is made of itself could otherwise grow without bound.
-            let value = Some(assignment.value(&self.values(session)))
-                .filter(|value| value.text().len() as u64 <= MAX_BODY);
-            session.variables[assignment.variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
+            let value = assignment.value(&self.values(session));
+            let fits = value.text().len() as u64 <= MAX_BODY;
+            session.variables[assignment.variable] = if fits { value } else { Cell::empty(CellType::Unset) };
         }
     }
 
@@ -303,6 +307,7 @@ impl<'a> Steps<'a> {
             });
         }
 
+        // The entry is made now, before the captures replace the values that the request was sent with.
         let traced = self.loads.trace.as_ref().map(|trace| {
             (
                 trace,
@@ -321,7 +326,7 @@ impl<'a> Steps<'a> {
                     && !self.scenario.lasting.contains(variable)
                     && !self.may_repeat(index, &done)
             };
-            if is_ok && value.is_some() || replaces_on_failure() {
+            if (is_ok && value.is_some()) || replaces_on_failure() {
                 session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
             }
         }
@@ -337,6 +342,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Forgets what step `index` should have captured, unless that outlasts the iteration.
+    #[deprecated = "forget_captures"]
     pub(super) fn forget(self, index: usize, session: &mut Session) {
         for (variable, _) in &self.scenario.steps[index].captures {
             if !self.scenario.lasting.contains(variable) {
@@ -379,7 +385,7 @@ impl<'a> Steps<'a> {
                     let lacks_response = exchange.response.is_none()
                         && metric.from.asks_response()
                         && !is_duration_of_timeout(from, exchange);
-                    if is_stale || lacks_response && !from.is_condition() {
+                    if is_stale || (lacks_response && !from.is_condition()) {
                         continue;
                     }
                     match from.sample(view, values) {
@@ -402,7 +408,8 @@ impl<'a> Steps<'a> {
             done.cause = Some(Cause::Undecided);
             done.unconfirmed = false;
             // Evaluated again, so that the user's credentials are masked in the reason.
-            done.reason = with_issued(self.secrets(index, session, &[]), evaluate).1;
+            let (_, masked_problem) = with_issued(self.secrets(index, session, &[]), evaluate);
+            done.reason = masked_problem;
         }
     }
 
@@ -422,11 +429,9 @@ impl<'a> Steps<'a> {
             .response
             .as_ref()
             .map(|response| request.status(response));
-        if status.is_none()
-            && !is_duration_of_timeout(from, exchange)
-            && from.asks_response()
-            && !from.is_condition()
-        {
+        let lacks_response =
+            status.is_none() && !is_duration_of_timeout(from, exchange) && from.asks_response();
+        if lacks_response && !from.is_condition() {
             return Ok(());
         }
 
@@ -435,6 +440,7 @@ impl<'a> Steps<'a> {
                 .flatten()
         };
         let value = match evaluate() {
+            // Evaluated again, so that the user's credentials are masked in the error.
             Err(_) if status.is_some_and(|status| !status.is_error()) => {
                 with_issued(self.secrets(index, session, &[]), evaluate)
                     .map_err(|why| format!("`metric.{name}`: {why}"))?
@@ -449,6 +455,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Turns a success of step `index` into a failed check, because its loop ran out.
+    #[deprecated = "fail_exhausted_loop"]
     pub(super) fn fail(
         self,
         index: usize,
@@ -459,8 +466,10 @@ impl<'a> Steps<'a> {
     ) {
         self.trace_note(true, || why.clone());
         if done.outcome == Outcome::Ok {
-            (done.outcome, done.cause, done.unconfirmed, done.reason) =
-                (Outcome::Unknown, Some(Cause::Check), false, Some(why));
+            done.outcome = Outcome::Unknown;
+            done.cause = Some(Cause::Check);
+            done.unconfirmed = false;
+            done.reason = Some(why);
             with_issued(self.secrets(index, session, &[]), || {
                 self.add_evidence(index, session, exchange, done);
             });
@@ -558,6 +567,7 @@ impl<'a> Steps<'a> {
         let spec = &self.scenario.spec.steps[index];
         let (request, values) = &self.request_and_final_values(index, session, exchange);
         let (mut done, _) = completion(self.loads, &step.load, request, values, exchange);
+        // If these values make no valid request, that is the reason to report.
         if done.cause == Some(Cause::Undecided)
             && let Err(error) = request.bound.check(values)
         {
@@ -591,10 +601,8 @@ impl<'a> Steps<'a> {
         );
         let mut captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why)]);
         let origin = exchange.sent.origin.map(usize::from);
-        if origin.is_some()
-            && origin != step.origin
-            && let Some(base) = request.bound.url(values, response.redirect_target())
-        {
+        let was_led_elsewhere = origin.is_some() && origin != step.origin;
+        if was_led_elsewhere && let Some(base) = request.bound.url(values, response.redirect_target()) {
             self.resolve_urls(index, &base, &mut captured);
         }
 

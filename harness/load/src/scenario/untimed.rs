@@ -21,6 +21,7 @@ const UNBOUNDED_LOOP_TIMEOUT_NS: u64 = 60_000_000_000;
 /// [`MIN_TIMEOUT`].
 pub(crate) fn client_options(options: &Options, timeout: Duration) -> Options {
     Options {
+        // In effect no deadline: the timeout of the single attempt is the limit.
         deadline: Duration::from_hours(24),
         retry: RetryPolicy {
             attempt_timeout: timeout.max(MIN_TIMEOUT),
@@ -64,9 +65,9 @@ pub(crate) fn set_up(
         })? {
             Ok(session) => drop(scenario.prepared.set((session, options.clone()))),
             Err(why) => {
-                return Err(TrialError::Setup(
-                    [vec![why], tear_down(loads)].concat().join("; "),
-                ));
+                let mut failures = vec![why];
+                failures.extend(tear_down(loads));
+                return Err(TrialError::Setup(failures.join("; ")));
             }
         }
     }
@@ -131,7 +132,7 @@ struct UntimedUser {
     session: Session,
     cursor: Cursor,
     /// The current step and the rest of its parallel block, which is sent one step at a time here.
-    steps: std::ops::Range<usize>,
+    pending_steps: std::ops::Range<usize>,
     /// The index of the server that the latest request goes to; `None` for the service under test.
     origin: Option<usize>,
     failure: Option<String>,
@@ -148,7 +149,7 @@ struct Sequence<'a> {
     steps: Steps<'a>,
     is_cancelled: &'a (dyn Fn() -> bool + Sync),
     users: Vec<UntimedUser>,
-    /// The due times of the users without a request in flight, the earliest last.
+    /// The due time and number of each user without a request in flight, the earliest last.
     ready: Vec<(u64, u32)>,
     /// The longest pause after a user's last request.
     last_pause: Duration,
@@ -164,7 +165,7 @@ impl<'a> Sequence<'a> {
         let new_user = |session: Session| UntimedUser {
             cursor: Cursor::new(start, session.draw),
             session,
-            steps: 0..0,
+            pending_steps: 0..0,
             origin: None,
             failure: None,
         };
@@ -190,22 +191,25 @@ impl<'a> Sequence<'a> {
             Some(condition) if now > UNBOUNDED_LOOP_TIMEOUT_NS => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
             )),
-            _ if state.steps.is_empty() => {
+            _ if state.pending_steps.is_empty() => {
                 state
                     .cursor
                     .advance(steps, &mut state.session, latest, &mut pauses)
             }
-            _ => Stop::Send(state.steps.clone()),
+            _ => Stop::Send(state.pending_steps.clone()),
         };
         let why = match stop {
             Stop::Send(next) => {
-                state.steps = next;
+                state.pending_steps = next;
                 self.ready.push((pauses.end(), user));
-                return self.ready.sort_unstable_by(|a, b| b.cmp(a));
+                self.ready.sort_unstable_by(|a, b| b.cmp(a));
+                return;
             }
             Stop::End => {
-                let answered = latest.map_or(0, |(_, exchange)| exchange.sent.last_byte_ns);
-                self.last_pause = self.last_pause.max(Duration::from_nanos(pauses.end() - answered));
+                let answered_at = latest.map_or(0, |(_, exchange)| exchange.sent.last_byte_ns);
+                self.last_pause = self
+                    .last_pause
+                    .max(Duration::from_nanos(pauses.end() - answered_at));
                 return;
             }
             Stop::Unset(variable) => steps.describe_unset(variable),
@@ -223,48 +227,50 @@ impl Script for Sequence<'_> {
 
     fn origin(&self, user: u32) -> Option<usize> {
         let state = &self.users[user as usize];
-        self.steps.origin(state.steps.start, state.origin)
+        self.steps.origin(state.pending_steps.start, state.origin)
     }
 
     fn max_redirects(&self, user: u32) -> Option<u8> {
-        self.steps.max_redirects(self.users[user as usize].steps.start)
+        self.steps
+            .max_redirects(self.users[user as usize].pending_steps.start)
     }
 
     fn follows_url(&self, user: u32) -> bool {
-        self.steps.follows_url(self.users[user as usize].steps.start)
+        self.steps
+            .follows_url(self.users[user as usize].pending_steps.start)
     }
 
     fn stream_end(&self, user: u32) -> Option<tally_clients::StreamEnd> {
-        self.steps.scenario.steps[self.users[user as usize].steps.start]
+        self.steps.scenario.steps[self.users[user as usize].pending_steps.start]
             .load
             .stream
             .clone()
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
-        if let Some(UntimedUser {
-            session,
-            steps,
-            origin,
-            ..
-        }) = self.ready.pop().map(|(_, user)| &mut self.users[user as usize])
-        {
-            let step = &self.steps.scenario.steps[steps.start];
-            self.steps.set(&step.set, session);
-            *origin = self.steps.write(steps.start, session, bytes);
+        if let Some((_, user)) = self.ready.pop() {
+            let state = &mut self.users[user as usize];
+            let step = state.pending_steps.start;
+            self.steps
+                .set(&self.steps.scenario.steps[step].set, &mut state.session);
+            state.origin = self.steps.write(step, &state.session, bytes);
         }
+        // These requests are not recorded, so they need no number.
         0
     }
 
     fn on_redirect(&mut self, user: u32, hop: Hop<'_>) {
-        let UntimedUser { session, steps, .. } = &mut self.users[user as usize];
-        self.steps.on_redirect(steps.start, session, hop);
+        let state = &mut self.users[user as usize];
+        self.steps
+            .on_redirect(state.pending_steps.start, &mut state.session, hop);
     }
 
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
         let state = &mut self.users[user as usize];
         let scenario = self.steps.scenario;
-        let Some(step) = state.steps.next() else { return };
+        let Some(step) = state.pending_steps.next() else {
+            return;
+        };
         self.steps
             .observe(step, &mut state.session, request, &exchange, None);
 

@@ -48,6 +48,7 @@ pub(super) struct Iteration {
     /// How many lanes are busy.
     busy_lanes: u32,
     /// How many of the busy lanes the scheduler has yet to start.
+    #[deprecated = "lanes_to_start"]
     pub(super) forks: u32,
     /// The parallel steps that wait for a free lane.
     waiting: Range<usize>,
@@ -143,10 +144,14 @@ impl User {
         let session = &mut self.session;
         if let Some(login) = &mut iteration.login {
             match login.advance(steps, session, latest.take(), pauses) {
-                Stop::End => (iteration.login, self.is_logged_in) = (None, true),
+                Stop::End => {
+                    iteration.login = None;
+                    self.is_logged_in = true;
+                }
                 stop => return stop,
             }
         }
+        // After a new login, the denied steps are sent again before the cursor moves on.
         if let Some(cursor) = &iteration.cursor
             && let Some(start) = iteration.renewal.next_repetition()
         {
@@ -233,10 +238,13 @@ impl User {
             return self.end_early(steps, exchange, pause_after_failure);
         }
 
+        // `None` means that the load's think time applies, which it does not during a login or its renewal.
         let step_think = if renews_login || (!is_login && iteration.renewal.is_under_way()) {
             Some(Think::NONE)
+        } else if is_login {
+            Some(spec.think.unwrap_or(Think::NONE))
         } else {
-            spec.think.or(is_login.then_some(Think::NONE))
+            spec.think
         };
         // The scheduler draws the real think time later, so loops with a time limit estimate it by its mean.
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
@@ -260,16 +268,14 @@ impl User {
             }
         };
 
-        let think = pauses
-            .total
-            .map(Duration::from_nanos)
-            .map_or(step_think, |extra_pause| {
-                let Think { min, max } = step_think.unwrap_or(Think::NONE);
-                Some(Think {
-                    min: min + extra_pause,
-                    max: max + extra_pause,
-                })
+        let mut think = step_think;
+        if let Some(extra_pause) = pauses.total.map(Duration::from_nanos) {
+            let Think { min, max } = step_think.unwrap_or(Think::NONE);
+            think = Some(Think {
+                min: min + extra_pause,
+                max: max + extra_pause,
             });
+        }
         let is_at_end = matches!(stop, Stop::End);
         if self.handle_stop(steps, stop) {
             Next::Step(think)
@@ -295,13 +301,13 @@ impl User {
         }
 
         let iteration = &mut self.iteration;
-        let is_repeated = iteration.renewal.is_under_way();
+        let is_renewing_login = iteration.renewal.is_under_way();
         let (sequel, is_cut_short) = match (next, &iteration.cursor) {
             (Next::End(_), _) => (
                 Sequel::End,
                 iteration.has_failed || iteration.stuck_reason.is_some(),
             ),
-            (Next::Step(_), Some(cursor)) if !is_repeated => (
+            (Next::Step(_), Some(cursor)) if !is_renewing_login => (
                 Sequel::Step {
                     next: iteration.step(0),
                     repeated: cursor.repeated.clone(),
@@ -319,14 +325,14 @@ impl User {
     /// Ends an iteration before its last entry, with a pause of at least `min_pause`.
     ///
     /// Skipping the remaining pauses would flood a failing service, and taking them all would leave it without load when it recovers.
-    /// So the user pauses for as long as keeps its usual request rate.
+    /// So the user pauses just long enough to keep its usual request rate.
     fn end_early(&self, steps: Steps<'_>, last: &Exchange, min_pause: Think) -> Next {
-        let due = steps.scenario.spec.pauses_for(self.iteration.ended_requests);
+        let usual_pauses = steps.scenario.spec.pauses_for(self.iteration.ended_requests);
         let spent = Duration::from_nanos(last.sent.last_byte_ns.saturating_sub(self.first_turn.due));
 
         Next::End(Some(Think {
-            min: min_pause.min.max(due.min.saturating_sub(spent)),
-            max: min_pause.max.max(due.max.saturating_sub(spent)),
+            min: min_pause.min.max(usual_pauses.min.saturating_sub(spent)),
+            max: min_pause.max.max(usual_pauses.max.saturating_sub(spent)),
         }))
     }
 
@@ -389,12 +395,13 @@ impl User {
             // Of a step in a loop, only the last pass is kept.
             versions.retain(|version| (version.step, version.is_acknowledged) != (step, is_acknowledged));
         }
+        let was_retried = done.attempts.saturating_sub(done.resent) > 1;
         versions.push(Version {
             n: turn.position.n,
             step,
             effect,
             is_acknowledged,
-            may_be_late: !is_acknowledged || (done.may_repeat && done.attempts > done.resent + 1),
+            may_be_late: !is_acknowledged || (done.may_repeat && was_retried),
             span: (
                 exchange.sent.sent_ns.unwrap_or_default(),
                 exchange.sent.last_byte_ns,
