@@ -12,7 +12,7 @@ use nix::{getsockopt_impl, libc, setsockopt_impl};
 use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, eth, socket_with, sockopt};
 use socket2::{SockFilter, SockRef};
 
-/// The firewall mark of the packets that the switch writes to a loopback device.
+/// The firewall mark of the packets that the switch writes to a loopback device: "taly" in ASCII.
 pub(crate) const MARK: u32 = 0x7461_6c79;
 /// Bytes of a node's packets that may wait for the switch. Without root, `net.core.rmem_max` limits it.
 const BUFFER_BYTES: usize = 32 << 20;
@@ -57,12 +57,17 @@ pub(crate) fn open_veth(device: &str) -> io::Result<OwnedFd> {
 /// A wire for the packets to `::1` that the switch has not written itself.
 pub(crate) fn open_loopback(device: &str) -> io::Result<OwnedFd> {
     /// The offset of the first word of an IPv6 destination, which is zero in no other address of a node.
-    const DESTINATION: u32 = 14 + 24;
+    const DESTINATION: u32 = ETHERNET_HEADER_BYTES + 24;
+    const ETHERNET_HEADER_BYTES: u32 = 14;
     let load = |offset| SockFilter::new((libc::BPF_LD | libc::BPF_W | libc::BPF_ABS) as u16, 0, 0, offset);
+    // Compares the loaded word with `value`, and skips `if_equal` or `otherwise` instructions.
     let skip = |value, if_equal, otherwise| {
         SockFilter::new((libc::BPF_JMP | libc::BPF_JEQ) as u16, if_equal, otherwise, value)
     };
-    let keep = |bytes| SockFilter::new(libc::BPF_RET as u16, 0, 0, bytes);
+    let keep_bytes = |bytes| SockFilter::new(libc::BPF_RET as u16, 0, 0, bytes);
+    let keep_packet = keep_bytes(u32::MAX);
+    let drop_packet = keep_bytes(0);
+
     let wire = open(device, eth::IPV6)?;
     let socket = SockRef::from(&wire);
     socket.set_mark(MARK)?;
@@ -72,8 +77,8 @@ pub(crate) fn open_loopback(device: &str) -> io::Result<OwnedFd> {
         skip(MARK, 3, 0),
         load(DESTINATION),
         skip(0, 0, 1),
-        keep(u32::MAX),
-        keep(0),
+        keep_packet,
+        drop_packet,
     ])?;
     Ok(wire)
 }
@@ -91,8 +96,8 @@ fn open(device: &str, protocol: Protocol) -> io::Result<OwnedFd> {
         .or_else(|_| sockopt::set_socket_recv_buffer_size(&wire, BUFFER_BYTES))?;
     sockopt::set_socket_send_buffer_size(&wire, BUFFER_BYTES)?;
     let address = getifaddrs()?
-        .filter(|found| found.interface_name == device)
-        .find_map(|found| found.address?.as_link_addr().copied());
+        .filter(|interface| interface.interface_name == device)
+        .find_map(|interface| interface.address?.as_link_addr().copied());
     bind(
         wire.as_raw_fd(),
         &address.ok_or_else(|| io::Error::other(format!("there is no device `{device}`")))?,

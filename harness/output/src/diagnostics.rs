@@ -45,7 +45,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
         let _ = NarratableReportHandler::new().render_report(&mut text, report.as_ref());
     }
 
-    // The heading counts columns in the excerpt, which may begin within its line.
+    // The heading counts columns in the excerpt, which may begin within its line. Put in the real position.
     let heading = |(line, column): (usize, usize)| format!(":{line}:{column}]");
     match problem.span {
         Some(span) => text.replacen(
@@ -70,6 +70,7 @@ fn replace_unprintable(source: &str) -> String {
         .collect()
 }
 
+/// A problem with its position, as `--json` shows it.
 #[derive(Serialize)]
 struct Located<'a> {
     file: &'a str,

@@ -35,10 +35,10 @@ pub struct Output {
     colors: Colors,
     progress: ProgressForm,
     shows_progress: bool,
-    /// For the runs within a longer job: when that began.
+    /// When the enclosing job began, if its runs share one clock for their progress.
     job_started: Option<Instant>,
     shows_steps: bool,
-    state: Arc<Mutex<Printed>>,
+    printed: Arc<Mutex<Printed>>,
 }
 
 /// Whether to colour standard output (`results`) and standard error (`problems`). One may be a terminal and the other a
@@ -66,14 +66,14 @@ impl Colors {
         stdout_is_terminal: bool,
         stderr_is_terminal: bool,
     ) -> Self {
-        let on = |is_terminal| match asked {
+        let is_colored = |is_terminal| match asked {
             Color::Always => true,
             Color::Never => false,
             Color::Auto => environment_allows && is_terminal,
         };
         Self {
-            results: on(stdout_is_terminal),
-            problems: on(stderr_is_terminal),
+            results: is_colored(stdout_is_terminal),
+            problems: is_colored(stderr_is_terminal),
         }
     }
 }
@@ -83,6 +83,7 @@ impl Colors {
 struct Printed {
     has_result: bool,
     notes: Vec<String>,
+    /// The errors that are held back for the `--json` document.
     errors: Vec<Value>,
 }
 
@@ -95,10 +96,10 @@ impl Output {
             1 => "warn,tally=info",
             _ => "warn,tally=debug",
         };
-        let format = match (style.progress, colors.problems) {
-            (ProgressForm::Json, _) => Format::Json,
-            (_, true) => Format::Colored,
-            (_, false) => Format::Plain,
+        let format = match style.progress {
+            ProgressForm::Json => Format::Json,
+            _ if colors.problems => Format::Colored,
+            _ => Format::Plain,
         };
         tally_log::mask_with(match format {
             Format::Json => mask_json,
@@ -114,12 +115,12 @@ impl Output {
             shows_progress: true,
             job_started: None,
             shows_steps: true,
-            state: Arc::default(),
+            printed: Arc::default(),
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, Printed> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn printed(&self) -> MutexGuard<'_, Printed> {
+        self.printed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// True if results are one JSON document.
@@ -154,25 +155,25 @@ impl Output {
         if !self.json {
             return;
         }
-        let mut state = self.state();
+        let mut printed = self.printed();
         let mut value = serde_json::to_value(value).unwrap_or_default();
-        if !state.errors.is_empty()
+        if !printed.errors.is_empty()
             && let Some(fields) = value.as_object_mut()
         {
             fields.insert(
                 "errors".to_owned(),
-                Value::Array(std::mem::take(&mut state.errors)),
+                Value::Array(std::mem::take(&mut printed.errors)),
             );
         }
         if let Ok(text) = serde_json::to_string_pretty(&value) {
-            state.has_result = true;
+            printed.has_result = true;
             write_out(Content::Json, &text);
         }
     }
 
     /// Ends a command. With `--json`, prints a document with the exit code and errors if no result was printed.
     pub fn finish(&self, exit: Exit) {
-        let has_result = self.state().has_result;
+        let has_result = self.printed().has_result;
         if !has_result {
             self.document(&json!({ "exit_code": exit.code(), "verdict": exit.word() }));
         }
@@ -180,13 +181,13 @@ impl Output {
 
     /// Text that is the result whatever the format (a schema, a script).
     pub fn raw(&self, text: &str) {
-        self.state().has_result = true;
+        self.printed().has_result = true;
         write_out(if self.json { Content::Json } else { Content::Text }, text);
     }
 
     fn record_errors(&self, errors: impl IntoIterator<Item = Value>) {
         if self.json {
-            self.state().errors.extend(errors);
+            self.printed().errors.extend(errors);
         }
     }
 
@@ -199,12 +200,12 @@ impl Output {
 
     /// Prints a remark only the first time that it occurs.
     pub fn note_once(&self, text: &str) {
-        let mut state = self.state();
-        if state.notes.iter().any(|note| note == text) {
+        let mut printed = self.printed();
+        if printed.notes.iter().any(|note| note == text) {
             return;
         }
-        state.notes.push(text.to_owned());
-        drop(state);
+        printed.notes.push(text.to_owned());
+        drop(printed);
         self.note(text);
     }
 

@@ -7,9 +7,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
 use super::sanitize::sanitize;
-use super::style::ProgressForm as Kind;
+use super::style::ProgressForm;
 use super::{write_err, write_event};
 
+const CHECK_MARK: &str = "\u{2713}";
+const CROSS_MARK: &str = "\u{2717}";
 /// The minimum time between two status lines within a phase.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum time between two JSON events with live measurements.
@@ -18,7 +20,7 @@ const JSON_FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 /// A progress display.
 #[derive(Debug)]
 pub struct Progress {
-    kind: Kind,
+    form: ProgressForm,
     bar: Option<ProgressBar>,
     last_status_at: Option<Instant>,
     started: Instant,
@@ -26,21 +28,25 @@ pub struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(kind: Kind, started: Option<Instant>, shows_steps: bool) -> Self {
-        let kind = match kind {
-            Kind::Auto if std::io::stderr().is_terminal() && std::env::var_os("CI").is_none() => Kind::Auto,
-            Kind::Auto => Kind::Plain,
+    pub(super) fn new(form: ProgressForm, started: Option<Instant>, shows_steps: bool) -> Self {
+        // From here on `Auto` means a spinner, which needs a terminal outside CI.
+        let form = match form {
+            ProgressForm::Auto if std::io::stderr().is_terminal() && std::env::var_os("CI").is_none() => {
+                ProgressForm::Auto
+            }
+            ProgressForm::Auto => ProgressForm::Plain,
             chosen => chosen,
         };
-        let bar = (kind == Kind::Auto).then(|| {
+        let bar = (form == ProgressForm::Auto).then(|| {
             let bar = ProgressBar::new_spinner();
             bar.set_style(ProgressStyle::default_spinner());
             bar.enable_steady_tick(Duration::from_millis(100));
             bar
         });
         Self {
-            kind,
+            form,
             bar,
+            // Without steps, the first status line waits a full interval, so a short run prints none.
             last_status_at: (!shows_steps).then(Instant::now),
             started: started.unwrap_or_else(Instant::now),
             shows_steps,
@@ -49,29 +55,32 @@ impl Progress {
 
     /// Reports that a step was reached.
     pub fn step(&mut self, text: &str) {
-        self.phase("\u{2713}", text);
+        self.print_step(CHECK_MARK, text);
     }
 
     /// Reports a step that came out badly.
     pub fn failed(&mut self, text: &str) {
-        self.phase("\u{2717}", text);
+        self.print_step(CROSS_MARK, text);
     }
 
-    fn phase(&mut self, mark: &str, text: &str) {
+    fn print_step(&mut self, mark: &str, text: &str) {
         if self.shows_steps {
-            self.line(mark, "phase", text);
+            self.print_line(mark, "phase", text);
             self.last_status_at = None;
         }
     }
 
     /// Prints `text` after `mark`, or as a JSON object of the kind `event`.
-    fn line(&self, mark: &str, event: &str, text: &str) {
+    fn print_line(&self, mark: &str, event: &str, text: &str) {
         let seconds = self.started.elapsed().as_secs_f64();
-        match (self.kind, &self.bar) {
-            (_, Some(bar)) => bar.println(sanitize(&format!(" {mark} {text}"), false)),
-            (Kind::Plain, _) => write_err(&sanitize(&format!(" {mark} {seconds:>6.1} s  {text}"), false)),
-            (Kind::Json, _) => write_event(&json!({ "event": event, "seconds": seconds, "text": text })),
-            (Kind::Auto | Kind::None, _) => {}
+        if let Some(bar) = &self.bar {
+            bar.println(sanitize(&format!(" {mark} {text}"), false));
+            return;
+        }
+        match self.form {
+            ProgressForm::Plain => write_err(&sanitize(&format!(" {mark} {seconds:>6.1} s  {text}"), false)),
+            ProgressForm::Json => write_event(&json!({ "event": event, "seconds": seconds, "text": text })),
+            ProgressForm::Auto | ProgressForm::None => {}
         }
     }
 
@@ -88,12 +97,12 @@ impl Progress {
             return;
         }
         self.last_status_at = Some(Instant::now());
-        self.line(" ", "tick", text);
+        self.print_line(" ", "tick", text);
     }
 
     /// Like [`Progress::tick`]. In JSON it comes every second, with the fields of `figures`.
     pub fn tick_with(&mut self, text: &str, figures: &impl serde::Serialize) {
-        if self.kind != Kind::Json {
+        if self.form != ProgressForm::Json {
             return self.tick(text);
         }
         if self
@@ -113,7 +122,7 @@ impl Progress {
 
     /// Reports a notable event.
     pub fn event(&mut self, text: &str) {
-        self.line("!", "event", text);
+        self.print_line("!", "event", text);
     }
 }
 

@@ -8,10 +8,12 @@ use super::{Color, Colors, Exit, conceal, sanitize, shorten, write_err, write_ou
 
 /// Prints the error or help text, and returns the exit code.
 pub fn refuse(error: &clap::Error) -> Exit {
-    let given: Vec<String> = std::env::args_os()
+    let arguments: Vec<String> = std::env::args_os()
         .map(|argument| argument.to_string_lossy().into_owned())
         .collect();
-    let colors = Colors::of_this_process(color(&given));
+    let colors = Colors::of_this_process(color(&arguments));
+    // Clap also returns the text of `--help` and `--version` as an "error".
+    let is_error = error.use_stderr();
     let text = error.render();
     let shown = |colored: bool| {
         let text = if colored {
@@ -19,19 +21,20 @@ pub fn refuse(error: &clap::Error) -> Exit {
         } else {
             text.to_string()
         };
-        if error.use_stderr() {
+        if is_error {
             sanitize(&shorten(&conceal(text.trim_end(), "")), colored)
         } else {
             sanitize(text.trim_end(), colored)
         }
     };
-    if !error.use_stderr() {
+    if !is_error {
         write_out(Content::Text, &shown(colors.results));
         return Exit::Pass;
     }
     write_err(&shown(colors.problems));
-    if given.iter().any(|argument| argument == "--json") {
+    if arguments.iter().any(|argument| argument == "--json") {
         let plain = shorten(&conceal(&text.to_string(), ""));
+        // The first paragraph is the error itself; tips and usage follow it.
         let message = plain.split("\n\n").next().unwrap_or_default();
         let message = message.trim_start_matches("error: ");
         let exit = Exit::BadInput;
@@ -43,13 +46,13 @@ pub fn refuse(error: &clap::Error) -> Exit {
 }
 
 /// What `--color` says in a command line that could not be read as a whole.
-fn color(given: &[String]) -> Color {
-    let mut after = given
+fn color(arguments: &[String]) -> Color {
+    let mut from_flag = arguments
         .iter()
         .skip_while(|argument| !argument.starts_with("--color"));
-    let value = after.next().and_then(|flag| match flag.split_once('=') {
+    let value = from_flag.next().and_then(|flag| match flag.split_once('=') {
         Some((_, value)) => Some(value),
-        None => after.next().map(String::as_str),
+        None => from_flag.next().map(String::as_str),
     });
     value
         .and_then(|value| Color::from_str(value, false).ok())

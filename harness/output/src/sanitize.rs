@@ -35,11 +35,14 @@ pub(super) fn mask_json(json: &str) -> String {
     String::from_utf8_lossy(&Content::Json.mask(json.as_bytes())).into_owned()
 }
 
-/// The length of the colour escape sequence at the start of the text.
+/// The length of the colour escape sequence at the start of the text, such as `ESC[1;31m`.
 fn color_sequence_length(text: &str) -> Option<usize> {
-    let inside = text.strip_prefix("\u{1b}[")?;
-    let end = inside.find(|c: char| !c.is_ascii_digit() && c != ';')?;
-    inside[end..].starts_with('m').then_some(end + 3)
+    const PREFIX: &str = "\u{1b}[";
+    let rest = text.strip_prefix(PREFIX)?;
+    let codes_length = rest.find(|c: char| !c.is_ascii_digit() && c != ';')?;
+    rest[codes_length..]
+        .starts_with('m')
+        .then_some(PREFIX.len() + codes_length + "m".len())
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ pub(super) fn shorten_diagnostic(problem: &Diagnostic) -> Diagnostic {
     }
 }
 
+/// Reduces a text of more than `limit` bytes to its two ends, each an eighth of `limit`.
 fn elide_middle(text: &str, limit: usize) -> String {
     if text.len() <= limit {
         return text.to_owned();
@@ -54,13 +55,19 @@ pub(super) fn excerpt(source: &str, span: Span) -> (String, Span) {
     let start = source.floor_char_boundary(span.start);
     let end = source.floor_char_boundary(span.end).max(start);
     let mut earlier_lines = source[..start].rsplit('\n');
-    let (line_before_span, previous_line) = (earlier_lines.next().unwrap_or_default(), earlier_lines.next());
+    let line_before_span = earlier_lines.next().unwrap_or_default();
+    let previous_line = earlier_lines.next();
+
     let mut text = "\n".repeat(earlier_lines.count());
-    text.extend(previous_line.map(|line| clip(line) + "\n"));
+    if let Some(line) = previous_line {
+        text += &clip(line);
+        text.push('\n');
+    }
     if line_before_span.len() > MAX_CONTEXT {
         text += "...";
     }
     text += tail(line_before_span, MAX_CONTEXT);
+
     let marked_start = text.len();
     text += &clip(&source[start..end]);
     let marked = Span::new(marked_start, text.len());

@@ -45,8 +45,9 @@ impl GuardedAccess {
 
 impl Drop for GuardedAccess {
     fn drop(&mut self) {
-        // `wait` closes the guard's standard input, which makes the guard exit.
-        let _closed_here_too = self.guard.wait();
+        // `wait` closes the guard's standard input, which makes the guard exit. If it fails, dropping `_access`
+        // still revokes the access.
+        let _status = self.guard.wait();
     }
 }
 
@@ -59,8 +60,11 @@ pub(crate) fn guard(folders: &[OsString]) {
 }
 
 fn make_crashed_runs_private(runs: &Path) {
-    let entries = std::fs::read_dir(runs).into_iter().flatten().flatten();
+    let Ok(entries) = std::fs::read_dir(runs) else {
+        return;
+    };
     for run in entries
+        .flatten()
         .map(|entry| entry.path())
         .filter(|run| DataAccess::is_open(run))
     {

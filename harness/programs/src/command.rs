@@ -52,6 +52,7 @@ impl Commands {
     /// # Errors
     /// If one of them is not there or cannot be executed.
     pub fn check(&self) -> Result<(), StartError> {
+        // Building a job resolves its executables. The log and the duration play no part in that.
         self.job(Path::new(""), Duration::ZERO).map(drop)
     }
 
@@ -60,6 +61,7 @@ impl Commands {
             if words.is_empty() {
                 return Ok(None);
             }
+            // A `Program` is built only to look up the executable in the same way.
             let program = Program {
                 name: name.to_owned(),
                 command: words.to_vec(),
@@ -100,6 +102,7 @@ struct Supervisor {
     /// The supervisor's standard input; closing it ends the fault.
     input: Option<ChildStdin>,
     notices: Receiver<FaultNotice>,
+    /// The thread that fills `notices`. It ends when the supervisor has exited.
     listener: Option<JoinHandle<()>>,
 }
 
@@ -159,9 +162,9 @@ impl Supervisor {
         let input = child.stdin.take();
         let (sender, notices) = sync_channel(MESSAGE_CAPACITY);
         let listener = std::thread::spawn(move || {
-            for event in child::messages(&mut child) {
+            for notice in child::messages(&mut child) {
                 // Once the receiver is gone, only the supervisor's exit is awaited.
-                let _gone = sender.try_send(event);
+                let _gone = sender.try_send(notice);
             }
             let _ended = child.wait();
         });
@@ -189,6 +192,7 @@ impl Fault for CommandFault<'_> {
         let job = job.map_err(FaultError::of)?;
         self.supervisor = Some(Supervisor::start(job, &self.log)?);
         match self.next_notice()? {
+            // The value is the result of `proof`.
             FaultNotice::Before(Some(true)) => Err(FaultError::from(
                 "`proof` holds before anything was done, so it proves nothing",
             )),
@@ -210,6 +214,7 @@ impl Fault for CommandFault<'_> {
             // The trial was cancelled while `do` ran or `proof` was polled, and the supervisor has already undone the fault.
             FaultNotice::Over(_) => Err(FaultError::from("it was called off before its effect was seen")),
             _ => {
+                // This is `Began(None)`: there is no `proof`.
                 // The fault still runs its full time: its effect on the service may be worth seeing.
                 self.await_end()?;
                 Err(FaultError::from(

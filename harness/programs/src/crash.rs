@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-/// Characters of a line at most; the rest is cut off.
+/// The maximum length of a line in characters; the rest is cut off.
 const MAX_LINE_CHARS: usize = 300;
 
 /// A program that exited unexpectedly.

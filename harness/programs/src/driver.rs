@@ -56,7 +56,7 @@ impl fmt::Display for DriverExits {
 #[derive(Debug, Default)]
 pub(crate) struct ExitScanner {
     /// The end of the current line.
-    line: Vec<u8>,
+    line_tail: Vec<u8>,
     /// The exit statuses that have not been taken yet.
     pub(crate) exits: Vec<String>,
 }
@@ -64,14 +64,15 @@ pub(crate) struct ExitScanner {
 impl ExitScanner {
     pub(crate) fn scan(&mut self, output: &[u8]) {
         for part in output.split_inclusive(|byte| *byte == b'\n') {
-            self.line.extend_from_slice(part);
-            self.line
-                .drain(..self.line.len().saturating_sub(SEARCHED_TAIL_BYTES));
+            self.line_tail.extend_from_slice(part);
+            self.line_tail
+                .drain(..self.line_tail.len().saturating_sub(SEARCHED_TAIL_BYTES));
             if part.ends_with(b"\n") {
-                if let Some((_, status)) = String::from_utf8_lossy(&self.line).split_once(DRIVER_EXITED) {
+                if let Some((_, status)) = String::from_utf8_lossy(&self.line_tail).split_once(DRIVER_EXITED)
+                {
                     self.exits.push(status.trim_end().to_owned());
                 }
-                self.line.clear();
+                self.line_tail.clear();
             }
         }
     }

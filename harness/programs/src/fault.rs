@@ -87,8 +87,8 @@ struct Victim {
 pub struct ProgramFault<'a> {
     programs: &'a Programs,
     injection: Injection<'a>,
-    kind: Action,
-    ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
+    action: Action,
+    check_ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
     ready_timeout: Duration,
     /// The current victims.
     victims: Vec<Victim>,
@@ -110,18 +110,18 @@ impl fmt::Debug for ProgramFault<'_> {
 }
 
 impl<'a> ProgramFault<'a> {
-    /// Creates the fault. `ready` checks whether an instance is usable again, and says why not.
+    /// Creates the fault. `check_ready` tells whether an instance is usable again, and says why not.
     pub fn new(
         programs: &'a Programs,
-        kind: impl Into<Action>,
+        action: impl Into<Action>,
         injection: Injection<'a>,
-        ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
+        check_ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
     ) -> Self {
         Self {
             programs,
             injection,
-            kind: kind.into(),
-            ready,
+            action: action.into(),
+            check_ready,
             ready_timeout: DEFAULT_READY_TIMEOUT,
             victims: Vec::new(),
             waiting: Vec::new(),
@@ -144,19 +144,18 @@ impl<'a> ProgramFault<'a> {
     fn pick_victims(&self) -> Result<Vec<Victim>, FaultError> {
         let names = &self.injection.selector.among;
         let states = self.programs.states().into_iter().enumerate();
-        let (mut alive, others): (Vec<_>, Vec<_>) = states
+        let (mut alive, not_alive): (Vec<_>, Vec<_>) = states
             .filter(|(_, state)| names.contains(&state.program))
             .partition(|(_, state)| matches!(state.phase, Phase::Running | Phase::Paused));
         if alive.is_empty() {
-            return Err(FaultError(match others.first() {
-                Some((
-                    _,
-                    State {
-                        label, phase, ended, ..
-                    },
-                )) => {
-                    let ended = ended.as_deref().unwrap_or("no end is known");
-                    format!("`{label}` cannot be hit, it is {}: {ended}", phase.name())
+            return Err(FaultError(match not_alive.first() {
+                Some((_, state)) => {
+                    let ended = state.ended.as_deref().unwrap_or("no end is known");
+                    format!(
+                        "`{}` cannot be hit, it is {}: {ended}",
+                        state.label,
+                        state.phase.name()
+                    )
                 }
                 None => format!("there is no program `{}`", self.injection.selector.name()),
             }));
@@ -165,8 +164,8 @@ impl<'a> ProgramFault<'a> {
         alive.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
         // Paused instances come last: killing one would end its pause early.
         alive.sort_by_key(|(_, state)| state.phase == Phase::Paused);
-        let candidates = alive.len() + others.len();
-        alive.truncate(self.injection.selector.pick.of(candidates).max(1));
+        let instance_count = alive.len() + not_alive.len();
+        alive.truncate(self.injection.selector.pick.of(instance_count).max(1));
         alive.sort_by_key(|(index, _)| *index);
 
         let victim = |(index, state): (usize, State)| Victim {
@@ -181,7 +180,7 @@ impl<'a> ProgramFault<'a> {
     /// Records which victims were restarted, and which kept running despite disk errors.
     fn note_restarts(&mut self) {
         let had_errors = matches!(
-            self.kind,
+            self.action,
             Action::Disk(
                 tally_disk::DiskFault::Full | tally_disk::DiskFault::Fail | tally_disk::DiskFault::Calls(_)
             )
@@ -230,7 +229,7 @@ impl<'a> ProgramFault<'a> {
 
     /// How to tell that a victim runs as it did before.
     fn recovery_condition(&self) -> fn(&View, &View) -> bool {
-        match self.kind {
+        match self.action {
             // These faults do not necessarily end the program.
             Action::Memory(_) | Action::Disk(_) => |_, now| now.phase == Phase::Running,
             Action::Kill | Action::Pause | Action::PowerLoss(_) | Action::Stop(_) => runs_again,
@@ -244,7 +243,7 @@ impl<'a> ProgramFault<'a> {
         self.is_active = true;
         self.instructed_at = self.injection.cx.now();
         for victim in &self.victims {
-            let instruction = match self.kind.clone() {
+            let instruction = match self.action.clone() {
                 Action::Kill => Instruction::Kill(millis),
                 Action::Pause => Instruction::Pause(millis),
                 Action::Memory(max_bytes) => Instruction::LimitMemory(max_bytes, millis),
@@ -252,6 +251,7 @@ impl<'a> ProgramFault<'a> {
                 Action::Stop(stop) => Instruction::Stop(stop, millis),
                 Action::PowerLoss(power) => Instruction::PowerLoss(Outage {
                     power,
+                    // Each victim gets a seed of its own.
                     seed: seed ^ victim.index as u64,
                     down: duration,
                 }),
@@ -272,7 +272,7 @@ impl<'a> ProgramFault<'a> {
 
     /// Whether the fault was planned with the program's first start, and so has already happened.
     fn is_at_startup(&self) -> bool {
-        matches!(&self.kind, Action::PowerLoss(power) if power.strikes_during(Moment::Startup))
+        matches!(&self.action, Action::PowerLoss(power) if power.strikes_during(Moment::Startup))
     }
 
     /// Restarts or resumes the victims at once.
@@ -288,19 +288,20 @@ impl<'a> ProgramFault<'a> {
     /// How much memory each victim used when it was killed for exceeding the limit.
     fn await_memory_kills(&self, max_bytes: u64) -> Result<Vec<String>, FaultError> {
         let limit = self.injection.duration + EFFECT_TIMEOUT;
-        let seen = self.await_victims("killed for its memory", limit, |before, now| {
-            now.exceeded_limit_number == before.memory_limits_set + 1 && now.kills > before.kills
+        let killed = self.await_victims("killed for its memory", limit, |before, now| {
+            let own_limit_number = before.memory_limits_set + 1;
+            now.exceeded_limit_number == own_limit_number && now.kills > before.kills
         });
-        let views = seen.map_err(|problem| {
+        let views = killed.map_err(|problem| {
             let states = self.programs.states();
-            let holds = self.victims.iter().filter_map(|victim| {
+            let usages = self.victims.iter().filter_map(|victim| {
                 let held = states.get(victim.index)?.resident;
                 Some(format!("`{}` holds {}", victim.label, mebibytes(held)))
             });
-            let holds: Vec<String> = holds.collect();
+            let usages: Vec<String> = usages.collect();
             FaultError(format!(
                 "{problem}; {} of {}",
-                holds.join(", "),
+                usages.join(", "),
                 mebibytes(max_bytes)
             ))
         })?;
@@ -338,7 +339,7 @@ impl<'a> ProgramFault<'a> {
 }
 
 /// Evidence that a disk fault affected calls of the program, or an error if it affected none.
-fn disk_hits(fault: &tally_disk::DiskFault, label: &str, now: &View) -> Result<String, FaultError> {
+fn prove_disk_hits(fault: &tally_disk::DiskFault, label: &str, now: &View) -> Result<String, FaultError> {
     let (call, fate) = match fault {
         tally_disk::DiskFault::Full => ("write", "refused for lack of space"),
         tally_disk::DiskFault::Slow(_) => ("sync", "delayed"),
@@ -384,14 +385,15 @@ impl Fault for ProgramFault<'_> {
         if self.is_at_startup() {
             return Ok(());
         }
-        if let Action::Stop(Stop { rolling: Some(_), .. }) = self.kind {
+        if let Action::Stop(Stop { rolling: Some(_), .. }) = self.action {
+            // A rolling restart begins with the first victim alone.
             self.waiting = self.victims.split_off(1);
         }
         self.instruct()
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let evidence: Vec<String> = match self.kind.clone() {
+        let evidence: Vec<String> = match self.action.clone() {
             Action::Disk(fault) => {
                 // The disk reports its counts only when it is healed.
                 let limit = self.injection.duration + EFFECT_TIMEOUT;
@@ -399,7 +401,7 @@ impl Fault for ProgramFault<'_> {
                     self.await_victims("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let victims = self.victims.iter().zip(&views);
                 victims
-                    .map(|(victim, view)| disk_hits(&fault, &victim.label, view))
+                    .map(|(victim, view)| prove_disk_hits(&fault, &victim.label, view))
                     .collect::<Result<_, _>>()?
             }
             Action::PowerLoss(power) => return self.confirm_power_loss(&power),
@@ -440,13 +442,14 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        match self.kind.clone() {
+        match self.action.clone() {
             Action::Memory(_) => {
                 // The limit lasts until the end of the fault, so the program may be killed again.
                 self.injection.wait();
                 self.heal()?;
             }
             Action::PowerLoss(power) if power.strikes_during(Moment::Recovery) => {
+                // The power fails a second time, while the program recovers from the first loss.
                 self.interim_evidence = vec![self.await_trigger(&power)?.evidence];
             }
             Action::Stop(stop) => self.continue_rolling_restart(stop)?,
@@ -460,7 +463,7 @@ impl Fault for ProgramFault<'_> {
         self.is_active = false;
         let deadline = Instant::now() + self.ready_timeout;
         for victim in &self.victims {
-            let ready = |state: &State| (self.ready)(state);
+            let ready = |state: &State| (self.check_ready)(state);
             self.programs
                 .await_instance_ready(
                     victim.index,
@@ -469,20 +472,19 @@ impl Fault for ProgramFault<'_> {
                     &ready,
                 )
                 .map_err(|problem: NotReady| {
-                    FaultError(
-                        [&self.interim_evidence[..], &[problem.to_string()]]
-                            .concat()
-                            .join("; "),
-                    )
+                    let mut parts = self.interim_evidence.clone();
+                    parts.push(problem.to_string());
+                    FaultError(parts.join("; "))
                 })?;
         }
 
         let at = self.injection.cx.now();
         self.note_restarts();
+        let mut evidence = std::mem::take(&mut self.interim_evidence);
         let recoveries = self.victims.iter().map(|victim| {
             let now = self.programs.view(victim.index);
             let process = now.process.unwrap_or(0);
-            let how = match self.kind {
+            let how = match self.action {
                 Action::Kill | Action::Memory(_) | Action::PowerLoss(_) | Action::Stop(_) => {
                     "was started again"
                 }
@@ -491,8 +493,7 @@ impl Fault for ProgramFault<'_> {
             };
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });
-        let mut evidence: Vec<String> = recoveries.collect();
-        evidence.splice(..0, self.interim_evidence.drain(..));
+        evidence.extend(recoveries);
         Ok(Effect {
             at,
             evidence: evidence.join("; "),
@@ -509,7 +510,7 @@ impl Fault for ProgramFault<'_> {
         }
         self.heal()?;
         // A power loss whose call never came has not ended the program.
-        let is_running_again: fn(&View, &View) -> bool = match self.kind {
+        let is_running_again: fn(&View, &View) -> bool = match self.action {
             Action::PowerLoss(PowerLoss { trigger: Some(_), .. }) => {
                 |_, now| matches!(now.phase, Phase::Running | Phase::Ended)
             }

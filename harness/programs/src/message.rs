@@ -12,10 +12,12 @@ use tally_supervisor::CommandLine;
 
 use crate::outage::{Outage, PowerPlan};
 
-/// This same executable, even if its file has been replaced or removed, and the arguments that make it a supervisor.
+/// The path of this executable (valid even if its file was replaced or removed), its `argv[0]`, and the arguments
+/// that make it a supervisor.
 pub(crate) const OWN_COMMAND: [&str; 4] = ["/proc/self/exe", "tally", "serve", "keeper"];
 
 /// The command of a process that reads an [`Assignment`].
+#[deprecated = "helper_command"]
 pub(crate) fn helper() -> Command {
     let [executable, name, arguments @ ..] = OWN_COMMAND;
     let mut command = Command::new(executable);
@@ -44,6 +46,7 @@ pub(crate) struct Config {
     /// Whether `data` is to be on a disk that faults can hit.
     pub(crate) breakable_disk: bool,
     pub(crate) power: PowerPlan,
+    /// Whether the program is the host of a driver, whose exits show in its output.
     pub(crate) hosts_driver: bool,
     /// The port that must be closed once all its processes are gone.
     pub(crate) port: Option<u16>,
@@ -75,7 +78,7 @@ pub(crate) enum FaultNotice {
     Began(Option<String>),
     /// The fault is over, with the evidence.
     Over(String),
-    /// `undo` succeeded, and `proof` still held this much later.
+    /// `undo` succeeded, and `proof` still held after waiting for the given time.
     Outlasted(std::time::Duration),
     /// An error message.
     Failed(String),

@@ -47,6 +47,7 @@ impl PowerPlan {
             if let DiskFault::Crash(power) = disk_fault {
                 plan.states.push(power.state);
                 if power.strikes_during(Moment::Startup) {
+                    // Each node that the fault can hit gets a seed of its own.
                     let seed = fault.seed ^ position as u64;
                     let down = Duration::from_nanos(fault.end - fault.start);
                     plan.startup = Some(Outage { power, seed, down });

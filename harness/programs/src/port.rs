@@ -33,8 +33,8 @@ static LOCKS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
 /// Returns an I/O error, for example if no port is free.
 pub fn reserve_port() -> io::Result<u16> {
     let count = PORTS.end - PORTS.start;
-    let first = (RandomState::new().hash_one(()) % u64::from(count)) as u16;
-    let candidates = (0..count).map(|step| PORTS.start + (first + step) % count);
+    let random_offset = (RandomState::new().hash_one(()) % u64::from(count)) as u16;
+    let candidates = (0..count).map(|step| PORTS.start + (random_offset + step) % count);
     for port in candidates.filter(|port| port % 2 == 1) {
         let name = UnixAddr::from_abstract_name(format!("tally-port-{port}"))?;
         let lock = match UnixDatagram::bind_addr(&name) {
@@ -75,11 +75,13 @@ fn bind_exclusively(address: SocketAddr) -> Result<(), Errno> {
     )
 }
 
-/// Whether something listens on `port`. A client that was assigned that same port has only connected to itself.
+/// Whether something listens on `port`.
 pub(crate) fn is_open(port: u16) -> bool {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     match TcpStream::connect_timeout(&address, REFUSAL_TIMEOUT) {
+        // A client that was assigned this very port has only connected to itself.
         Ok(stream) => stream.local_addr().ok() != Some(address),
+        // A closed port refuses at once. A timeout means a listener whose backlog is full.
         Err(error) => error.kind() == ErrorKind::TimedOut,
     }
 }

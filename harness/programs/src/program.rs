@@ -147,6 +147,7 @@ impl Program {
             return self.require_executable(file);
         }
 
+        // If the program sets `PATH` more than once, the last value counts.
         let configured = self.environment.iter().rev().find(|(name, _)| name == "PATH");
         let path = configured
             .map(|(_, value)| OsString::from(value))
@@ -158,8 +159,10 @@ impl Program {
         }
 
         // No candidate is executable. For the error message, look for a file that only lacks the permission.
-        let found = candidates().find(|file| file.is_file());
-        let hint = if folder.join(command).is_file() {
+        if let Some(file) = candidates().find(|file| file.is_file()) {
+            return self.require_executable(file);
+        }
+        let place = if folder.join(command).is_file() {
             format!(
                 "the folders of PATH; write `./{command}` for the one in {}",
                 folder.display()
@@ -167,7 +170,7 @@ impl Program {
         } else {
             "the folders of PATH".to_owned()
         };
-        found.map_or_else(|| Err(missing(hint)), |file| self.require_executable(file))
+        Err(missing(place))
     }
 
     fn require_executable(&self, file: PathBuf) -> Result<PathBuf, StartError> {

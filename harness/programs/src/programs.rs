@@ -41,10 +41,11 @@ pub struct Programs {
 struct Instance {
     label: String,
     program: Program,
-    supervisor: u32,
+    supervisor_pid: u32,
     log: PathBuf,
     /// The supervisor's standard input; closing it ends the program and the supervisor.
     input: Mutex<Option<ChildStdin>>,
+    /// The thread that receives the supervisor's events. It ends when the supervisor has exited.
     listener: Option<JoinHandle<()>>,
 }
 
@@ -54,7 +55,7 @@ struct Shared {
     views: Mutex<Vec<View>>,
     changed: Condvar,
     /// Set during shutdown, when the exit of a supervisor is expected.
-    ending: AtomicBool,
+    is_ending: AtomicBool,
 }
 
 /// A handle through which other threads see which instances are running; see [`Programs::phases`].
@@ -168,7 +169,7 @@ impl Programs {
             self.shared.views().push(View::default());
             let instance = Instance {
                 program: program.clone(),
-                supervisor: child.id(),
+                supervisor_pid: child.id(),
                 log,
                 input: Mutex::new(child.stdin.take()),
                 listener: Some(receive_events(child, program, self.instances.len(), &self.shared)),
@@ -183,8 +184,12 @@ impl Programs {
     fn await_start(&self, index: usize) -> Result<(), StartError> {
         let program = self.instances[index].label.clone();
         // A supervisor that exits without a message also changes the phase.
-        let begun = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
-        match self.shared.wait(index, Duration::MAX, begun).flatten() {
+        let refusal_once_known = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
+        match self
+            .shared
+            .wait(index, Duration::MAX, refusal_once_known)
+            .flatten()
+        {
             None => Ok(()),
             Some(reason) => Err(StartError::Refused { program, reason }),
         }
@@ -199,14 +204,18 @@ impl Programs {
             .collect()
     }
 
-    fn state(&self, index: usize, all: &[Process]) -> State {
+    /// Memory and CPU time are summed from `processes`; a caller that needs neither passes none.
+    fn state(&self, index: usize, processes: &[Process]) -> State {
         let instance = &self.instances[index];
         let view = self.shared.views()[index].clone();
-        let tree = Process::descendants(instance.supervisor, all);
-        let reaped_children_cpu = all
+        let tree = Process::descendants(instance.supervisor_pid, processes);
+        let reaped_children_cpu = processes
             .iter()
-            .find(|process| process.id == instance.supervisor)
-            .map(|supervisor| supervisor.cpu_times()[1]);
+            .find(|process| process.id == instance.supervisor_pid)
+            .map(|supervisor| {
+                let [_own, reaped_children] = supervisor.cpu_times();
+                reaped_children
+            });
         State {
             label: instance.label.clone(),
             program: instance.program.name.clone(),
@@ -237,18 +246,18 @@ impl Programs {
     pub fn driver_exits(&self) -> Vec<DriverExits> {
         let mut all = Vec::new();
         for (instance, view) in self.instances.iter().zip(self.shared.views().iter()) {
-            for (on_faulty_disk, (ended, lines, count)) in view.driver_exits.clone() {
+            for (on_faulty_disk, exits) in view.driver_exits.clone() {
                 let program = instance.label.clone();
                 let log = instance.log.clone();
                 let first = Crash {
                     program,
-                    ended,
-                    lines,
+                    ended: exits.first_status,
+                    lines: exits.first_lines,
                     log,
                 };
                 all.push(DriverExits {
                     first,
-                    count,
+                    count: exits.count,
                     on_faulty_disk,
                 });
             }
@@ -284,6 +293,7 @@ impl Programs {
         }
     }
 
+    /// Sends `instruction` only to an instance with a breakable disk; no other has a use for it.
     fn tell_disk(&self, index: usize, instruction: Instruction) {
         if self.instances[index].program.breakable_disk {
             let _reported_as_a_crash = self.send(index, instruction);
@@ -327,7 +337,7 @@ impl Programs {
 
     /// All live processes of an instance.
     pub(crate) fn tree(&self, index: usize) -> Vec<Process> {
-        Process::descendants(self.instances[index].supervisor, &Process::all())
+        Process::descendants(self.instances[index].supervisor_pid, &Process::all())
     }
 
     /// Polls one instance until it is ready. Fails if it ends, its driver keeps exiting, the `deadline` passes or the
@@ -358,26 +368,20 @@ impl Programs {
             } else {
                 READY_INTERVAL
             };
-            let crash = self.shared.wait(index, pause, crashed);
-            match (answer, crash) {
-                (_, Some(crash)) => return Err(NotReady::Ended(crash)),
-                (Ok(()), None) => {
-                    self.tell_disk(index, Instruction::Ready(self.view(index).starts));
-                    return Ok(());
-                }
-                (Err(reason), None)
-                    if Instant::now() >= deadline
-                        || view.unexplained_driver_exits() >= max_exits
-                        || is_cancelled() =>
-                {
-                    return Err(NotReady::Silent {
-                        program: instance.label.clone(),
-                        tries,
-                        reason: supervisor::interference::explain(&instance.log, reason),
-                        log: instance.log.clone(),
-                    });
-                }
-                (Err(_), None) => {}
+            if let Some(crash) = self.shared.wait(index, pause, crashed) {
+                return Err(NotReady::Ended(crash));
+            }
+            let Err(reason) = answer else {
+                self.tell_disk(index, Instruction::Ready(self.view(index).starts));
+                return Ok(());
+            };
+            if Instant::now() >= deadline || view.unexplained_driver_exits() >= max_exits || is_cancelled() {
+                return Err(NotReady::Silent {
+                    program: instance.label.clone(),
+                    tries,
+                    reason: supervisor::interference::explain(&instance.log, reason),
+                    log: instance.log.clone(),
+                });
             }
         }
     }
@@ -391,7 +395,7 @@ impl Programs {
         ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), String> {
         let program = &self.instances[index].program;
-        let awaits_power_loss = program.power.hits_startup() && view.kills + view.power.misses == 0;
+        let awaits_power_loss = program.power.hits_startup() && view.kills == 0 && view.power.misses == 0;
         if !awaits_power_loss {
             return ready(&self.state(index, &[]));
         }
@@ -418,7 +422,7 @@ impl Programs {
 
     /// Ends the instances from the index `first` on, together, and waits until they are gone. [`stop`](Self::stop) must follow.
     pub fn stop_from(&mut self, first: usize) {
-        self.shared.ending.store(true, Ordering::Release);
+        self.shared.is_ending.store(true, Ordering::Release);
         let instances = self.instances.get_mut(first..).unwrap_or_default();
         for instance in &*instances {
             drop(instance.input().take());
@@ -473,9 +477,9 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut labels = Vec::new();
     for Program { name, .. } in programs {
-        let several = programs.iter().filter(|other| other.name == *name).count() > 1;
+        let has_several = programs.iter().filter(|other| other.name == *name).count() > 1;
         let number = counts.entry(name).or_default();
-        let label = if several {
+        let label = if has_several {
             format!("{name}-{number}")
         } else {
             name.clone()
@@ -512,12 +516,13 @@ fn receive_events(mut child: Child, program: &Program, index: usize, shared: &Ar
         let ended = child.wait();
         let exited_cleanly = ended.as_ref().is_ok_and(std::process::ExitStatus::success);
         if !exited_cleanly {
+            // The supervisor may not have cleaned up after itself.
             tally_supervisor::kill_leftovers(child.id());
             if let Some(mount) = &mount {
                 tally_disk::detach(mount);
             }
         }
-        if !exited_cleanly || !shared.ending.load(Ordering::Acquire) {
+        if !exited_cleanly || !shared.is_ending.load(Ordering::Acquire) {
             let text = ended.map_or_else(|error| error.to_string(), |status| status.to_string());
             shared.views()[index].on_supervisor_lost(&text);
         }

@@ -17,7 +17,7 @@ use crate::message::OWN_COMMAND;
 /// The environment variable that carries the command to the launcher.
 pub(crate) const LAUNCH: &str = "TALLY_LAUNCH";
 
-/// Where and as whom a command runs. The default is like Tally itself.
+/// Where and as whom a command runs. By default it has Tally's own user and network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sandbox {
     /// Another user than Tally's.
@@ -60,15 +60,19 @@ impl User {
     ///
     /// # Errors
     /// If that fails, or a directory above `path` is closed to it.
+    #[deprecated = "take_ownership"]
     pub fn own(&self, path: &Path) -> io::Result<()> {
         for directory in path.ancestors().skip(1) {
-            let found = directory.metadata()?;
-            let search = match (found.uid() == self.uid, found.gid() == self.gid) {
-                (true, _) => 0o100,
-                (_, true) => 0o010,
-                _ => 0o001,
+            let metadata = directory.metadata()?;
+            // Entering a directory takes the execute bit of its owner, its group or the others. Root needs none.
+            let execute_bit = if metadata.uid() == self.uid {
+                0o100
+            } else if metadata.gid() == self.gid {
+                0o010
+            } else {
+                0o001
             };
-            if found.mode() & search == 0 && self.uid != 0 {
+            if metadata.mode() & execute_bit == 0 && self.uid != 0 {
                 return Err(io::Error::other(format!(
                     "the user `{}` may not enter {}: use --runs-dir with a directory that it can reach, such as /var/tmp/runs",
                     self.name,

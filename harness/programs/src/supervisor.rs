@@ -49,6 +49,7 @@ pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
 /// # Errors
 /// If standard input does not start with an assignment, or a system call fails.
 pub fn serve() -> io::Result<()> {
+    // The same subcommand also serves as the launcher of a sandbox and as the holder of a network namespace.
     if let Ok(launch) = std::env::var(sandbox::LAUNCH) {
         return sandbox::launch(&launch);
     }
@@ -96,7 +97,13 @@ fn describe(processes: &[Process]) -> Vec<(u32, String)> {
 /// The remaining lines of standard input. An unreadable line counts as the end of the input.
 fn instructions<T: DeserializeOwned + Send + 'static>() -> io::Result<mpsc::Receiver<T>> {
     let (sender, receiver) = mpsc::channel(INSTRUCTION_CAPACITY);
-    let forward = move || while child::receive().is_ok_and(|next| sender.blocking_send(next).is_ok()) {};
+    let forward = move || {
+        while let Ok(instruction) = child::receive() {
+            if sender.blocking_send(instruction).is_err() {
+                break;
+            }
+        }
+    };
     std::thread::Builder::new()
         .name("instructions".into())
         .spawn(forward)?;

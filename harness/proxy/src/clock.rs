@@ -21,18 +21,24 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// Keyed by due time, then by order of arrival.
-    waiting: BTreeMap<(u64, u64), oneshot::Sender<()>>,
+    waiting: BTreeMap<WaiterKey, oneshot::Sender<()>>,
     arrivals: u64,
     /// Until when the thread sleeps, if nobody wakes it.
     sleeps_until: u64,
     is_stopped: bool,
 }
 
+/// Orders waiters by due time, then by arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct WaiterKey {
+    due: u64,
+    arrival: u64,
+}
+
 /// An entry in the wait queue, removed on drop.
 struct Registration<'a> {
     shared: &'a Shared,
-    key: (u64, u64),
+    key: WaiterKey,
 }
 
 impl Clock {
@@ -83,7 +89,10 @@ impl Shared {
     fn register(&self, due: u64, sender: oneshot::Sender<()>) -> Registration<'_> {
         let mut table = self.lock();
         table.arrivals += 1;
-        let key = (due, table.arrivals);
+        let key = WaiterKey {
+            due,
+            arrival: table.arrivals,
+        };
         table.waiting.insert(key, sender);
         if due < table.sleeps_until {
             self.changed.notify_all();
@@ -95,16 +104,16 @@ impl Shared {
         let mut table = self.lock();
         while !table.is_stopped {
             let now = self.now();
-            while let Some(first) = table.waiting.first_entry().filter(|first| first.key().0 <= now) {
+            while let Some(first) = table.waiting.first_entry().filter(|first| first.key().due <= now) {
                 // A cancelled waiter has removed its entry, or is about to.
                 let _gone = first.remove().send(());
             }
-            let next = table
+            let next_due = table
                 .waiting
                 .first_key_value()
-                .map_or(u64::MAX, |((due, _), _)| *due);
-            table.sleeps_until = next;
-            let remaining = Duration::from_nanos(next.saturating_sub(self.now()));
+                .map_or(u64::MAX, |(key, _)| key.due);
+            table.sleeps_until = next_due;
+            let remaining = Duration::from_nanos(next_due.saturating_sub(self.now()));
             let slept = self.changed.wait_timeout(table, remaining);
             table = slept.unwrap_or_else(PoisonError::into_inner).0;
         }

@@ -3,7 +3,7 @@
 use tokio::net::TcpStream;
 use tokio::sync::watch::Receiver;
 
-use crate::fault::NetworkFault;
+use crate::fault::{Direction, NetworkFault};
 use crate::link::{Faults, Link};
 use crate::relay::{Lane, relay};
 use crate::upstream::reach;
@@ -70,8 +70,9 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
         End::Closed => return,
         End::Failed => {
             // A reset does not cross a partition either.
-            let is_cut = |active: &Faults| active.any(|fault| fault.blocks(true) && fault.blocks(false));
-            let _healed = fault_watch.wait_for(|active| !is_cut(active)).await;
+            let is_partitioned =
+                |active: &Faults| active.any(|fault| fault == NetworkFault::Blackhole(Direction::Both));
+            let _healed = fault_watch.wait_for(|active| !is_partitioned(active)).await;
         }
         End::Reset(faults) => faults.count(number, 0),
         End::HalfOpen(faults) => {
@@ -84,6 +85,7 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
         }
     }
 
+    // Closing a socket with a linger time of zero sends a reset.
     for stream in program.iter().chain([&client]) {
         // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
         let _closes = stream.set_zero_linger();
@@ -95,13 +97,18 @@ async fn until_broken(fault_watch: &mut Receiver<Faults>, faults_at_connect: &Fa
     loop {
         let active = fault_watch.borrow_and_update().clone();
         let resets = active.only(|fault| matches!(fault, NetworkFault::Refuse | NetworkFault::Reset));
+        // A half-open fault spares the connections that were made after it began.
         let half_open = active
             .only(|fault| fault == NetworkFault::HalfOpen)
             .without(faults_at_connect);
-        if resets.0.is_empty() && !half_open.0.is_empty() {
+        if !resets.0.is_empty() {
+            return End::Reset(resets);
+        }
+        if !half_open.0.is_empty() {
             return End::HalfOpen(half_open);
         }
-        if !resets.0.is_empty() || fault_watch.changed().await.is_err() {
+        let is_link_gone = fault_watch.changed().await.is_err();
+        if is_link_gone {
             return End::Reset(resets);
         }
     }

@@ -45,7 +45,7 @@ pub struct Slow {
 pub enum NetworkFault {
     /// Bytes arrive later.
     Slow(Slow, Direction),
-    /// Nothing arrives. What was sent meanwhile arrives when it is over, also what a client sent that has given up.
+    /// Nothing arrives. What was sent meanwhile arrives when the fault ends, even if its client has given up.
     Blackhole(Direction),
     /// Open connections are reset and new ones refused, as if nobody listened.
     Refuse,

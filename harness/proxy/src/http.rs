@@ -25,7 +25,8 @@ enum Next {
     Request(RequestHead),
     /// It waits for a request.
     Idle,
-    /// All further bytes are passed on. They are of this protocol, or of one that has no requests, such as WebSocket.
+    /// All further bytes are passed on. The value is the protocol to report, if it may carry requests that faults
+    /// cannot reach; it is `None` for WebSocket, for example.
     Tunnel(Option<OtherProtocol>),
     /// The client gets nothing more.
     Close,
@@ -36,7 +37,7 @@ struct Connection<'a> {
     number: u64,
     requests: Input<ReadHalf<DuplexStream>>,
     to_client: WriteHalf<DuplexStream>,
-    /// None after a fault has affected a request, until the next one is passed on.
+    /// The connection to the program. A fault that affects a request closes it, and forwarding reopens it.
     program: &'a mut Option<TcpStream>,
 }
 
@@ -97,10 +98,10 @@ impl Connection<'_> {
                 None => self.requests.fill().await?,
                 Some(program) => {
                     // Watch the program too: it may close the connection, or send bytes without a request.
-                    let mut first = [0];
+                    let mut first_byte = [0];
                     tokio::select! {
                         biased;
-                        peeked = program.peek(&mut first) => return Ok(match (peeked?, first) {
+                        peeked = program.peek(&mut first_byte) => return Ok(match (peeked?, first_byte) {
                             (0, _) => Next::Close,
                             // An HTTP server may say `408 Request Timeout` before it closes an idle connection.
                             (_, [b'H']) => Next::Tunnel(None),
@@ -111,6 +112,7 @@ impl Connection<'_> {
                 }
             };
             if !has_more {
+                // The client has stopped sending. A tunnel passes on any incomplete head, and the end of the stream.
                 return Ok(if self.program.is_some() {
                     Next::Tunnel(None)
                 } else {
@@ -206,14 +208,14 @@ impl Connection<'_> {
         if self.requests.buffer.is_empty() {
             let has_more = tokio::select! {
                 biased;
-                received = &mut receive => return Ok(received?.0),
+                received = &mut receive => return received.map(|(next, _)| next),
                 has_more = self.requests.fill() => has_more?,
             };
             if !has_more {
                 let _has_closed = to_program.shutdown().await;
             }
         }
-        Ok(receive.await?.0)
+        receive.await.map(|(next, _)| next)
     }
 
     async fn tunnel(&mut self, protocol: Option<OtherProtocol>) -> io::Result<()> {
@@ -262,6 +264,7 @@ async fn pass_request(
     let passed = requests
         .pass_message(request.length, request.body, to_program)
         .await;
+    // If the end of the request cannot be found, the program gets all remaining bytes as they are.
     let _has_closed = match &passed {
         Ok(()) | Err(Interruption::Failed(_)) => Ok(()),
         Err(Interruption::Closed) => requests.pass_rest(to_program, || ()).await,
@@ -279,7 +282,7 @@ async fn pass_response(
     to_client: &mut WriteHalf<DuplexStream>,
     request: &RequestHead,
 ) -> io::Result<Next> {
-    let unknown = Next::Tunnel(Some(OtherProtocol::Unknown));
+    let tunnel_unknown = Next::Tunnel(Some(OtherProtocol::Unknown));
     let next = loop {
         let head = match parse_response(&responses.buffer, request) {
             Ok(Some(head)) => head,
@@ -289,18 +292,20 @@ async fn pass_response(
                 }
                 break Next::Close;
             }
-            Err(_) => break unknown,
+            Err(_) => break tunnel_unknown,
         };
         // After `101 Switching Protocols` or a successful `CONNECT`, the connection no longer carries HTTP/1.x.
-        if head.status == 101 || request.method == "CONNECT" && (200..300).contains(&head.status) {
+        let is_connect_accepted = request.method == "CONNECT" && (200..300).contains(&head.status);
+        if head.status == 101 || is_connect_accepted {
             break Next::Tunnel(request.offers_http2.then_some(OtherProtocol::Http2));
         }
 
         match responses.pass_message(head.length, head.body, to_client).await {
+            // An informational response: the final one is still to come.
             Ok(()) if head.status < 200 => {}
             Ok(()) => break Next::Idle,
             Err(Interruption::Closed) => break Next::Close,
-            Err(Interruption::Malformed) => break unknown,
+            Err(Interruption::Malformed) => break tunnel_unknown,
             Err(Interruption::Failed(error)) => return Err(error),
         }
     };

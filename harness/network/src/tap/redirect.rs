@@ -9,6 +9,7 @@ use super::{Tap, TapSpec, open_connections};
 use crate::fault::{Action, Rule};
 use crate::packet::Flow;
 
+/// How often to try to reset the older connections.
 /// A connection answers only a few probes in a second, and may be closing or opening during one.
 const RESET_ATTEMPTS: usize = 3;
 const RESET_PAUSE: Duration = Duration::from_millis(500);
@@ -80,6 +81,7 @@ impl Redirect {
 
 /// Resets both ends of these incoming connections.
 fn reset(flows: &[Flow]) -> io::Result<()> {
+    // A short-lived tap does the resetting. Its rules name nodes by index, and all clients count as one node.
     const SERVER: usize = 0;
     const CLIENTS: usize = 1;
     if flows.is_empty() {

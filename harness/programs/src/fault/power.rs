@@ -52,7 +52,7 @@ impl ProgramFault<'_> {
         let views = self.await_victims("struck", limit, |before, now| {
             now.power.strikes > before.power.strikes || now.power.misses > before.power.misses
         })?;
-        // Of several victims, the first may have been struck much earlier.
+        // Of several victims, the first may have been struck much earlier, so the effect dates from the instruction.
         let at = if self.victims.len() == 1 {
             self.injection.cx.now()
         } else {
@@ -78,6 +78,7 @@ impl ProgramFault<'_> {
         let views = self.await_victims("killed", ROLL_BACK_TIMEOUT, |before, now| {
             now.kills > before.kills
         })?;
+        // In this crash state all cached writes survive, as after a plain kill.
         let is_only_kill = power.state.data == DataState::Cached;
         let mut evidence = Vec::new();
         for (victim, now) in self.victims.iter_mut().zip(views) {
@@ -85,15 +86,17 @@ impl ProgramFault<'_> {
             let Victim {
                 label, before, tree, ..
             } = victim;
+            let own_loss_index = before.power.losses.len();
             let reported = now
                 .power
                 .losses
-                .get(before.power.losses.len())
+                .get(own_loss_index)
                 .ok_or("it was killed, but its disk did not lose power")?;
             let loss = (**reported)
                 .as_ref()
                 .map_err(|error| format!("the disk of `{label}` was not rolled back: {error}"))?;
-            if !is_only_kill && loss.written + loss.names == 0 && loss.struck.is_none() {
+            let was_disk_unused = loss.written + loss.names == 0 && loss.struck.is_none();
+            if !is_only_kill && was_disk_unused {
                 return Err(FaultError(format!(
                     "`{label}` had written nothing to its folder, so this was only a kill"
                 )));
@@ -106,6 +109,7 @@ impl ProgramFault<'_> {
                 )));
             }
 
+            // No processes are on record for a loss during startup or recovery.
             evidence.push(if tree.is_empty() {
                 format!("`{label}` was killed")
             } else {

@@ -34,15 +34,13 @@ impl ProgramFault<'_> {
                 )
             });
 
+            let trial_now = self.injection.cx.now();
+            let nanos_since_exit = now.killed_at.map_or(0, |at| at.elapsed().as_nanos() as u64);
             self.aftermath.shutdowns.push(Shutdown {
                 node: label.clone(),
                 signalled: self.instructed_at,
                 // Not `signalled + took`: that could be too early, and leave out the last requests.
-                exited: self
-                    .injection
-                    .cx
-                    .now()
-                    .saturating_sub(now.killed_at.map_or(0, |at| at.elapsed().as_nanos() as u64)),
+                exited: trial_now.saturating_sub(nanos_since_exit),
                 killed,
                 ..Shutdown::default()
             });
@@ -52,13 +50,13 @@ impl ProgramFault<'_> {
 
     /// Stops each waiting victim once the one before is ready again. One that does not come back halts the restart.
     pub(super) fn continue_rolling_restart(&mut self, stop: Stop) -> Result<(), FaultError> {
+        let pause_between_victims = stop.rolling.unwrap_or_default();
         for mut next in std::mem::take(&mut self.waiting) {
             self.await_running_again()?;
+            // Nothing is lost here: the evidence of the recovery begins with the interim evidence so far.
             self.interim_evidence = vec![self.confirm_recovery()?.evidence];
             let cx = self.injection.cx;
-            sleep_until(Instant::now() + stop.rolling.unwrap_or_default(), &|| {
-                cx.is_cancelled()
-            });
+            sleep_until(Instant::now() + pause_between_victims, &|| cx.is_cancelled());
             if cx.is_cancelled() {
                 return Err(FaultError(format!(
                     "the trial ended before the turn of `{}`",

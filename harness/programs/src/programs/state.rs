@@ -58,6 +58,7 @@ pub struct State {
     /// How often it was started again.
     pub restarts: u32,
     /// Resident bytes of all its processes; shared memory counts once per process.
+    #[deprecated = "resident_bytes"]
     pub resident: u64,
     /// The CPU time of all its processes, including those that have exited.
     pub cpu: Duration,
@@ -108,11 +109,13 @@ pub(crate) struct View {
     /// How the program last ended, such as `exit code 1`.
     pub(crate) ended: Option<String>,
     /// Its last lines of output, if it ended by itself.
+    #[deprecated = "last_lines"]
     pub(crate) lines: Vec<String>,
     /// Why it could not be started.
+    #[deprecated = "start_error"]
     pub(crate) refused: Option<String>,
-    /// The exits of its driver, by whether a disk fault explains them: the status and last lines of the first, and their number.
-    pub(crate) driver_exits: BTreeMap<bool, (String, Vec<String>, u32)>,
+    /// The exits of its driver, by whether a disk fault explains them.
+    pub(crate) driver_exits: BTreeMap<bool, DriverExitsView>,
     pub(crate) starts: u32,
     pub(crate) kills: u32,
     pub(crate) killed_at: Option<Instant>,
@@ -124,8 +127,9 @@ pub(crate) struct View {
     pub(crate) exceeded_limit_number: u32,
     /// The bytes of memory that it used when it exceeded that limit.
     pub(crate) bytes_when_exceeded: u64,
-    /// How often its disk was healed, and how many calls it had hit the last time.
+    /// How often its disk was healed.
     pub(crate) disk_heals: u32,
+    /// How many calls the last disk fault affected.
     pub(crate) disk_hits: u64,
     pub(crate) power: PowerView,
     /// Its last graceful shutdown.
@@ -136,6 +140,15 @@ pub(crate) struct View {
     pub(crate) is_port_open: bool,
     /// The id and command line of each process that could not be ended.
     pub(crate) leftover_processes: Vec<(u32, String)>,
+}
+
+/// How often a driver has exited, with the details of the first exit.
+#[derive(Clone, Debug)]
+pub(crate) struct DriverExitsView {
+    pub(crate) first_status: String,
+    /// The last lines of output before the first exit.
+    pub(crate) first_lines: Vec<String>,
+    pub(crate) count: u32,
 }
 
 /// A graceful shutdown of an instance.
@@ -158,13 +171,14 @@ pub(crate) struct PowerView {
     /// How many power losses waited for their call in vain.
     pub(crate) misses: u32,
     /// How many matching calls the program had made at the last miss.
+    #[deprecated = "calls_at_last_miss"]
     pub(crate) calls: u32,
 }
 
 impl View {
     /// How often the driver has exited without a disk fault to explain it.
     pub(super) fn unexplained_driver_exits(&self) -> u32 {
-        self.driver_exits.get(&false).map_or(0, |(_, _, count)| *count)
+        self.driver_exits.get(&false).map_or(0, |exits| exits.count)
     }
 
     pub(super) fn on_event(&mut self, event: Event) {
@@ -180,8 +194,15 @@ impl View {
             }
             Event::Ended(how, lines) => self.end(how, lines),
             Event::DriverExited(how, lines, on_faulty_disk) => {
-                let (_, _, count) = self.driver_exits.entry(on_faulty_disk).or_insert((how, lines, 0));
-                *count += 1;
+                let exits = self
+                    .driver_exits
+                    .entry(on_faulty_disk)
+                    .or_insert(DriverExitsView {
+                        first_status: how,
+                        first_lines: lines,
+                        count: 0,
+                    });
+                exits.count += 1;
             }
             Event::Killed(how, is_port_open) => {
                 self.kills += 1;
@@ -200,6 +221,7 @@ impl View {
                 self.disk_heals += 1;
                 self.disk_hits = hits;
             }
+            // It counts as killed by the disk fault, because it will be restarted.
             Event::GaveUp(how) => {
                 self.phase = Phase::Killed;
                 self.process = None;

@@ -27,12 +27,22 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const PROOF_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long what `do` left behind may take to end after SIGTERM.
 const SIGTERM_GRACE: Duration = Duration::from_secs(2);
+/// How long those processes may then take to disappear after SIGKILL.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval for polling `proof`, and for polling whether processes have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The outcome of waiting for `proof` to give a certain result.
+enum Confirmation {
+    Confirmed,
+    TimedOut,
+    /// The fault has no `proof` command.
+    NoProof,
+}
+
 struct Supervisor<'a> {
     job: &'a Job,
-    reader: PipeReader,
+    output: PipeReader,
     tree: ProcessTree,
     log: Arc<Mutex<Log>>,
 }
@@ -41,17 +51,17 @@ struct Supervisor<'a> {
 pub(super) async fn supervise(
     job: &Job,
     tree: ProcessTree,
-    reader: PipeReader,
+    output: PipeReader,
     mut instructions: Receiver<Begin>,
 ) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let log = Arc::new(Mutex::new(Log::new(Path::new(&job.log))));
-    let pipe = reader.try_clone()?;
+    let pipe = output.try_clone()?;
     let shared = Arc::clone(&log);
     std::thread::spawn(move || copy_to_log(&pipe, &shared));
     let supervisor = Supervisor {
         job,
-        reader,
+        output,
         tree,
         log,
     };
@@ -69,7 +79,7 @@ pub(super) async fn supervise(
     }
 
     let over = supervisor.end().await;
-    drain_pipe_into_log(&supervisor.reader, &supervisor.log).finish_output();
+    drain_pipe_into_log(&supervisor.output, &supervisor.log).finish_output();
     report(&over);
     Ok(())
 }
@@ -115,27 +125,32 @@ impl Supervisor<'_> {
         Some(self.run(proof).await.is_ok_and(|status| status.success()))
     }
 
-    /// Runs `proof` until its result is `wanted`; false on timeout, none if there is no proof.
-    async fn await_proof(&self, wanted: bool) -> Option<bool> {
+    /// Runs `proof` until it holds, or until it no longer does, as `should_hold` says.
+    async fn await_proof(&self, should_hold: bool) -> Confirmation {
         let poller = Poller::new(PROOF_TIMEOUT, POLL_INTERVAL);
-        while self.proof_holds().await? != wanted {
+        loop {
+            let Some(holds) = self.proof_holds().await else {
+                return Confirmation::NoProof;
+            };
+            if holds == should_hold {
+                return Confirmation::Confirmed;
+            }
             if !poller.again_async().await {
-                return Some(false);
+                return Confirmation::TimedOut;
             }
         }
-        Some(true)
     }
 
     /// What a command wrote last, as the end of a sentence.
     fn last_output_suffix(&self) -> String {
-        let mut log = drain_pipe_into_log(&self.reader, &self.log);
+        let mut log = drain_pipe_into_log(&self.output, &self.log);
         log.finish_output();
         let last = log.last_lines().pop();
         last.map_or_else(String::new, |line| format!(": {line}"))
     }
 
-    /// Runs `do`, and returns whether `proof` confirmed the fault in time; none if there is no `proof`.
-    async fn run_do(&self) -> Result<Option<bool>, String> {
+    /// Runs `do`, and returns whether `proof` confirmed the fault in time.
+    async fn run_do(&self) -> Result<Confirmation, String> {
         match self.spawn(&self.job.begin) {
             Ok(mut child) => {
                 tokio::select! {
@@ -145,7 +160,7 @@ impl Supervisor<'_> {
                         Err(error) => Err(error.to_string()),
                     },
                     // The command may keep running for the whole fault.
-                    seen = self.await_proof(true) => Ok(seen),
+                    confirmation = self.await_proof(true) => Ok(confirmation),
                 }
             }
             Err(error) => Err(error.to_string()),
@@ -155,11 +170,11 @@ impl Supervisor<'_> {
     /// Starts the fault and waits for its duration.
     async fn inject(&self, until: Instant) {
         match self.run_do().await {
-            Ok(None) => report(&FaultNotice::Began(None)),
-            Ok(Some(true)) => report(&FaultNotice::Began(Some(
+            Ok(Confirmation::NoProof) => report(&FaultNotice::Began(None)),
+            Ok(Confirmation::Confirmed) => report(&FaultNotice::Began(Some(
                 "`proof` holds, and did not before".to_owned(),
             ))),
-            Ok(Some(false)) => {
+            Ok(Confirmation::TimedOut) => {
                 let message = format!(
                     "`proof` did not hold within {PROOF_TIMEOUT:?}{}",
                     self.last_output_suffix()
@@ -184,7 +199,7 @@ impl Supervisor<'_> {
 
     /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
     async fn end(&self) -> FaultNotice {
-        let poller = Poller::new(SIGTERM_GRACE + PROOF_TIMEOUT, POLL_INTERVAL);
+        let poller = Poller::new(SIGTERM_GRACE + KILL_TIMEOUT, POLL_INTERVAL);
         self.tree.signal(Signal::TERM);
         while !self.tree.processes().is_empty() && !poller.is_expired() {
             if poller.elapsed() >= SIGTERM_GRACE {
@@ -211,9 +226,9 @@ impl Supervisor<'_> {
         }
 
         match self.await_proof(false).await {
-            None => FaultNotice::Over("`undo` succeeded".to_owned()),
-            Some(true) => FaultNotice::Over("`proof` does not hold any more".to_owned()),
-            Some(false) => FaultNotice::Outlasted(PROOF_TIMEOUT),
+            Confirmation::NoProof => FaultNotice::Over("`undo` succeeded".to_owned()),
+            Confirmation::Confirmed => FaultNotice::Over("`proof` does not hold any more".to_owned()),
+            Confirmation::TimedOut => FaultNotice::Outlasted(PROOF_TIMEOUT),
         }
     }
 }

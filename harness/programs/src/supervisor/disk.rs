@@ -32,7 +32,7 @@ pub(super) struct ProgramDisk {
     /// What the program is doing; none between its first readiness and the load.
     moment: Option<Moment>,
     starts: u32,
-    has_load: bool,
+    has_load_begun: bool,
     /// When the current disk fault ends.
     fault_ends: Option<Instant>,
     /// Until when an exit of the program is attributed to a disk fault that has ended.
@@ -60,11 +60,9 @@ impl ProgramDisk {
         let disk = folder.map(|folder| Disk::mount(Path::new(folder))).transpose();
         let disk = disk.map_err(|error| format!("its disk was not mounted: {error}"))?;
         if let Some(disk) = &disk {
-            config
-                .power
-                .states
-                .iter()
-                .for_each(|state| disk.prepare_for(*state));
+            for state in &config.power.states {
+                disk.prepare_for(*state);
+            }
             if config.power.has_sync_errors {
                 disk.prepare_for_sync_errors();
             }
@@ -76,7 +74,8 @@ impl ProgramDisk {
         })
     }
 
-    /// Leaves the files of the disk in the data directory, and its sites beside the `log`.
+    /// Leaves the files of the disk in the data directory, and writes its sites (the calls at which a fault could
+    /// strike) beside the `log`.
     pub(super) fn unmount(self, log: &Path) -> std::io::Result<()> {
         let Some(disk) = self.disk else { return Ok(()) };
         let written = crate::sites::write(log, &disk.sites());
@@ -104,15 +103,16 @@ impl ProgramDisk {
 
     /// Notes that the program passed its readiness probe after its start number `start`, counted from 1. If that is
     /// the latest start, the startup or recovery phase ends.
+    #[deprecated = "on_program_ready"]
     pub(super) fn program_is_ready(&mut self, start: u32) {
         self.is_impaired = false;
         if start == self.starts && matches!(self.moment, Some(Moment::Startup | Moment::Recovery)) {
-            self.set_moment(self.has_load.then_some(Moment::Load));
+            self.set_moment(self.has_load_begun.then_some(Moment::Load));
         }
     }
 
     pub(super) fn load_begins(&mut self) {
-        self.has_load = true;
+        self.has_load_begun = true;
         self.set_moment(Some(Moment::Load));
     }
 
@@ -158,7 +158,8 @@ impl ProgramDisk {
     }
 
     fn end_fault(&mut self, now: Instant) {
-        if let (Some(disk), Some(_)) = (&self.disk, self.fault_ends.take()) {
+        let had_fault = self.fault_ends.take().is_some();
+        if had_fault && let Some(disk) = &self.disk {
             let hits = disk.heal();
             self.blamed_until = (hits > 0).then(|| now + BLAME_WINDOW);
             self.is_impaired |= hits > 0;
@@ -184,6 +185,7 @@ impl ProgramDisk {
         let is_blamed = self.blamed_until.take().is_some_and(|until| now < until)
             || self.is_impaired
             || self.has_just_repeated_error(now);
+        // During a fault the restart waits for its end; after one it is immediate.
         self.fault_ends.or(is_blamed.then_some(now))
     }
 
@@ -204,12 +206,14 @@ impl ProgramDisk {
     }
 
     /// To be called before each start of the program.
+    #[deprecated = "before_program_start"]
     pub(super) fn program_starts(&mut self) {
         self.starts += 1;
         self.is_impaired = false;
+        // A restart counts as recovery only once the load has begun.
         self.set_moment(match self.starts {
             1 => Some(Moment::Startup),
-            _ => self.has_load.then_some(Moment::Recovery),
+            _ => self.has_load_begun.then_some(Moment::Recovery),
         });
 
         if let Some(outage) = self.outage_at_next_start.take() {
@@ -220,7 +224,10 @@ impl ProgramDisk {
     /// Makes the disk wait for the trigger of `outage`, unless an earlier trigger has struck and is not handled yet.
     fn arm(&mut self, outage: Outage) {
         self.disarm();
-        if let (Some(disk), Some(trigger), None) = (&self.disk, outage.power.trigger.clone(), &self.armed) {
+        if self.armed.is_none()
+            && let Some(disk) = &self.disk
+            && let Some(trigger) = outage.power.trigger.clone()
+        {
             let struck = Arc::clone(&self.struck);
             let state = outage.power.state;
             self.armed = Some((outage, Instant::now() + trigger.within));
@@ -228,7 +235,7 @@ impl ProgramDisk {
         }
     }
 
-    /// A trigger that has already struck is left to [`Self::poll`].
+    /// Stops waiting for the trigger, and reports a miss. A trigger that has already struck is left to [`Self::poll`].
     fn disarm(&mut self) {
         if let Some(calls) = self.disk.as_ref().and_then(Disk::disarm) {
             self.armed = None;
@@ -243,17 +250,23 @@ impl ProgramDisk {
             disk.set_power(Power::Failing);
             std::thread::sleep(SYNC_HANG_TIME);
         }
-        self.outage_in_progress.insert(outage).down
+        let downtime = outage.down;
+        self.outage_in_progress = Some(outage);
+        downtime
     }
 
     /// To be called after SIGKILL: a process cannot exit while its sync hangs.
+    #[deprecated = "on_program_killed"]
     pub(super) fn program_is_killed(&self) {
-        if let (Some(disk), true) = (&self.disk, self.outage_in_progress.is_some()) {
+        if let Some(disk) = &self.disk
+            && self.outage_in_progress.is_some()
+        {
             disk.set_power(Power::Off);
         }
     }
 
     /// To be called when no process of the program is left.
+    #[deprecated = "on_program_gone"]
     pub(super) fn program_is_gone(&mut self) {
         if let (Some(disk), Some(outage)) = (&self.disk, self.outage_in_progress.take()) {
             report(&Event::PowerLost(

@@ -30,7 +30,7 @@ pub(super) fn record(log: &Path, doubt: &Doubt) -> io::Result<()> {
 }
 
 /// Adds what is recorded beside the `log`, if anything, to the `reason` why its program is not ready. A trial whose programs
-/// never start has no claims that could name it.
+/// never start gets no verdict that could mention the interference.
 pub(crate) fn explain(log: &Path, reason: String) -> String {
     match tally_history::read_json::<Doubt>(&log.with_file_name(INTERFERENCE)) {
         Ok(doubt) => format!("{reason}; {} ({})", doubt.cause, doubt.remedy),

@@ -15,7 +15,7 @@ use crate::driver::ExitScanner;
 const RECENT_BYTES: usize = 16 << 10;
 /// How many last lines are reported when a program ends.
 const REPORTED_LINES: usize = 20;
-/// Limits on the bytes per read and per round, so that endless output cannot stall the supervisor.
+/// Limits on the bytes per read and per round (one call of `Log::copy`), so that endless output cannot stall the supervisor.
 const BYTES_PER_READ: usize = 64 << 10;
 const BYTES_PER_ROUND: usize = 16 * BYTES_PER_READ;
 
@@ -86,8 +86,8 @@ impl Log {
     fn write_masked(&mut self, bytes: &[u8]) {
         self.store(bytes);
         let kept = &bytes[bytes.len().saturating_sub(RECENT_BYTES)..];
-        let over = (self.recent.len() + kept.len()).saturating_sub(RECENT_BYTES);
-        self.recent.drain(..over);
+        let excess = (self.recent.len() + kept.len()).saturating_sub(RECENT_BYTES);
+        self.recent.drain(..excess);
         self.recent.extend(kept);
     }
 
@@ -115,6 +115,7 @@ impl Log {
     }
 }
 
+/// The last non-blank lines of `bytes`, escaped for display.
 pub(super) fn tail(bytes: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();

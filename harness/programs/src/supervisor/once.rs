@@ -56,13 +56,15 @@ pub fn run_once(
         match results.recv_timeout(POLL_INTERVAL) {
             Ok(result) => break result,
             Err(RecvTimeoutError::Disconnected) => break Err("its supervisor was killed".to_owned()),
-            Err(_) if is_cancelled() => break Err("it was interrupted".to_owned()),
-            Err(_) if Instant::now() >= deadline => break Err(format!("it did not exit within {timeout:?}")),
-            Err(_) => {}
+            Err(RecvTimeoutError::Timeout) if is_cancelled() => break Err("it was interrupted".to_owned()),
+            Err(RecvTimeoutError::Timeout) if Instant::now() >= deadline => {
+                break Err(format!("it did not exit within {timeout:?}"));
+            }
+            Err(RecvTimeoutError::Timeout) => {}
         }
     };
 
-    // This closes its input first, which kills the command.
+    // `wait` closes the supervisor's input first, which kills the command.
     let _ended = supervisor.wait();
     result
 }
@@ -81,11 +83,13 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
     let input_closed_sender = exit_sender.clone();
     std::thread::spawn(move || exit_sender.send(command.wait()));
     std::thread::spawn(move || {
+        // Tally sends nothing more, so this blocks until the input closes. Either way there is no exit status.
         input_closed_sender.send(child::receive::<()>().and(Err(io::ErrorKind::Interrupted.into())))
     });
     let status = ended.recv().map_err(io::Error::other)?;
 
     let poller = Poller::new(super::GRACE, POLL_INTERVAL);
+    // Kill whatever is still running; `reap` returns true once no process is left.
     while !tree.reap(|_, _| {}) {
         if poller.is_expired() {
             return Err(io::Error::other("it left processes that cannot be killed"));
@@ -93,6 +97,7 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
         tree.signal(Signal::KILL);
         poller.pause();
     }
+    // The tree holds a writing end of the `stderr` pipe, whose reader would otherwise never finish.
     drop(tree);
 
     let [stdout, stderr] = readers.map(|reader| reader.join().unwrap_or_default());

@@ -43,7 +43,7 @@ enum Goal {
     Pause { until: Instant, is_reported: bool },
     /// Asked to shut down; `Down` follows.
     Stop(Stopping),
-    /// Killed, and restarted at `until`.
+    /// Killed, and restarted at `until`; `is_reported` is set once its end was reported.
     Down { until: Instant, is_reported: bool },
     /// The program exited by itself or could not be started, so there is no desired state.
     Exited,
@@ -78,7 +78,7 @@ pub(super) async fn supervise(
     reader: PipeReader,
     mut instructions: Receiver<Instruction>,
 ) -> io::Result<()> {
-    let mut children = signal(SignalKind::child())?;
+    let mut child_signals = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let disk = match ProgramDisk::mount(&config) {
         Ok(disk) => disk,
@@ -112,7 +112,7 @@ pub(super) async fn supervise(
         tokio::select! {
             instruction = instructions.recv(), if !is_ending => supervisor.apply(instruction),
             _ = terminate.recv(), if !is_ending => supervisor.apply(None),
-            _ = children.recv() => {}
+            _ = child_signals.recv() => {}
             () = supervisor.disk.struck.notified() => {}
             output = supervisor.output.readable() => {
                 output?;
@@ -120,20 +120,21 @@ pub(super) async fn supervise(
             }
             () = sleep_until(due) => {}
         }
-        if supervisor.reconcile() {
+        let is_finished = supervisor.reconcile();
+        if is_finished {
             break;
         }
     }
 
     // What the program wrote last may explain the verdict.
-    supervisor.log.copy(|buffer| supervisor.pipe.read(buffer));
+    supervisor.copy_pending_output();
     supervisor.log.finish_output();
     if let Err(error) = supervisor.disk.unmount(Path::new(&supervisor.config.log)) {
         supervisor
             .log
             .note(&format!("the files of its disk were not kept: {error}"));
     }
-    // A real disk that was full may have room now.
+    // Record the interference again: the first attempt fails if the real disk is full, and it may have room now.
     if let Some(doubt) = &supervisor.interference
         && let Err(error) = interference::record(Path::new(&supervisor.config.log), doubt)
     {
@@ -152,8 +153,12 @@ async fn sleep_until(due: Option<Instant>) {
 }
 
 impl Supervisor {
-    fn start(&mut self) {
+    fn copy_pending_output(&mut self) {
         self.log.copy(|buffer| self.pipe.read(buffer));
+    }
+
+    fn start(&mut self) {
+        self.copy_pending_output();
         self.report_driver_exits();
         self.log.clear_recent();
         self.exit = None;
@@ -200,7 +205,8 @@ impl Supervisor {
         let is_signalled = !matches!(self.goal, Goal::Run | Goal::Exited);
         // Only the first interference is kept. An interrupted call is ignored while Tally itself signals the program,
         // for a fault or a shutdown, because those signals interrupt calls too.
-        if self.interference.is_some() || found == Interference::InterruptedCall && is_signalled {
+        let is_caused_by_tally = is_signalled && found == Interference::InterruptedCall;
+        if self.interference.is_some() || is_caused_by_tally {
             return;
         }
 
@@ -208,7 +214,7 @@ impl Supervisor {
         let doubt = interference::doubt(log, &found);
         // Written as the program's output, because a failed start shows only the last lines of that.
         let lines = format!("[tally] {}\n[tally] {}\n", doubt.cause, doubt.remedy);
-        self.log.copy(|buffer| self.pipe.read(buffer));
+        self.copy_pending_output();
         self.log.finish_output();
         self.log.write(lines.as_bytes());
         let _repeated_at_the_end = interference::record(log, &doubt);
@@ -221,12 +227,12 @@ impl Supervisor {
         self.note_interference();
         if self.config.hosts_driver {
             // An exit before this instruction is not its effect.
-            self.log.copy(|buffer| self.pipe.read(buffer));
+            self.copy_pending_output();
             self.report_driver_exits();
         }
 
         let now = Instant::now();
-        let until = |millis| now + Duration::from_millis(millis);
+        let after = |millis| now + Duration::from_millis(millis);
         if matches!(instruction, None | Some(Instruction::Heal)) {
             self.disk.heal(now);
             self.memory_limit = None;
@@ -245,7 +251,7 @@ impl Supervisor {
             }
             (Some(Instruction::Kill(millis)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
                 self.goal = Goal::Down {
-                    until: until(millis),
+                    until: after(millis),
                     is_reported: false,
                 };
             }
@@ -263,29 +269,30 @@ impl Supervisor {
                     self.main_process,
                 ));
             }
+            // Healing only moves deadlines to now; `reconcile` then acts on them.
             (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
                 stopping.until = now;
                 stopping.down = Duration::ZERO;
                 self.goal = Goal::Stop(stopping);
             }
             (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
-                self.disk.inject(fault, until(millis));
+                self.disk.inject(fault, after(millis));
             }
             (Some(Instruction::Pause(millis)), Goal::Run) => {
                 self.goal = Goal::Pause {
-                    until: until(millis),
+                    until: after(millis),
                     is_reported: false,
                 };
             }
             // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first instruction.
             (Some(Instruction::Pause(millis)), Goal::Pause { until: before, .. }) => {
                 self.goal = Goal::Pause {
-                    until: before.max(until(millis)),
+                    until: before.max(after(millis)),
                     is_reported: false,
                 };
             }
             (Some(Instruction::LimitMemory(bytes, millis)), Goal::Run | Goal::Pause { .. }) => {
-                self.memory_limit = Some((bytes, until(millis)));
+                self.memory_limit = Some((bytes, after(millis)));
                 report(&Event::Limited);
             }
             (Some(Instruction::Heal), Goal::Run) => {}
@@ -353,8 +360,10 @@ impl Supervisor {
         }
 
         let goal = self.goal;
+        if matches!(goal, Goal::Run | Goal::Pause { .. }) && self.handle_own_exit(is_tree_empty) {
+            return false;
+        }
         match goal {
-            Goal::Run | Goal::Pause { .. } if self.handle_own_exit(is_tree_empty) => {}
             // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
             Goal::Pause { until, is_reported }
                 if now >= until && (is_reported || now >= until + KILL_TIMEOUT) =>
@@ -459,7 +468,7 @@ impl Supervisor {
             }
             return !exit.success();
         }
-        self.log.copy(|buffer| self.pipe.read(buffer));
+        self.copy_pending_output();
         let text = describe_exit(exit);
         self.log.note(&format!("ended by itself: {text}"));
         // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.

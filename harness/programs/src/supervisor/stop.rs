@@ -15,8 +15,10 @@ pub(super) struct Stopping {
     signal: Signal,
     begun: Instant,
     /// When the grace period ends.
+    #[deprecated = "grace_ends"]
     pub(super) until: Instant,
     /// How long the program stays down afterwards.
+    #[deprecated = "downtime"]
     pub(super) down: Duration,
     has_signalled_all: bool,
 }
@@ -44,10 +46,13 @@ impl Stopping {
 
     /// Reports the end of a shutdown that a power loss has interrupted.
     pub(super) fn cut_short(self, now: Instant) {
-        report(&Event::ShutDown(now - self.begun, false));
+        let outlasted_grace = false;
+        report(&Event::ShutDown(now - self.begun, outlasted_grace));
     }
 
-    /// Whether the shutdown is over, because no process is left or the grace period has ended.
+    /// Reports the end of the shutdown and returns true if no process is left or the grace period has ended.
+    /// Otherwise signals the remaining processes, once the main one is gone.
+    #[deprecated = "try_finish"]
     pub(super) fn is_over(
         &mut self,
         tree: &ProcessTree,
@@ -56,7 +61,8 @@ impl Stopping {
         now: Instant,
     ) -> bool {
         if is_tree_empty || now >= self.until {
-            report(&Event::ShutDown(now - self.begun, !is_tree_empty));
+            let outlasted_grace = !is_tree_empty;
+            report(&Event::ShutDown(now - self.begun, outlasted_grace));
             return true;
         }
         // The server has daemonised, or was started by a shell that did not pass the signal on.

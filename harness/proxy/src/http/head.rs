@@ -7,6 +7,7 @@ use crate::http_fault::OtherProtocol;
 /// More than servers accept by default. A larger head is passed on as unknown traffic.
 const MAX_HEAD: usize = 256 << 10;
 const MAX_HEADERS: usize = 256;
+/// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// An incomplete line is awaited only if it begins with one of these. The client of another protocol may be waiting for a reply.
 const METHODS: [&[u8]; 9] = [
@@ -31,7 +32,7 @@ pub(super) enum Body {
 
 #[derive(Debug)]
 pub(super) struct RequestHead {
-    /// In bytes.
+    /// The length of the head in bytes.
     pub(super) length: usize,
     pub(super) method: String,
     /// Without the query.
@@ -46,7 +47,7 @@ pub(super) struct RequestHead {
 
 #[derive(Debug)]
 pub(super) struct ResponseHead {
-    /// In bytes.
+    /// The length of the head in bytes.
     pub(super) length: usize,
     pub(super) status: u16,
     pub(super) body: Body,
@@ -65,6 +66,7 @@ pub(super) fn parse_request(bytes: &[u8]) -> Result<Option<RequestHead>, OtherPr
     let mut request = httparse::Request::new(&mut headers);
     let length = match request.parse(bytes) {
         Ok(Status::Complete(length)) => length,
+        // Wait for more only if this looks like HTTP. The version is known once the request line is parsed.
         Ok(Status::Partial)
             if bytes.len() < MAX_HEAD && (request.version.is_some() || may_begin_request(bytes)) =>
         {
@@ -74,18 +76,21 @@ pub(super) fn parse_request(bytes: &[u8]) -> Result<Option<RequestHead>, OtherPr
     };
 
     let body = match declared_body(request.headers)? {
+        // Only a response may end by closing the connection.
         Some(Body::UntilClose) => return Err(OtherProtocol::Unknown),
         declared => declared.unwrap_or(Body::Length(0)),
     };
-    let has = |name, value: &[u8]| values(request.headers, name).any(|own| own.eq_ignore_ascii_case(value));
+    let is_http_1_1 = request.version == Some(1);
+    let has_header =
+        |name, value: &[u8]| values(request.headers, name).any(|own| own.eq_ignore_ascii_case(value));
     Ok(Some(RequestHead {
         length,
         method: request.method.unwrap_or_default().to_owned(),
         path: path_of(request.path.unwrap_or_default()).to_owned(),
         body,
-        keeps_alive: request.version == Some(1) && !has("connection", b"close"),
-        awaits_continue: body != Body::Length(0) && has("expect", b"100-continue"),
-        offers_http2: has("upgrade", b"h2c"),
+        keeps_alive: is_http_1_1 && !has_header("connection", b"close"),
+        awaits_continue: body != Body::Length(0) && has_header("expect", b"100-continue"),
+        offers_http2: has_header("upgrade", b"h2c"),
     }))
 }
 
@@ -150,13 +155,15 @@ fn declared_body(headers: &[Header<'_>]) -> Result<Option<Body>, OtherProtocol> 
         }));
     }
 
-    let mut declared = None;
+    // `Content-Length` may be repeated, but all values must agree.
+    let mut declared: Option<Body> = None;
     for value in values(headers, "content-length") {
         let length = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
         let body = Body::Length(length.ok_or(OtherProtocol::Unknown)?);
-        if declared.replace(body).is_some_and(|earlier| earlier != body) {
+        if declared.is_some_and(|earlier| earlier != body) {
             return Err(OtherProtocol::Unknown);
         }
+        declared = Some(body);
     }
     Ok(declared)
 }

@@ -59,6 +59,7 @@ impl<R: AsyncRead + Unpin> Input<R> {
                 self.pass_bytes(length.saturating_add(head_length as u64), to)
                     .await
             }
+            // This count is never reached, so the message ends with `Interruption::Closed`.
             Body::UntilClose => self.pass_bytes(u64::MAX, to).await,
             Body::Chunked => {
                 self.pass_bytes(head_length as u64, to).await?;
@@ -67,7 +68,7 @@ impl<R: AsyncRead + Unpin> Input<R> {
         }
     }
 
-    /// Passes on everything up to the end of the stream, and that end. Calls `on_bytes` for each piece.
+    /// Passes on everything up to the end of the stream, then shuts `to` down. Calls `on_bytes` for each piece.
     pub(super) async fn pass_rest(
         &mut self,
         to: &mut (impl AsyncWrite + Unpin),
@@ -100,22 +101,24 @@ impl<R: AsyncRead + Unpin> Input<R> {
 
     async fn pass_chunks(&mut self, to: &mut (impl AsyncWrite + Unpin)) -> Result<(), Interruption> {
         loop {
-            let line = self.read_line().await?;
-            let Ok(Status::Complete((_, size))) = httparse::parse_chunk_size(&self.buffer[..line]) else {
+            let line_length = self.read_line().await?;
+            let Ok(Status::Complete((_, size))) = httparse::parse_chunk_size(&self.buffer[..line_length])
+            else {
                 return Err(Interruption::Malformed);
             };
             if size == 0 {
                 break;
             }
             // With the line before the data, and the line break after it.
-            self.pass_bytes(size.saturating_add(line as u64 + 2), to).await?;
+            self.pass_bytes(size.saturating_add(line_length as u64 + 2), to)
+                .await?;
         }
 
         // The line of the last chunk, the trailers, and an empty line.
         loop {
-            let line = self.read_line().await?;
-            let is_empty = self.buffer[..line].trim_ascii().is_empty();
-            self.pass_bytes(line as u64, to).await?;
+            let line_length = self.read_line().await?;
+            let is_empty = self.buffer[..line_length].trim_ascii().is_empty();
+            self.pass_bytes(line_length as u64, to).await?;
             if is_empty {
                 return Ok(());
             }
