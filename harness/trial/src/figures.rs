@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use tally_history::{Cause, Distribution};
 
-/// Counts run from the start of the trial, including its warm-up.
+/// A snapshot of a running trial. Counts run from the start of the trial, including its warm-up.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Figures {
     /// The name of the experiment.
@@ -28,7 +28,7 @@ pub struct Figures {
     pub in_flight: u64,
     /// The active users, if a load has any.
     pub users: Option<u32>,
-    /// None in the first second, and if the target does not measure it.
+    /// The latest rates and latencies. None in the first second, and if the target does not measure it.
     pub last_second: Option<LastSecond>,
     /// The requests that have ended, by load and step.
     #[serde(skip)]
@@ -55,7 +55,7 @@ pub struct LastSecond {
 pub struct Series {
     /// The latencies of the successes.
     pub latency: Distribution,
-    /// The other requests.
+    /// The number of failed requests, by cause.
     pub errors: BTreeMap<Cause, u64>,
 }
 

@@ -10,7 +10,7 @@ use tally_history::HostLoad;
 use tally_supervisor::Process;
 
 /// Linux counts CPU time in ticks of 10 ms, so a shorter interval would be mostly rounding.
-const INTERVAL: Duration = Duration::from_millis(500);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const TICK_NANOS: u64 = 10_000_000;
 /// An interval is contended if the CPUs are idle for less than this percentage, and other processes use at least
 /// [`CONTENDED_OTHERS_PERCENT`].
@@ -23,7 +23,7 @@ const THROTTLED_STEAL_PERCENT: u64 = 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct CpuTimes {
     cpus: u32,
-    /// Without interrupts, which the trial's own traffic causes.
+    /// Time spent running processes. It excludes interrupts, which the trial's own traffic causes.
     processes: u64,
     interrupts: u64,
     idle: u64,
@@ -64,9 +64,9 @@ struct Reading {
 }
 
 impl Reading {
-    fn take(allowed: &CpuSet, with_descendants: bool) -> Option<Self> {
+    fn take(allowed_cpus: &CpuSet, with_descendants: bool) -> Option<Self> {
         let stat = std::fs::read_to_string("/proc/stat").ok()?;
-        let machine = CpuTimes::parse(&stat, |cpu| cpu < CpuSet::MAX_CPU && allowed.is_set(cpu))?;
+        let machine = CpuTimes::parse(&stat, |cpu| cpu < CpuSet::MAX_CPU && allowed_cpus.is_set(cpu))?;
         let mut processes = vec![Process::read(std::process::id())?];
         if with_descendants {
             let family = Process::family(std::process::id());
@@ -100,28 +100,32 @@ impl Reading {
 
     /// Adds the interval since `earlier` to `load`. A child that was reaped in it counts twice, which can only make the machine
     /// look quieter.
-    fn add_to(&self, load: &mut HostLoad, earlier: &Self) {
-        let since = |of: fn(&CpuTimes) -> u64| of(&self.machine).saturating_sub(of(&earlier.machine));
-        let processes = since(|t| t.processes);
-        let idle = since(|t| t.idle);
-        let steal = since(|t| t.steal);
-        let capacity = processes + since(|t| t.interrupts) + idle + steal;
+    fn add_interval_to(&self, load: &mut HostLoad, earlier: &Self) {
+        let increase =
+            |counter: fn(&CpuTimes) -> u64| counter(&self.machine).saturating_sub(counter(&earlier.machine));
+        let processes = increase(|times| times.processes);
+        let idle = increase(|times| times.idle);
+        let steal = increase(|times| times.steal);
+        let capacity = processes + increase(|times| times.interrupts) + idle + steal;
         let used_by_trial: u64 = self
             .trial_cpu
             .iter()
             .map(|(id, time)| time.saturating_sub(earlier.trial_cpu.get(id).copied().unwrap_or(0)))
             .sum();
         let others = processes.saturating_sub(used_by_trial);
+        // `capacity` is summed over the CPUs, so this is the elapsed time.
         let length = capacity / u64::from(self.machine.cpus);
         load.cpus = self.machine.cpus;
         load.length += length;
         load.other_cpu += others;
         load.steal += steal;
-        if steal * 100 >= THROTTLED_STEAL_PERCENT * capacity {
+
+        let is_throttled = steal * 100 >= THROTTLED_STEAL_PERCENT * capacity;
+        let is_busy = idle * 100 < CONTENDED_IDLE_PERCENT * capacity;
+        let is_shared = others * 100 >= CONTENDED_OTHERS_PERCENT * capacity;
+        if is_throttled {
             load.throttled += length;
-        } else if idle * 100 < CONTENDED_IDLE_PERCENT * capacity
-            && others * 100 >= CONTENDED_OTHERS_PERCENT * capacity
-        {
+        } else if is_busy && is_shared {
             load.contended += length;
         }
     }
@@ -129,16 +133,16 @@ impl Reading {
 
 /// Observes the machine until the sender of `until` is dropped; none if the kernel does not count CPU time.
 pub(crate) fn observe(service_is_descendant: bool, until: &Receiver<()>) -> Option<HostLoad> {
-    let allowed = sched_getaffinity(None).ok()?;
+    let allowed_cpus = sched_getaffinity(None).ok()?;
     let mut load = HostLoad {
         may_include_service: !service_is_descendant,
         ..HostLoad::default()
     };
-    let mut earlier = Reading::take(&allowed, service_is_descendant)?;
+    let mut earlier = Reading::take(&allowed_cpus, service_is_descendant)?;
     loop {
-        let is_last = until.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
-        let now = Reading::take(&allowed, service_is_descendant)?;
-        now.add_to(&mut load, &earlier);
+        let is_last = until.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Timeout);
+        let now = Reading::take(&allowed_cpus, service_is_descendant)?;
+        now.add_interval_to(&mut load, &earlier);
         if is_last {
             return (load.length > 0).then_some(load);
         }
@@ -150,7 +154,7 @@ pub(crate) fn observe(service_is_descendant: bool, until: &Receiver<()>) -> Opti
 /// of CPU.
 #[derive(Debug)]
 pub(crate) struct Wait {
-    allowed: CpuSet,
+    allowed_cpus: CpuSet,
     first: Reading,
     run_delays: BTreeMap<PathBuf, u64>,
 }
@@ -158,10 +162,10 @@ pub(crate) struct Wait {
 impl Wait {
     /// None if the kernel does not count CPU time.
     pub(crate) fn begin() -> Option<Self> {
-        let allowed = sched_getaffinity(None).ok()?;
-        let first = Reading::take(&allowed, true)?;
+        let allowed_cpus = sched_getaffinity(None).ok()?;
+        let first = Reading::take(&allowed_cpus, true)?;
         Some(Self {
-            allowed,
+            allowed_cpus,
             run_delays: first.run_delays(),
             first,
         })
@@ -170,13 +174,14 @@ impl Wait {
     /// Whether other processes have kept a thread of the programs from running for most of the time. A busy machine alone does
     /// not show that: a deadlocked program asks for no CPU.
     pub(crate) fn has_starved(&self) -> bool {
-        let Some(last) = Reading::take(&self.allowed, true) else {
+        let Some(last) = Reading::take(&self.allowed_cpus, true) else {
             return false;
         };
         let mut load = HostLoad::default();
-        last.add_to(&mut load, &self.first);
+        last.add_interval_to(&mut load, &self.first);
 
-        load.disturbed() >= INTERVAL.as_nanos() as u64
+        let was_disturbed = load.disturbed() >= SAMPLE_INTERVAL.as_nanos() as u64;
+        was_disturbed
             && last.run_delays().iter().any(|(thread, delay)| {
                 let earlier = self.run_delays.get(thread).copied().unwrap_or(0);
                 delay.saturating_sub(earlier) > load.length / 2
@@ -228,7 +233,7 @@ mod tests {
                 ]),
             };
             let mut load = HostLoad::default();
-            now.add_to(&mut load, &earlier);
+            now.add_interval_to(&mut load, &earlier);
             let ticks = [load.other_cpu, load.contended, load.throttled].map(|nanos| nanos / TICK_NANOS);
             assert_eq!(ticks, [others, contended, throttled], "{own} of our own");
         }

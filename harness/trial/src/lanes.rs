@@ -15,9 +15,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct Lane<S> {
     /// The requests to send.
     pub source: S,
-    /// Open or closed.
+    /// Whether requests follow a schedule (open) or wait for earlier responses (closed).
     pub mode: Loop,
-    /// Stops it.
+    /// Stops the lane from another thread.
     pub control: Control,
 }
 
@@ -58,10 +58,11 @@ pub fn run_lanes<S: Sync>(
     });
 
     let reports = lanes.iter().zip(results).map(|(lane, result)| {
+        let outcome = result.map_err(|_| TrialError::Panicked("a sending thread"))?;
         Ok(LaneReport {
             agent: None,
             open: lane.is_open(),
-            report: result.map_err(|_| TrialError::Panicked("a sending thread"))??,
+            report: outcome?,
         })
     });
     reports.collect()

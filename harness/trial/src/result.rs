@@ -45,13 +45,13 @@ pub struct TrialResult {
     pub dropped_packets: u64,
     /// Whether the client, not the service, had stopped working by the end.
     pub is_client_stuck: bool,
-    /// None unless the load went through a tunnel.
+    /// The delay added by Tally's tunnel, if the load went through one.
     pub tunnel: Option<TunnelDelay>,
     /// Agents whose record is incomplete, each with the reason.
     pub lost_agents: Vec<String>,
     /// The load's own warnings, each with its remedy.
     pub warnings: Vec<(String, String)>,
-    /// See [`Crash`].
+    /// Programs that exited by themselves or did not come back after a fault.
     pub crashes: Vec<Crash>,
     /// A service that was not ready in the end, but was waiting for a CPU for most of the time that it was given.
     pub starved: Option<Crash>,

@@ -35,7 +35,7 @@ const POLLS_PER_STATUS: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// How long agents may run beyond the phases of the plan: for their start, and for the drain.
-const AGENT_OVERTIME: Duration = Duration::from_mins(15);
+const AGENT_TIME_MARGIN: Duration = Duration::from_mins(15);
 
 /// Something that runs trials. Every [`Target`] does so in real time; a simulation has a loop of its own.
 pub trait System {
@@ -59,7 +59,10 @@ impl<T: Target> System for T {
         let stopped = deployment.map_or(Ok(()), Deployment::stop);
         let result = result.unwrap_or(Err(TrialError::Panicked("the trial")));
         Ended {
-            result: result.and_then(|result| Ok(written.map(|()| result)?)),
+            result: result.and_then(|result| {
+                written?;
+                Ok(result)
+            }),
             cleanup: agents_stopped.and(stopped),
         }
     }
@@ -94,7 +97,7 @@ fn run_load(
         deployment,
         load: load.as_ref(),
         agents,
-        ended: Mutex::default(),
+        ended_fault_names: Mutex::default(),
     };
     running.run()
 }
@@ -122,8 +125,9 @@ fn start_agents(
     };
     let (hosts, place) = if in_cluster {
         trial.step(&format!("starting {count} agent(s) in the cluster"));
-        let limit = trial.plan.phases.total().saturating_add(AGENT_OVERTIME);
+        let limit = trial.plan.phases.total().saturating_add(AGENT_TIME_MARGIN);
         let hosts = match trial.experiment.service() {
+            // The service is not on a cluster, but the experiment names one for its agents.
             Some(service) if !service.agent_contexts.is_empty() => {
                 trial.runner.agent_hosts(trial, count, limit)
             }
@@ -148,7 +152,7 @@ struct Running<'a> {
     load: &'a dyn Load,
     agents: Option<&'a AgentGroup>,
     /// The names of the faults that have ended.
-    ended: Mutex<BTreeSet<String>>,
+    ended_fault_names: Mutex<BTreeSet<String>>,
 }
 
 /// Whether the service came back after the faults. If it did, neither field is set.
@@ -176,19 +180,20 @@ impl Running<'_> {
     fn run(&self) -> Result<TrialResult, TrialError> {
         let finished = AtomicBool::new(false);
         std::thread::scope(|scope| {
-            let finish = SetOnDrop(&finished);
+            let end_sampling = SetOnDrop(&finished);
             let sampling = scope.spawn(|| self.sample(&finished));
 
             let mut faults = Vec::new();
             // Nothing is sent on this channel: dropping the sender ends the observer.
-            let (end_observation, observed) = sync_channel::<()>(0);
-            let observing = scope.spawn(move || host::observe(self.deployment.is_descendant(), &observed));
+            let (end_observation, until_observation_ends) = sync_channel::<()>(0);
+            let observing =
+                scope.spawn(move || host::observe(self.deployment.is_descendant(), &until_observation_ends));
             let lanes = self.send_and_drain(&mut faults);
             let lost_agents = self.agents.map_or_else(Vec::new, AgentGroup::lost);
             // There is no overtime after an agent was lost: it may have used request numbers and data rows that it
             // did not report.
             let overtime = if lanes.is_ok() && lost_agents.is_empty() && !faults.is_empty() {
-                self.phase("recovery", || self.load.keep_trying(&faults))
+                self.run_phase("recovery", || self.load.keep_trying(&faults))
                     .flatten()
             } else {
                 Ok(())
@@ -209,7 +214,7 @@ impl Running<'_> {
             self.ensure_target_is_tracked()?;
             let Recovery { stayed_down, starved } = self.check_recovery(&faults);
             let read_back = self.load.read_back(&faults);
-            drop(finish);
+            drop(end_sampling);
             let memory = join(sampling, "the sampling thread")?;
 
             self.ensure_target_is_tracked()?;
@@ -271,17 +276,18 @@ impl Running<'_> {
             let end_load = SetOnDrop(load_sent);
             let end_drain = SetOnDrop(drained);
             // There is room for every fault, so that a slow read-back never delays the next one.
-            let (on_fault, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
-            let (end_watch, watched) = sync_channel::<()>(0);
+            let (ended_sender, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
+            // Nothing is sent on this channel: dropping the sender ends the watch.
+            let (end_watch, until_watch_ends) = sync_channel::<()>(0);
             let listening = scope.spawn(|| load.listen(drained));
             let on_data = |data: &_| load.on_agent_data(data);
             let receiving = (self.agents)
                 .map(|agents| scope.spawn(move || agents.receive(&on_data, drained, &|| trial.now())));
-            let injecting = scope.spawn(move || self.inject(&on_fault));
+            let injecting = scope.spawn(move || self.inject(&ended_sender));
             let reading_back = scope.spawn(move || self.read_back_after_faults(&ended_faults, load_sent));
-            let watching = scope.spawn(move || trial.runner.watch(trial, &watched));
+            let watching = scope.spawn(move || trial.runner.watch(trial, &until_watch_ends));
 
-            let lanes = self.phase("load", || match self.agents {
+            let lanes = self.run_phase("load", || match self.agents {
                 Some(agents) => {
                     Ok(agents.wait(trial, &|| load.agent_routes(self.deployment.moving_endpoints())))
                 }
@@ -290,7 +296,7 @@ impl Running<'_> {
             drop((end_load, end_watch));
             trial.step("load sent");
             let injected = join(injecting, "the fault thread").map(|log| *faults = log);
-            let drain = self.phase("drain", || load.drain());
+            let drain = self.run_phase("drain", || load.drain());
             drop(end_drain);
 
             // All are joined before an error is returned; otherwise the scope would panic.
@@ -303,12 +309,19 @@ impl Running<'_> {
                 drain,
             ];
             let lanes = lanes.flatten()?;
-            joined.into_iter().collect::<Result<(), _>>().map(|()| lanes)
+            for outcome in joined {
+                outcome?;
+            }
+            Ok(lanes)
         })
     }
 
     /// Runs `work` on another thread, while this one shows the status and maintains the deployment.
-    fn phase<T: Send>(&self, name: &'static str, work: impl FnOnce() -> T + Send) -> Result<T, TrialError> {
+    fn run_phase<T: Send>(
+        &self,
+        name: &'static str,
+        work: impl FnOnce() -> T + Send,
+    ) -> Result<T, TrialError> {
         let (working, done) = sync_channel::<()>(0);
         std::thread::scope(|scope| {
             let thread = scope.spawn(move || {
@@ -352,7 +365,10 @@ impl Running<'_> {
         }
 
         let now = self.trial.now();
-        let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended = self
+            .ended_fault_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let active = self
             .trial
             .plan
@@ -362,8 +378,8 @@ impl Running<'_> {
         active.map(|fault| fault.name.clone()).collect()
     }
 
-    /// Injects the faults, and sends each to `on_fault` when it has ended.
-    fn inject(&self, on_fault: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
+    /// Injects the faults, and sends each to `ended_sender` when it has ended.
+    fn inject(&self, ended_sender: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
         let trial = self.trial;
         trial.runner.before_faults(trial);
         if trial.is_cancelled() {
@@ -374,12 +390,12 @@ impl Running<'_> {
         tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
             trial.runner.fault_ended(fault);
             trial.write(|writer| writer.ended_fault(fault));
-            self.ended
+            self.ended_fault_names
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .insert(fault.name.clone());
             // The receiver may have failed; that is reported at the end.
-            let _ = on_fault.send(fault.clone());
+            let _ = ended_sender.send(fault.clone());
         })
     }
 

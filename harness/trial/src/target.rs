@@ -56,7 +56,7 @@ pub trait Deployment: Sync {
         Err("the target is not on a cluster: leave out --in-cluster".to_owned())
     }
 
-    /// Where those pods reach each endpoint now; empty unless that can change. Does not block.
+    /// Where agents in the cluster reach each endpoint now; empty unless that can change. Does not block.
     fn moving_endpoints(&self) -> Vec<SocketAddr> {
         Vec::new()
     }
@@ -114,7 +114,7 @@ pub trait Deployment: Sync {
         0
     }
 
-    /// None unless the load went through a tunnel.
+    /// The delay added by Tally's tunnel, if the load went through one.
     fn tunnel_delay(&self) -> Option<TunnelDelay> {
         None
     }
@@ -127,7 +127,7 @@ pub trait Deployment: Sync {
     /// Stops what was started and restores what was changed.
     ///
     /// # Errors
-    /// What is left.
+    /// A description of what could not be stopped or restored.
     fn stop(self: Box<Self>) -> Result<(), String>;
 }
 
@@ -176,7 +176,7 @@ pub trait Load: Sync {
     /// The counts for the status line.
     fn counts(&self) -> String;
 
-    /// The same as numbers. The trial adds what is not about requests.
+    /// The pace and the counts as numbers. The trial fills in the fields that are not about requests.
     fn figures(&self) -> Figures {
         Figures::default()
     }
@@ -192,7 +192,7 @@ pub trait Load: Sync {
     /// Called after the drain if an agent may have sent requests that it did not report.
     fn on_agent_lost(&self) {}
 
-    /// The overtime: goes on sending from this process while an outage is open. Returns at once if none is.
+    /// The overtime: goes on sending from this process while an outage lasts. Returns at once if there is none.
     fn keep_trying(&self, _faults: &[FaultRecord]) -> Result<(), TrialError> {
         Ok(())
     }

@@ -56,12 +56,13 @@ pub struct Trial<'a> {
     pub run: &'a RunWriter,
     /// The load agents; none if this process sends.
     pub agents: Option<Agents>,
-    /// See [`Runner`].
+    /// Shows progress, and may cancel the trial.
     pub runner: &'a dyn Runner,
     pub(crate) start: OnceLock<TrialStart>,
     pub(crate) writer: OnceLock<SharedWriter>,
     /// Why the addresses of the target can no longer be trusted. That cancels the trial.
     pub(crate) lost_target_reason: OnceLock<String>,
+    /// When a context from [`Trial::with_grace`] first saw the cancellation.
     cancelled_at: OnceLock<Instant>,
 }
 
@@ -104,9 +105,10 @@ impl<'a> Trial<'a> {
     ///
     /// # Errors
     /// If it cannot be written.
+    #[deprecated = "create_record"]
     pub fn record(&self) -> Result<TrialWriter, TrialError> {
         let writer = self.run.trial(self.number)?;
-        // The first trial has the plan of the run.
+        // The first trial's plan is stored with the run. Later trials store their own.
         if self.number > 1 {
             writer.plan(&**self.plan)?;
         }
@@ -145,8 +147,8 @@ impl<'a> Trial<'a> {
         Silent(|| self.now(), is_over)
     }
 
-    /// Shows the status line, with the time between `doing` and the load's `counts`, and publishes the figures.
-    pub fn show_counts(&self, doing: &str, counts: &str, figures: Figures) {
+    /// Shows the status line, with the time between `activity` and the load's `counts`, and publishes the figures.
+    pub fn show_counts(&self, activity: &str, counts: &str, figures: Figures) {
         let elapsed = self.now() as f64 / 1e9;
         let figures = Figures {
             experiment: self.experiment.name.clone(),
@@ -155,7 +157,7 @@ impl<'a> Trial<'a> {
             ..figures
         };
 
-        let text = format!("{doing} {elapsed:.0} s  {counts}");
+        let text = format!("{activity} {elapsed:.0} s  {counts}");
         self.runner
             .with_progress(&mut |progress| progress.tick_with(&text, &figures));
         self.runner.on_figures(figures);

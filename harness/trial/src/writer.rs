@@ -33,7 +33,8 @@ impl SharedWriter {
     /// Calls `write` with exclusive access to the writer.
     pub fn write(&self, write: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
         let mut state = self.state();
-        if let Some(Err(error)) = state.writer.as_mut().map(write) {
+        let Some(writer) = &mut state.writer else { return };
+        if let Err(error) = write(writer) {
             state.error.get_or_insert(error);
         }
     }
@@ -55,7 +56,8 @@ impl SharedWriter {
         let mut state = self.state();
         match (state.error.take(), state.writer.take()) {
             (Some(error), _) => Err(error),
-            (None, writer) => writer.map_or(Ok(()), |writer| writer.finish().map(drop)),
+            (None, Some(writer)) => writer.finish().map(drop),
+            (None, None) => Ok(()),
         }
     }
 }

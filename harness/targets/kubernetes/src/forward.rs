@@ -33,14 +33,15 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
                 }
             };
             connection_count += 1;
-            let pod = view.with(|now| {
-                now.ready()
-                    .nth(connection_count % now.ready().count().max(1))
-                    .map(|pod| pod.name.clone())
+            let next_pod = view.with(|state| {
+                let turn = connection_count % state.ready().count().max(1);
+                state.ready().nth(turn).map(|pod| pod.name.clone())
             });
-            let (Some(pod), pods) = (pod, pods.clone()) else {
+            let Some(pod) = next_pod else {
+                // No pod is ready. Dropping `client` closes its connection.
                 continue;
             };
+            let pods = pods.clone();
             tokio::spawn(async move {
                 if let Err(error) = forward_connection(&pods, &pod, port, client).await {
                     tracing::warn!(pod, %error, "a port-forward failed");

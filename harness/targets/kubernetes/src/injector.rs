@@ -34,8 +34,10 @@ impl Faults<'_, '_> {
 impl Injector<PodFault> for Faults<'_, '_> {
     fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
         Ok(match fault {
-            PodFault::PodDelete => Box::new(PodLoss::new(self.cluster, false, injection)),
-            PodFault::Evict => Box::new(PodLoss::new(self.cluster, true, injection)),
+            PodFault::PodDelete | PodFault::Evict => {
+                let evicts = matches!(fault, PodFault::Evict);
+                Box::new(PodLoss::new(self.cluster, evicts, injection))
+            }
             PodFault::Rollout => Box::new(Rollout::new(self.cluster, injection)),
             PodFault::NodeKill => Box::new(NodeKill::new(self.cluster, None, injection)),
         })
@@ -60,6 +62,7 @@ struct InPod<'a, 't> {
     kind: Primitive,
     injection: Injection<'a>,
     victim: PodState,
+    /// The fault that does the work. `set_up` builds it once the victim is chosen.
     fault: Option<Box<dyn Fault + 'a>>,
 }
 
@@ -72,7 +75,7 @@ impl<'a> InPod<'a, '_> {
 impl Fault for InPod<'_, '_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let cluster = self.faults.cluster;
-        let chosen = selected_uids(cluster, self.injection.selector)?;
+        let selected = selected_uids(cluster, self.injection.selector)?;
         let min_ready = if takes_pod_out(&self.kind) {
             cluster.workload.min_ready
         } else {
@@ -80,7 +83,7 @@ impl Fault for InPod<'_, '_> {
         };
         self.victim = cluster
             .view
-            .with(|now| choose_victim(now, chosen.as_ref(), min_ready, self.injection.seed))?;
+            .with(|state| choose_victim(state, selected.as_ref(), min_ready, self.injection.seed))?;
 
         let engine = Box::new(Pods::only(cluster, &self.victim.uid));
         let port = cluster.lanes().port;
@@ -104,38 +107,39 @@ impl Fault for InPod<'_, '_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let ended = self.fault()?.confirm_recovery();
+        let recovery = self.fault()?.confirm_recovery();
         let PodState { uid, name, .. } = &self.victim;
+        // `sandbox` holds the pod's uid, and is empty for a pod that no longer exists.
         let is_pod_gone = self.faults.cluster.lanes().pod(uid).sandbox.is_empty();
         if is_pod_gone {
             return Ok(self.injection.recovery(format!("pod {name} is gone")));
         }
         if matches!(self.kind, Primitive::Process(_)) {
-            return ended;
+            return recovery;
         }
 
         // A network fault may also have failed the pod's readiness probes, so wait until it is ready again.
-        let evidence = ended?.evidence;
+        let evidence = recovery?.evidence;
         let seen = self
             .faults
             .cluster
             .view
-            .wait(POD_READY_TIMEOUT, |now| match now.pods.get(uid) {
+            .wait(POD_READY_TIMEOUT, |state| match state.pods.get(uid) {
                 Some(pod) => pod.ready.then_some("ready"),
                 None => Some("gone"),
             });
-        let state =
+        let pod_status =
             seen.ok_or_else(|| FaultError(format!("pod {name} was not ready within {POD_READY_TIMEOUT:?}")))?;
         Ok(self
             .injection
-            .recovery(format!("{evidence}, and pod {name} is {state}")))
+            .recovery(format!("{evidence}, and pod {name} is {pod_status}")))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         self.faults
             .cluster
             .view
-            .with(|now| now.hit.remove(&self.victim.uid));
+            .with(|state| state.hit.remove(&self.victim.uid));
         self.fault.as_mut().map_or(Ok(()), |fault| fault.clean_up())
     }
 }

@@ -22,7 +22,7 @@ use crate::server::Server;
 const HPA_UPDATE_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long the operator gets before Tally believes a rejection, or sets `behavior` itself. Conditions do not say which
 /// generation they are about, and a reconcile that loses a write conflict also sets `Ready=False` for a moment.
-const GRACE: Duration = Duration::from_secs(5);
+const OPERATOR_GRACE: Duration = Duration::from_secs(5);
 /// An operator that ignores a change produces no event, so its objects are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -56,27 +56,27 @@ pub(crate) fn await_hpa(
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
     let poller = Poller::new(HPA_UPDATE_TIMEOUT, POLL_INTERVAL);
     while !cx.is_cancelled() {
-        let Some(scaled) = scaled_objects.get(name)? else {
+        let Some(scaled_object) = scaled_objects.get(name)? else {
             return Ok(Some(format!("ScaledObject `{name}` was deleted")));
         };
         let listed = server.call("list autoscalers", hpas.api.list(&ListParams::default()))?;
         let is_owned_by_scaled_object = |hpa: &&DynamicObject| {
             let mut owners = hpa.owner_references().iter();
-            owners.any(|owner| Some(&owner.uid) == scaled.metadata.uid.as_ref())
+            owners.any(|owner| Some(&owner.uid) == scaled_object.metadata.uid.as_ref())
         };
         let hpa = listed.items.iter().find(is_owned_by_scaled_object);
-        let Some(mismatch) = mismatch(&scaled, hpa.map(|hpa| &hpa.data["spec"])) else {
+        let Some(mismatch) = mismatch(&scaled_object, hpa.map(|hpa| &hpa.data["spec"])) else {
             break;
         };
         let waited = poller.elapsed();
-        if poller.is_expired() || (waited > GRACE && matches!(mismatch, Mismatch::Rejected(_))) {
+        if poller.is_expired() || (waited > OPERATOR_GRACE && matches!(mismatch, Mismatch::Rejected(_))) {
             return Ok(Some(describe(&mismatch, namespace, name)));
         }
         if let Some(hpa) = hpa
-            && waited > GRACE
+            && waited > OPERATOR_GRACE
             && mismatch == Mismatch::Behavior
         {
-            set_behavior(&hpas, &hpa.name_any(), behavior(&scaled))?;
+            set_behavior(&hpas, &hpa.name_any(), wanted_behavior(&scaled_object))?;
         }
         poller.pause();
     }
@@ -99,7 +99,7 @@ pub(crate) fn restore_hpa(
                 "KEDA did not restore its HPA `{name}` within {HPA_UPDATE_TIMEOUT:?}; its original spec was {spec}"
             )));
         }
-        if poller.elapsed() > GRACE && live.data["spec"]["behavior"] != spec["behavior"] {
+        if poller.elapsed() > OPERATOR_GRACE && live.data["spec"]["behavior"] != spec["behavior"] {
             set_behavior(&hpas, name, &spec["behavior"])?;
         }
         poller.pause();
@@ -107,6 +107,7 @@ pub(crate) fn restore_hpa(
     Ok(None)
 }
 
+/// Writes `behavior` straight into the HPA `name`; null removes it.
 fn set_behavior(hpas: &Autoscalers<'_>, name: &str, behavior: &Value) -> Result<(), Error> {
     let change = |live: &mut DynamicObject| {
         if !behavior.is_null() {
@@ -118,7 +119,7 @@ fn set_behavior(hpas: &Autoscalers<'_>, name: &str, behavior: &Value) -> Result<
     hpas.update(name, change).map(drop)
 }
 
-/// The condition's message is left out: it can quote a trigger's connection string.
+/// Explains a mismatch to the user. The condition's message is left out: it can quote a trigger's connection string.
 fn describe(mismatch: &Mismatch, namespace: &str, name: &str) -> String {
     let what = match mismatch {
         Mismatch::Rejected(reason) => format!("KEDA rejects ScaledObject `{name}` (Ready=False, {reason})"),
@@ -133,38 +134,42 @@ fn describe(mismatch: &Mismatch, namespace: &str, name: &str) -> String {
     format!("{what}; see the operator's log, or `kubectl -n {namespace} describe scaledobject {name}`")
 }
 
-fn behavior(scaled: &DynamicObject) -> &Value {
-    &scaled.data["spec"]["advanced"]["horizontalPodAutoscalerConfig"]["behavior"]
+fn wanted_behavior(scaled_object: &DynamicObject) -> &Value {
+    &scaled_object.data["spec"]["advanced"]["horizontalPodAutoscalerConfig"]["behavior"]
 }
 
 /// Compares a ScaledObject with the `spec` of its HPA, as far as the one determines the other.
-fn mismatch(scaled: &DynamicObject, hpa: Option<&Value>) -> Option<Mismatch> {
-    if let Some(reason) = rejection(scaled) {
+fn mismatch(scaled_object: &DynamicObject, hpa: Option<&Value>) -> Option<Mismatch> {
+    if let Some(reason) = rejection(scaled_object) {
         return Some(Mismatch::Rejected(reason.to_owned()));
     }
     let Some(hpa) = hpa else {
         return Some(Mismatch::NoHpa);
     };
     // Pausing overrides bounds and behavior.
-    let mut annotations = scaled.annotations().iter();
+    let mut annotations = scaled_object.annotations().iter();
     if annotations.any(|(key, value)| key.starts_with("autoscaling.keda.sh/paused") && value != "false") {
         return None;
     }
-    let mut triggers = scaled.data["spec"]["triggers"].as_array().into_iter().flatten();
-    if hpa["minReplicas"].as_u64().unwrap_or(1) != min_replicas(scaled) {
+    let mut triggers = scaled_object.data["spec"]["triggers"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    if hpa["minReplicas"].as_u64().unwrap_or(1) != min_replicas(scaled_object) {
         Some(Mismatch::Field("minReplicas"))
-    } else if hpa["maxReplicas"] != max_replicas(scaled) {
+    } else if hpa["maxReplicas"] != max_replicas(scaled_object) {
         Some(Mismatch::Field("maxReplicas"))
     } else if !triggers.all(|trigger| has_target(hpa, trigger)) {
         Some(Mismatch::Field("metrics"))
     } else {
-        (with_defaults(behavior(scaled)) != with_defaults(&hpa["behavior"])).then_some(Mismatch::Behavior)
+        (with_defaults(wanted_behavior(scaled_object)) != with_defaults(&hpa["behavior"]))
+            .then_some(Mismatch::Behavior)
     }
 }
 
 /// The reason of `Ready=False`, unless it is about reading a metric: the HPA reports that too, and the trial's report quotes it.
-fn rejection(scaled: &DynamicObject) -> Option<&str> {
-    let mut conditions = scaled.data["status"]["conditions"].as_array()?.iter();
+fn rejection(scaled_object: &DynamicObject) -> Option<&str> {
+    let mut conditions = scaled_object.data["status"]["conditions"].as_array()?.iter();
     let ready =
         conditions.find(|condition| condition["type"] == "Ready" && condition["status"] == "False")?;
     let reason = ready["reason"].as_str().unwrap_or("no reason");
@@ -173,7 +178,8 @@ fn rejection(scaled: &DynamicObject) -> Option<&str> {
     (!is_about_metrics).then_some(reason)
 }
 
-/// Whether the HPA has the utilization target of a `cpu` or `memory` trigger. Other targets are known only to their scalers.
+/// Whether the HPA has the utilization target of a `cpu` or `memory` trigger. Any other trigger passes, because only
+/// its scaler knows the target.
 fn has_target(hpa: &Value, trigger: &Value) -> bool {
     let is_resource = trigger["type"] == "cpu" || trigger["type"] == "memory";
     if !is_resource || trigger["metricType"] != "Utilization" {
@@ -206,7 +212,7 @@ fn with_defaults(behavior: &Value) -> Value {
     for direction in ["scaleUp", "scaleDown"] {
         for (key, value) in behavior[direction].as_object().into_iter().flatten() {
             full[direction][key] = match key.as_str() {
-                // The server rewrites "0.05" as "50m".
+                // The server rewrites "0.05" as "50m", so both are compared as whole millionths.
                 "tolerance" => json!(crate::pressure::quantity(value).map(|share| (share * 1e6).round())),
                 _ => value.clone(),
             };

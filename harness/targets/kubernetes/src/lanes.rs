@@ -20,6 +20,7 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 #[derive(Debug, Default)]
 pub(crate) struct Lanes {
+    /// The name of each node, in the order of `instances`.
     names: Vec<String>,
     /// The port that receives the load; 0 if that is not known.
     pub(crate) port: u16,
@@ -75,6 +76,7 @@ impl Lanes {
         self.pods.keys().filter(|uid| self.is_present(uid)).count()
     }
 
+    #[deprecated = "check_pod_count"]
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.count() == self.names.len() {
             return Ok(());
@@ -88,12 +90,12 @@ impl Lanes {
 
     /// Refuses the faults that might hit a sidecar, or would stop a container in a way that Kubernetes never does.
     pub(crate) fn check_faults(&self, faults: &[Primitive]) -> Result<(), TrialError> {
-        for (pod, fault) in self
+        let present_pods = self
             .pods
             .values()
-            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
-            .flat_map(|pod| faults.iter().map(move |fault| (pod, fault)))
-        {
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        let pairs = present_pods.flat_map(|pod| faults.iter().map(move |fault| (pod, fault)));
+        for (pod, fault) in pairs {
             let Primitive::Process(fault) = fault else {
                 continue;
             };
@@ -102,12 +104,10 @@ impl Lanes {
                 format!("pod {name} has several containers and none declares the port of the load, so a fault might hit a sidecar"),
                 format!("add that `containerPort`, or name the server's container in the annotation {DEFAULT_CONTAINER}"),
             ))?;
-            if matches!(fault, ProcessFault::Stop(stop) if stop.prefers_own_signal)
-                && container
-                    .lifecycle
-                    .as_ref()
-                    .is_some_and(|hooks| hooks.pre_stop.is_some())
-            {
+            let is_default_stop = matches!(fault, ProcessFault::Stop(stop) if stop.prefers_own_signal);
+            let hooks = container.lifecycle.as_ref();
+            let has_pre_stop_hook = hooks.is_some_and(|hooks| hooks.pre_stop.is_some());
+            if is_default_stop && has_pre_stop_hook {
                 return Err(TrialError::input(
                     format!("pod {name} has a `preStop` hook, which the fault `stop` would skip"),
                     "`pod-delete` runs the hook; to send only a signal, name it with `signal`",
@@ -141,14 +141,18 @@ impl Lanes {
             .pods
             .iter()
             .filter(|(uid, _)| is_new(uid))
-            .map(|(uid, pod)| ((!pods::state(pod).ready, pod.name_any()), uid.clone()))
+            .map(|(uid, pod)| {
+                let is_unready = !pods::state(pod).ready;
+                let sort_key = (is_unready, pod.name_any());
+                (sort_key, uid.clone())
+            })
             .collect();
         for ((_, name), uid) in new {
             // A pod prefers the free node that has its name, or whose last pod had it, as in a StatefulSet.
             let free = (0..self.names.len()).filter(|node| !self.is_present(&self.instances[*node].sandbox));
-            if let Some(node) =
-                free.min_by_key(|node| self.names[*node] != name && self.instances[*node].name != name)
-            {
+            let has_other_name =
+                |node: &usize| self.names[*node] != name && self.instances[*node].name != name;
+            if let Some(node) = free.min_by_key(has_other_name) {
                 self.instances[node].sandbox = uid;
             }
         }
@@ -187,11 +191,9 @@ impl fmt::Display for Lanes {
 
 /// The container for commands and logs.
 fn main_container(pod: &Pod, port: u16) -> Option<&str> {
-    Some(
-        &server_container(pod, port)
-            .or(pod.spec.as_ref()?.containers.first())?
-            .name,
-    )
+    let first = pod.spec.as_ref()?.containers.first();
+    let container = server_container(pod, port).or(first)?;
+    Some(&container.name)
 }
 
 /// The container that declares `port`, or else the pod's default or only one.
@@ -221,19 +223,25 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         .flatten()
         .find(|container| Some(container.name.as_str()) == main_container(pod, port))
         .unwrap_or_default();
-    let id = main
+    // The API prefixes the id with the runtime, as in `containerd://4f2a`.
+    let container_id = main
         .container_id
         .as_deref()
-        .and_then(|id| id.rsplit('/').next())
+        .and_then(|container_id| container_id.rsplit('/').next())
         .unwrap_or_default();
 
     let container_state = main.state.unwrap_or_default();
-    let (state, words) = match (container_state.running.is_some(), summary.ready) {
-        _ if summary.leaving => (State::Waiting, "being deleted"),
-        (true, true) => (State::Healthy, "ready"),
-        (true, false) => (State::Running, "not ready"),
-        _ if summary.stuck.is_empty() => (State::Waiting, "not running"),
-        _ => (State::Waiting, summary.stuck.as_str()),
+    let is_running = container_state.running.is_some();
+    let (state, description) = if summary.leaving {
+        (State::Waiting, "being deleted")
+    } else if is_running && summary.ready {
+        (State::Healthy, "ready")
+    } else if is_running {
+        (State::Running, "not ready")
+    } else if summary.stuck.is_empty() {
+        (State::Waiting, "not running")
+    } else {
+        (State::Waiting, summary.stuck.as_str())
     };
     let exit = if summary.leaving {
         None
@@ -246,12 +254,12 @@ fn instance(pod: &Pod, port: u16) -> Instance {
     Instance {
         last_exit_code: exit.as_ref().map(|exit| exit.exit_code.into()),
         status: exit.map_or_else(
-            || words.to_owned(),
-            |exit| format!("{words}; last exit code {}", exit.exit_code),
+            || description.to_owned(),
+            |exit| format!("{description}; last exit code {}", exit.exit_code),
         ),
         name: summary.name,
-        container: id.to_owned(),
-        incarnation: id.to_owned(),
+        container: container_id.to_owned(),
+        incarnation: container_id.to_owned(),
         sandbox: summary.uid,
         machine: summary.node,
         addresses: pods::addresses(pod),

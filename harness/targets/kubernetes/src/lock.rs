@@ -39,7 +39,7 @@ const MAX_NOTE_BYTES: usize = 200 << 10;
 pub(crate) struct LeaseLock {
     name: String,
     namespace: String,
-    /// Every write names it, so that none reaches the Lease of a later run.
+    /// The Lease's uid. Every write names it, so that none reaches the Lease of a later run.
     uid: Option<String>,
     renewal: JoinHandle<()>,
 }
@@ -50,6 +50,8 @@ fn api(server: &Server, namespace: &str) -> Api<Lease> {
 
 fn lease_name(workload: &WorkloadName) -> String {
     if workload.kind == tally_config::WorkloadKind::Pods {
+        // The name is a label selector here: `app=db` becomes `tally-app-db-pods`. It is cut to 200 characters to
+        // stay within the limit for object names.
         let words = workload
             .name
             .split(|c: char| !c.is_ascii_alphanumeric())
@@ -78,8 +80,8 @@ fn host() -> String {
 
 /// Whether a holder on this host still runs; none for other hosts, where only the Lease's expiry shows it.
 fn is_local_holder_alive(holder: &str, host: &str, is_running: impl Fn(&str) -> bool) -> Option<bool> {
-    let (other, process) = holder.rsplit_once('/')?;
-    (other == host).then(|| is_running(process))
+    let (holder_host, process) = holder.rsplit_once('/')?;
+    (holder_host == host).then(|| is_running(process))
 }
 
 /// Whether a process runs. A killed one stays listed until its parent reaps it (state Z, man 5 proc).
@@ -103,14 +105,14 @@ impl LeaseLock {
             TrialError::Setup(format!("{workload} cannot be locked: {error}"))
         };
         let lease = new_lease(&name);
-        let call = || format!("create lease {name}");
+        let call_name = || format!("create lease {name}");
         let mut undone = None;
-        let lease = match server.call(call(), api.create(&PostParams::default(), &lease)) {
+        let lease = match server.call(call_name(), api.create(&PostParams::default(), &lease)) {
             Ok(lease) => lease,
             Err(tally_kubernetes::Error::Exists { .. }) => {
                 undone = clear(server, workload)?;
                 server
-                    .call(call(), api.create(&PostParams::default(), &lease))
+                    .call(call_name(), api.create(&PostParams::default(), &lease))
                     .map_err(failed)?
             }
             Err(error) => return Err(failed(error)),
@@ -132,6 +134,7 @@ impl LeaseLock {
     ///
     /// # Errors
     /// If it is not written: then nothing may be changed.
+    #[deprecated = "save_restore_record"]
     pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), TrialError> {
         self.annotate(server, RESTORE_ANNOTATION, note)
             .map_err(|why| TrialError::Setup(format!("the original state could not be saved: {why}")))
@@ -141,6 +144,7 @@ impl LeaseLock {
     ///
     /// # Errors
     /// If it is not written: then no such fault may begin.
+    #[deprecated = "save_undo_steps"]
     pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
         self.annotate(server, UNDO_ANNOTATION, undo)
             .map_err(|why| format!("the undo step of the fault could not be saved: {why}"))
@@ -170,19 +174,20 @@ impl LeaseLock {
     }
 
     /// Stops renewing the Lease and leaves it, with its note, for the next run.
+    #[deprecated = "leave_for_next_run"]
     pub(crate) fn leave(self) {
         self.renewal.abort();
     }
 }
 
 fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> Result<(), String> {
-    let only = Preconditions {
+    let only_this_uid = Preconditions {
         uid,
         resource_version: None,
     };
     let (api, parameters) = (
         api(server, namespace),
-        DeleteParams::default().preconditions(only),
+        DeleteParams::default().preconditions(only_this_uid),
     );
     match server.call(format!("delete lease {name}"), api.delete(name, &parameters)) {
         Ok(_) => Ok(()),
@@ -198,11 +203,9 @@ fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> 
 pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<String>, TrialError> {
     let (name, namespace) = (lease_name(workload), &workload.namespace);
     let api = api(server, namespace);
-    let read = || {
-        let lease = server.call(format!("get lease {name}"), api.get_opt(&name));
-        lease.map_err(|error| TrialError::Setup(error.to_string()))
-    };
-    let Some(lease) = read()? else { return Ok(None) };
+    let response = server.call(format!("get lease {name}"), api.get_opt(&name));
+    let lease = response.map_err(|error| TrialError::Setup(error.to_string()))?;
+    let Some(lease) = lease else { return Ok(None) };
 
     let holder = lease
         .spec
@@ -260,12 +263,12 @@ fn read_note<T: DeserializeOwned>(lease: &Lease, key: &str) -> Result<Option<T>,
     })
 }
 
-/// Whether someone renews a lease within its length.
+/// Whether someone renews the Lease `seen` within [`LEASE_DURATION`].
 async fn is_renewed_in_time(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
-    let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
-    let next =
-        watch_named(api.clone(), name).until(|leases| leases.iter().any(|lease| time(lease) != time(seen)));
-    tokio::time::timeout(LEASE_DURATION, next).await.is_ok()
+    let renew_time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
+    let renewed = watch_named(api.clone(), name)
+        .until(|leases| leases.iter().any(|lease| renew_time(lease) != renew_time(seen)));
+    tokio::time::timeout(LEASE_DURATION, renewed).await.is_ok()
 }
 
 fn new_lease(name: &str) -> Lease {

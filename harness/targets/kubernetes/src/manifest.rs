@@ -29,7 +29,7 @@ pub(crate) fn text(file: &Path) -> Result<String, TrialError> {
 /// # Errors
 /// If it describes none, with what to write.
 pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
-    let mut document = document(text)?;
+    let mut document = parse_autoscaler(text)?;
     if document["kind"] == "ScaledObject" {
         let help = "name the HorizontalPodAutoscaler that KEDA makes of it, or try --policy keda";
         return Err(("a ScaledObject cannot be modelled".to_owned(), help.to_owned()));
@@ -40,7 +40,7 @@ pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
 /// Whether the object of a manifest is a ScaledObject.
 pub(crate) fn has_scaled_object(file: &Path) -> bool {
     let Ok(text) = text(file) else { return false };
-    document(&text).is_ok_and(|document| document["kind"] == "ScaledObject")
+    parse_autoscaler(&text).is_ok_and(|document| document["kind"] == "ScaledObject")
 }
 
 /// Whether a manifest may contain a ScaledObject anywhere. One that is commented out or invalid still has its passwords.
@@ -48,8 +48,8 @@ pub fn mentions_scaled_object(file: &Path) -> bool {
     text(file).is_ok_and(|text| text.contains("ScaledObject"))
 }
 
-/// The one object of a manifest, if it is an autoscaler of a version with metrics; else what is wrong, and what to write.
-fn document(text: &str) -> Result<Value, (String, String)> {
+/// Parses a manifest, which must hold exactly one ScaledObject or version 2 HPA. An error is the problem and its remedy.
+fn parse_autoscaler(text: &str) -> Result<Value, (String, String)> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(text).map_err(|error| {
         (
             format!("this is not valid YAML: {error}"),
@@ -63,14 +63,14 @@ fn document(text: &str) -> Result<Value, (String, String)> {
             MANIFEST_HELP.to_owned(),
         ));
     };
-    let word = |key: &str| {
+    let printable_field = |key: &str| {
         document[key]
             .as_str()
             .unwrap_or_default()
             .escape_debug()
             .to_string()
     };
-    let (kind, version) = (word("kind"), word("apiVersion"));
+    let (kind, version) = (printable_field("kind"), printable_field("apiVersion"));
     if kind == "ScaledObject" {
         return Ok(document);
     }
@@ -109,7 +109,7 @@ pub(crate) fn read(
         })
     };
 
-    let document = match document(text) {
+    let document = match parse_autoscaler(text) {
         Ok(document) => document,
         Err((what, help)) => return invalid(what, help),
     };
@@ -132,12 +132,12 @@ pub(crate) fn read(
         );
     }
 
-    let elsewhere = wanted
+    let other_namespace = wanted
         .namespace()
         .filter(|namespace| *namespace != object.namespace);
-    if let Some(elsewhere) = elsewhere {
+    if let Some(other_namespace) = other_namespace {
         return invalid(
-            format!("it is for namespace `{}`", elsewhere.escape_debug()),
+            format!("it is for namespace `{}`", other_namespace.escape_debug()),
             format!("write `namespace: {}`, or leave it out", object.namespace),
         );
     }
@@ -160,6 +160,7 @@ pub(crate) fn read(
 }
 
 /// The controller that would undo a change to an object, and a remedy; none if there is no such controller.
+#[deprecated = "reverting_controller"]
 pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     let name = found.name_any();
     let kind = match Kind::of(found) {
@@ -182,10 +183,9 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         ));
     }
 
-    if annotation_or_label("argocd.argoproj.io/tracking-id")
-        .or_else(|| annotation_or_label("argocd.argoproj.io/instance"))
-        .is_some()
-    {
+    let is_tracked_by_argo = annotation_or_label("argocd.argoproj.io/tracking-id").is_some()
+        || annotation_or_label("argocd.argoproj.io/instance").is_some();
+    if is_tracked_by_argo {
         return Some((
             "Argo CD may revert it within seconds".to_owned(),
             "test a copy that Argo CD does not know, or one whose application has `selfHeal` off and no tracking label"
@@ -208,6 +208,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
 }
 
 /// A warning if a tool may undo a change to an object. Argo CD can mark its objects with a label that other tools use too.
+#[deprecated = "revert_warning"]
 pub(crate) fn may_be_reverted(found: &DynamicObject) -> Option<String> {
     if let Some(release) = found.annotations().get("meta.helm.sh/release-name") {
         return Some(format!(

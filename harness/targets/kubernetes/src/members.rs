@@ -41,7 +41,7 @@ pub(crate) fn start<'a>(
     deploy(trial, service, Box::new(pods))
 }
 
-/// Finds and watches the pods; nothing is changed. Returns the address of `service`, if the file names one.
+/// Finds and watches the pods; nothing is changed. Returns the address of the Kubernetes Service, if `[target]` names one.
 pub(crate) fn find(
     cluster: &mut Cluster,
     service: &Service,
@@ -55,7 +55,7 @@ pub(crate) fn find(
         server.context, name.namespace
     );
     let object = if name.kind == WorkloadKind::Pods {
-        // A watch would retry a malformed selector for ever.
+        // List once to validate the selector: a watch would retry a malformed one for ever.
         let labels = ListParams::default().labels(&name.name);
         server
             .call(
@@ -71,24 +71,26 @@ pub(crate) fn find(
         .as_ref()
         .map_or(Value::Null, |object| object.data["spec"].clone());
 
-    let wanted = service.running.len();
+    let declared_count = service.running.len();
     let port = service
         .nodes()
         .find_map(|node| node.ports.first()?.fixed)
         .unwrap_or_default();
     // Nothing watches the size here, so the desired, existing and ready counts are all set to the declared number.
-    cluster.view.with(|now| now.size = Some([wanted as u32; 3]));
+    cluster
+        .view
+        .with(|state| state.size = Some([declared_count as u32; 3]));
     cluster.watch_pods(
         object,
         service.nodes().map(|node| node.name.clone()).collect(),
         port,
     )?;
-    let found = spec["replicas"]
+    let actual_count = spec["replicas"]
         .as_u64()
         .map_or(cluster.lanes().count(), |replicas| replicas as usize);
-    if found != wanted {
+    if actual_count != declared_count {
         return Err(TrialError::input(
-            format!("{name} has {found} pod(s), and [target] says `pods = {wanted}`"),
+            format!("{name} has {actual_count} pod(s), and [target] says `pods = {declared_count}`"),
             help,
         ));
     }
@@ -99,24 +101,24 @@ pub(crate) fn find(
     }
     if cluster.faults.contains(&Primitive::Pod(PodFault::NodeKill)) {
         let pod = pods.first().unwrap_or(&spec["template"]);
-        let entry = service.url.as_ref().map_or("", |url| &url.host);
-        cluster.nodes = nodes::find(server, workload, &pod["spec"], entry)?;
+        let load_host = service.url.as_ref().map_or("", |url| &url.host);
+        cluster.nodes = nodes::find(server, workload, &pod["spec"], load_host)?;
     }
 
-    let Some(balancer) = &workload.service else {
+    let Some(service_name) = &workload.service else {
         return Ok(None);
     };
-    let (address, entry) = route::to_pod_port(server, &name.namespace, balancer, port, &pods)?;
+    let (address, entry) = route::to_pod_port(server, &name.namespace, service_name, port, &pods)?;
     if let Some(other) = foreign_pod(cluster, &entry.labels(), &pods)? {
         notify(&format!(
-            "Service `{balancer}` also selects pods outside {name}, such as {other}, and their responses count"
+            "Service `{service_name}` also selects pods outside {name}, such as {other}, and their responses count"
         ));
     }
     server.confirm(entry.until_lost(server.client.clone()));
     Ok(Some(address))
 }
 
-/// The name of a running pod with `labels` that is none of `own`.
+/// The name of a running pod with `labels` that is not among `workload_pods`.
 fn foreign_pod(
     cluster: &Cluster,
     labels: &str,

@@ -27,16 +27,16 @@ struct ClusterNode {
     name: String,
     provider: String,
     /// The content of `/etc/machine-id`.
-    id: String,
+    machine_id: String,
     addresses: Vec<String>,
-    has_api: bool,
+    runs_api_server: bool,
     /// Whether pods of the workload may be placed there.
     takes_pods: bool,
 }
 
 impl ClusterNode {
-    /// Reads it; `pod` is the `spec` of the workload's pods.
-    fn read(node: &Node, pod: &Value) -> Self {
+    /// Summarises a node; `pod_spec` is the `spec` of the workload's pods.
+    fn read(node: &Node, pod_spec: &Value) -> Self {
         let labels = node.metadata.labels.clone().unwrap_or_default();
         let spec = node.spec.as_ref();
         let taints = spec.and_then(|spec| spec.taints.as_deref()).unwrap_or_default();
@@ -45,7 +45,7 @@ impl ClusterNode {
         Self {
             name: node.metadata.name.clone().unwrap_or_default(),
             provider: spec.and_then(|spec| spec.provider_id.clone()).unwrap_or_default(),
-            id: status
+            machine_id: status
                 .and_then(|status| status.node_info.as_ref())
                 .map(|info| info.machine_id.clone())
                 .unwrap_or_default(),
@@ -54,29 +54,36 @@ impl ClusterNode {
                 .iter()
                 .map(|one| one.address.clone())
                 .collect(),
-            has_api: CONTROL_PLANE_LABELS
+            runs_api_server: CONTROL_PLANE_LABELS
                 .iter()
                 .any(|label| labels.contains_key(*label)),
-            takes_pods: taints.iter().all(|taint| tolerates(pod, taint)) && is_selected(pod, &labels),
+            takes_pods: taints.iter().all(|taint| tolerates(pod_spec, taint))
+                && is_selected(pod_spec, &labels),
         }
     }
 }
 
 /// Whether pods with this `spec` may be scheduled despite a taint (Kubernetes, "Taints and Tolerations").
-fn tolerates(pod: &Value, taint: &Taint) -> bool {
+fn tolerates(pod_spec: &Value, taint: &Taint) -> bool {
     let matches = |toleration: &Value| {
         let text = |key: &str| toleration[key].as_str().unwrap_or_default();
-        let is_any = text("operator") == "Exists";
-        (text("effect").is_empty() || text("effect") == taint.effect)
-            && (text("key") == taint.key || (text("key").is_empty() && is_any))
-            && (is_any || text("value") == taint.value.as_deref().unwrap_or_default())
+        let accepts_any_value = text("operator") == "Exists";
+        let effect_matches = text("effect").is_empty() || text("effect") == taint.effect;
+        let key_matches = text("key") == taint.key || (text("key").is_empty() && accepts_any_value);
+        let value_matches = accepts_any_value || text("value") == taint.value.as_deref().unwrap_or_default();
+        effect_matches && key_matches && value_matches
     };
-    taint.effect == "PreferNoSchedule" || pod["tolerations"].as_array().into_iter().flatten().any(matches)
+    taint.effect == "PreferNoSchedule"
+        || pod_spec["tolerations"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(matches)
 }
 
 /// Whether a node with these labels is one that the pods' `nodeSelector` chooses.
-fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
-    let wanted = pod["nodeSelector"].as_object().into_iter().flatten();
+fn is_selected(pod_spec: &Value, labels: &BTreeMap<String, String>) -> bool {
+    let wanted = pod_spec["nodeSelector"].as_object().into_iter().flatten();
     wanted
         .into_iter()
         .all(|(key, value)| labels.get(key).map(String::as_str) == value.as_str())
@@ -84,13 +91,13 @@ fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
 
 /// Why a node has to stay; none if it can be spared.
 fn reason_to_keep(node: &ClusterNode, all: &[ClusterNode], load_host: &str) -> Option<&'static str> {
-    let with_api = all.iter().filter(|one| one.has_api).count();
-    // etcd works as long as more than half of its members do.
-    if node.has_api && with_api < 3 {
+    let api_server_count = all.iter().filter(|one| one.runs_api_server).count();
+    // etcd works as long as more than half of its members do, so it takes three to survive the loss of one.
+    if node.runs_api_server && api_server_count < 3 {
         return Some("the API server needs it");
     }
-    let is_entry = node.addresses.iter().any(|address| address == load_host);
-    is_entry.then_some("it receives the load")
+    let receives_load = node.addresses.iter().any(|address| address == load_host);
+    receives_load.then_some("it receives the load")
 }
 
 fn require_kind_cluster(all: &[ClusterNode]) -> Result<(), TrialError> {
@@ -116,21 +123,24 @@ fn killable_nodes<'a>(
     let add_worker_help =
         "add a worker to the cluster: a line `- role: worker` in `nodes` of kind's configuration";
     let eligible: Vec<&ClusterNode> = all.iter().filter(|node| node.takes_pods).collect();
-    let (kept, spare): (Vec<&ClusterNode>, Vec<&ClusterNode>) = eligible
+    let (kept, killable): (Vec<&ClusterNode>, Vec<&ClusterNode>) = eligible
         .iter()
         .partition(|node| reason_to_keep(node, all, load_host).is_some());
     let object = &workload.object;
-    if spare.is_empty() {
-        let why = |node: &&ClusterNode| {
+    if killable.is_empty() {
+        let explain = |node: &&ClusterNode| {
             let why = reason_to_keep(node, all, load_host).unwrap_or_default();
             format!("`{}` must stay, because {why}", node.name)
         };
-        let mut why: Vec<String> = kept.iter().map(why).collect();
-        if why.is_empty() {
-            why.push("no node can schedule its pods".to_owned());
+        let mut reasons: Vec<String> = kept.iter().map(explain).collect();
+        if reasons.is_empty() {
+            reasons.push("no node can schedule its pods".to_owned());
         }
         return Err(TrialError::Input {
-            what: format!("`node-kill` cannot kill any node of {object}: {}", why.join("; ")),
+            what: format!(
+                "`node-kill` cannot kill any node of {object}: {}",
+                reasons.join("; ")
+            ),
             help: add_worker_help.to_owned(),
         });
     }
@@ -146,30 +156,30 @@ fn killable_nodes<'a>(
             help: format!("{add_worker_help}; or write `min_ready = 0` in [safety], and every pod is lost"),
         });
     }
-    Ok(spare)
+    Ok(killable)
 }
 
-/// The names of the nodes that `node-kill` may kill. `pod` is the `spec` of the pods, and the load goes to `load_host`.
+/// The names of the nodes that `node-kill` may kill. `pod_spec` is the `spec` of the pods, and the load goes to `load_host`.
 ///
 /// # Errors
 /// If there is none, with the remedy.
 pub(crate) fn find(
     server: &Server,
     workload: &Workload,
-    pod: &Value,
+    pod_spec: &Value,
     load_host: &str,
 ) -> Result<Vec<String>, TrialError> {
-    let all = list(server, pod)?;
-    let spare = killable_nodes(&all, workload, load_host)?.into_iter();
-    spare
-        .map(|node| must_be_local(node).map(|()| node.name.clone()))
+    let all = list(server, pod_spec)?;
+    let killable = killable_nodes(&all, workload, load_host)?.into_iter();
+    killable
+        .map(|node| require_local(node).map(|()| node.name.clone()))
         .collect()
 }
 
 /// Whether this is a kind cluster on this host. False if the user may not list nodes.
 pub(crate) fn are_in_local_docker(server: &Server) -> bool {
     list(server, &Value::Null).is_ok_and(|all| {
-        require_kind_cluster(&all).is_ok() && all.iter().all(|node| must_be_local(node).is_ok())
+        require_kind_cluster(&all).is_ok() && all.iter().all(|node| require_local(node).is_ok())
     })
 }
 
@@ -182,22 +192,22 @@ pub(crate) fn eligible(server: &Server, object: &DynamicObject) -> Result<Vec<St
         .collect())
 }
 
-fn list(server: &Server, pod: &Value) -> Result<Vec<ClusterNode>, TrialError> {
+fn list(server: &Server, pod_spec: &Value) -> Result<Vec<ClusterNode>, TrialError> {
     let api: Api<Node> = Api::all(server.client.clone());
     let listed = server.call("list nodes", api.list(&ListParams::default()));
     let listed = listed.map_err(|error| TrialError::Setup(error.to_string()))?;
     Ok(listed
         .items
         .iter()
-        .map(|node| ClusterNode::read(node, pod))
+        .map(|node| ClusterNode::read(node, pod_spec))
         .collect())
 }
 
 /// Fails unless the node is a Docker container on this host. It compares machine ids, because kind clusters on two
 /// hosts can have the same names.
-fn must_be_local(node: &ClusterNode) -> Result<(), TrialError> {
+fn require_local(node: &ClusterNode) -> Result<(), TrialError> {
     let why = match docker::machine_id(&node.name) {
-        Ok(id) if id == node.id => return Ok(()),
+        Ok(id) if id == node.machine_id => return Ok(()),
         Ok(_) => "the container of that name belongs to another cluster".to_owned(),
         Err(why) => why,
     };
@@ -226,10 +236,10 @@ mod tests {
     }
 
     /// The nodes that may be killed, separated by spaces, or what is wrong and the remedy.
-    fn judge(names: &[&str], pod: &Value, least: u32) -> Result<String, String> {
+    fn judge(names: &[&str], pod_spec: &Value, least: u32) -> Result<String, String> {
         let read = |name: &&str| {
             let node = kind_node(name, "kind://docker/shop/");
-            ClusterNode::read(&serde_json::from_value(node).unwrap(), pod)
+            ClusterNode::read(&serde_json::from_value(node).unwrap(), pod_spec)
         };
         let all: Vec<ClusterNode> = names.iter().map(read).collect();
         describe(&all, least)
@@ -241,7 +251,7 @@ mod tests {
             ..Workload::new(WorkloadName::parse("shop/deployment/a").unwrap())
         };
         match killable_nodes(all, &workload, "ip-of-control") {
-            Ok(spare) => Ok(spare
+            Ok(killable) => Ok(killable
                 .iter()
                 .map(|one| one.name.as_str())
                 .collect::<Vec<_>>()
@@ -266,7 +276,7 @@ mod tests {
         let three = ["control", "control2", "control3"];
         assert_eq!(judge(&three, &everywhere, 1), Ok("control2 control3".to_owned()));
         let fast = json!({ "nodeSelector": { "disk": "two" } });
-        for (names, pod, why) in [
+        for (names, pod_spec, why) in [
             (&two[..], &any, "`min_ready = 1`"),
             (&["control", "one", "two"], &fast, "on the node `two`"),
             (
@@ -277,7 +287,7 @@ mod tests {
             (&three[..2], &everywhere, "`control2` must stay"),
             (&["control"], &any, "no node can schedule"),
         ] {
-            let text = judge(names, pod, 1).unwrap_err();
+            let text = judge(names, pod_spec, 1).unwrap_err();
             assert!(
                 text.contains(why) && text.contains("- role: worker"),
                 "{why}: {text}"
@@ -316,8 +326,8 @@ mod tests {
             ),
             (json!({ "key": "disk", "operator": "Exists" }), false),
         ] {
-            let pod = json!({ "tolerations": [toleration] });
-            assert_eq!(tolerates(&pod, &taint), is_tolerated, "{pod}");
+            let pod_spec = json!({ "tolerations": [toleration] });
+            assert_eq!(tolerates(&pod_spec, &taint), is_tolerated, "{pod_spec}");
         }
         assert!(!tolerates(&json!({}), &taint));
     }

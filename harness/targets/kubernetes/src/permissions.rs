@@ -23,7 +23,7 @@ pub struct Permission {
     pub verb: &'static str,
     /// The group of the API; empty for the core group.
     pub group: &'static str,
-    /// `pods`.
+    /// The resource, such as `pods`, or a subresource, such as `pods/exec`.
     pub resource: &'static str,
     /// Which objects: those of a namespace, or of the whole cluster if there is none.
     pub namespace: Option<String>,
@@ -70,7 +70,7 @@ struct Uses {
 fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permission> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
-    let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
+    let mut needed: Vec<Need> = vec![
         (READ, "apps", kind, "to read the workload"),
         (&["list", "watch"], "", "pods", "to watch its pods"),
         (
@@ -101,10 +101,8 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
     needed.push((&["list", "watch"], "", "events", "to time image pulls"));
 
     let mut permissions = unchecked_permissions(needed, Some(&workload.object.namespace));
-    permissions.extend(node_permissions(
-        !uses.url && !uses.in_cluster && !workload.port_forward,
-        faults,
-    ));
+    let needs_node_address = !uses.url && !uses.in_cluster && !workload.port_forward;
+    permissions.extend(node_permissions(needs_node_address, faults));
     permissions
 }
 
@@ -112,7 +110,7 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
 fn unchecked_permissions(needs: impl IntoIterator<Item = Need>, namespace: Option<&str>) -> Vec<Permission> {
     let mut permissions = Vec::new();
     for (verbs, group, resource, reason) in needs {
-        let is_extra =
+        let is_optional_resource =
             group == "metrics.k8s.io" || ["events", "pods/log", "endpointslices"].contains(&resource);
         permissions.extend(verbs.iter().map(|verb| Permission {
             verb,
@@ -122,7 +120,7 @@ fn unchecked_permissions(needs: impl IntoIterator<Item = Need>, namespace: Optio
             reason,
             allowed: false,
             // Without `watch`, Tally polls.
-            optional: is_extra || *verb == "watch",
+            optional: is_optional_resource || *verb == "watch",
             refusal: None,
         }));
     }
@@ -130,6 +128,7 @@ fn unchecked_permissions(needs: impl IntoIterator<Item = Need>, namespace: Optio
 }
 
 /// The subresource that sets the number of pods.
+#[deprecated = "scale_subresource"]
 pub(crate) fn scale_of(resource: &str) -> &'static str {
     if resource == "deployments" {
         "deployments/scale"
@@ -147,7 +146,8 @@ fn needs_of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Nee
     const WRITE: &[&str] = &["get", "create", "update", "delete"];
     // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
     const STREAM: &[&str] = &["get", "create"];
-    let (change, agents) = ("to change and restore its autoscaler", "for --in-cluster");
+    let for_autoscaler = "to change and restore its autoscaler";
+    let for_agents = "for --in-cluster";
     let (group, autoscalers) = if uses.keda {
         ("keda.sh", "scaledobjects")
     } else {
@@ -155,17 +155,29 @@ fn needs_of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Nee
     };
     let forwards = !uses.url && (uses.in_cluster || workload.port_forward);
     let all: [(bool, Need); 8] = [
-        (workload.changes_autoscaler(), (WRITE, "autoscaling", HPA, change)),
-        (uses.keda, (WRITE, group, autoscalers, change)),
-        (uses.keda, (&["list", "watch"], group, autoscalers, change)),
-        (workload.patch.is_some(), (&["patch"], group, autoscalers, change)),
+        (
+            workload.changes_autoscaler(),
+            (WRITE, "autoscaling", HPA, for_autoscaler),
+        ),
+        (uses.keda, (WRITE, group, autoscalers, for_autoscaler)),
+        (
+            uses.keda,
+            (&["list", "watch"], group, autoscalers, for_autoscaler),
+        ),
+        (
+            workload.patch.is_some(),
+            (&["patch"], group, autoscalers, for_autoscaler),
+        ),
         (
             forwards,
             (STREAM, "", "pods/portforward", "to reach it from here"),
         ),
-        (uses.in_cluster, (&["create", "delete"], "batch", "jobs", agents)),
-        (uses.in_cluster, (&["get"], "", "pods", agents)),
-        (uses.in_cluster, (STREAM, "", "pods/attach", agents)),
+        (
+            uses.in_cluster,
+            (&["create", "delete"], "batch", "jobs", for_agents),
+        ),
+        (uses.in_cluster, (&["get"], "", "pods", for_agents)),
+        (uses.in_cluster, (STREAM, "", "pods/attach", for_agents)),
     ];
     all.into_iter()
         .filter_map(|(is_used, need)| is_used.then_some(need))
@@ -179,6 +191,7 @@ fn node_permissions(needs_node_address: bool, faults: &[Primitive]) -> Vec<Permi
     }
     if faults.contains(&NODE_KILL) {
         let verbs: &[&str] = if needs_node_address {
+            // `list` was added above.
             &["watch"]
         } else {
             &["list", "watch"]
@@ -233,9 +246,10 @@ pub(crate) fn query(
         Some(&workload.object.namespace),
     ));
     let mut reviewed = review(server, all)?;
-    if let Some(create) = reviewed.last_mut().filter(|create| create.allowed) {
-        create.refusal = agents.refusal(server);
-        create.allowed = create.refusal.is_none();
+    // The last permission is `create` on pods. Even if roles grant it, admission control may refuse the agent's pod.
+    if let Some(create_pods) = reviewed.last_mut().filter(|create_pods| create_pods.allowed) {
+        create_pods.refusal = agents.refusal(server);
+        create_pods.allowed = create_pods.refusal.is_none();
     }
     Ok(reviewed)
 }
@@ -369,7 +383,7 @@ fn add_optional_permissions(permissions: &mut Vec<Permission>, workload: &mut Wo
 /// Asks which of the permissions are granted.
 fn review(server: &Server, permissions: Vec<Permission>) -> Result<Vec<Permission>, TrialError> {
     let api: Api<SelfSubjectAccessReview> = Api::all(server.client.clone());
-    let review = |permission: &Permission| SelfSubjectAccessReview {
+    let request_for = |permission: &Permission| SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {
             resource_attributes: Some(ResourceAttributes {
                 verb: Some(permission.verb.to_owned()),
@@ -384,7 +398,8 @@ fn review(server: &Server, permissions: Vec<Permission>) -> Result<Vec<Permissio
         ..SelfSubjectAccessReview::default()
     };
     let reviews = permissions.into_iter().map(|permission| {
-        let (api, review) = (&api, review(&permission));
+        let api = &api;
+        let review = request_for(&permission);
         async move {
             let parameters = PostParams::default();
             let response = in_time("check permissions".into(), api.create(&parameters, &review)).await?;
@@ -416,6 +431,7 @@ pub(crate) fn require(permissions: &[Permission], server: &Server) -> Result<(),
 }
 
 /// Says what a trial does without each permission that it does not have.
+#[deprecated = "notices_of_missing"]
 pub(crate) fn missing(permissions: &[Permission]) -> impl Iterator<Item = String> {
     permissions.iter().filter(|permission| !permission.allowed).map(|permission| {
         if permission.verb == "watch" && permission.resource != "events" {
@@ -451,18 +467,19 @@ impl std::fmt::Display for Permission {
 
 /// What `faults` do in the namespace of a workload of this `resource`, such as `deployments`.
 fn needs_of_faults(faults: &[Primitive], resource: &'static str) -> impl Iterator<Item = Need> {
-    fault_needs(resource)
+    fault_need_table(resource)
         .into_iter()
         .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
 }
 
 /// Every kind of fault that needs a permission.
 fn fault_kinds() -> Vec<Primitive> {
-    let in_namespace = fault_needs("").into_iter().map(|(fault, _)| fault);
+    // Only the faults are used here, so the resource does not matter.
+    let in_namespace = fault_need_table("").into_iter().map(|(fault, _)| fault);
     in_namespace.chain([NODE_KILL]).collect()
 }
 
-fn fault_needs(resource: &'static str) -> Vec<(Primitive, Need)> {
+fn fault_need_table(resource: &'static str) -> Vec<(Primitive, Need)> {
     vec![
         (
             Primitive::Pod(PodFault::PodDelete),

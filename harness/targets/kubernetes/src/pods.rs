@@ -18,7 +18,7 @@ pub(crate) fn addresses(pod: &Pod) -> Vec<std::net::IpAddr> {
 const NORMAL_WAITING_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
 /// How long after its grace period a terminating pod counts as gone. One on a lost node, or with a finalizer, can stay for good.
-const OVERDUE: SignedDuration = SignedDuration::from_mins(2);
+const TERMINATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(2);
 
 /// Whether only the object of a pod is left at `now`. An evicted pod stays beside its replacement until it is garbage collected.
 pub(crate) fn has_ended(pod: &Pod, now: Timestamp) -> bool {
@@ -26,11 +26,12 @@ pub(crate) fn has_ended(pod: &Pod, now: Timestamp) -> bool {
     // This timestamp is the end of the grace period.
     let deadline = pod.metadata.deletion_timestamp.as_ref();
     matches!(phase, Some("Failed" | "Succeeded"))
-        || deadline.is_some_and(|time| now.duration_since(time.0) > OVERDUE)
+        || deadline.is_some_and(|time| now.duration_since(time.0) > TERMINATION_OVERDUE_AFTER)
 }
 
 /// Whether a pod may have lost its network, although its status still has addresses and running containers.
 pub(crate) fn may_lack_sandbox(pod: &Pod) -> bool {
+    // The reason of a condition, or `None` unless the pod has that condition with that status.
     let reason_of = |kind: &str, status: &str| {
         let conditions = pod.status.as_ref()?.conditions.as_ref()?;
         let found = conditions
@@ -129,6 +130,7 @@ pub(crate) fn selector(selector: &Value) -> String {
             Some("In") => format!("{key} in ({values})"),
             Some("NotIn") => format!("{key} notin ({values})"),
             Some("DoesNotExist") => format!("!{key}"),
+            // `Exists` is written as the bare key.
             _ => key.to_owned(),
         });
     }

@@ -7,7 +7,8 @@ const METRIC_KINDS: [&str; 5] = ["resource", "containerResource", "pods", "objec
 /// The keys under which a metric's current and target values can stand.
 const VALUE_KEYS: [&str; 3] = ["averageUtilization", "averageValue", "value"];
 
-/// The largest current value over its target; none before the first is read. `spec` and `status` are those of the object.
+/// The highest ratio of a metric's current value to its target, given an autoscaler's `spec` and `status`. `None` until
+/// a metric has been read.
 pub(crate) fn pressure(spec: &Value, status: &Value) -> Option<f64> {
     let metrics = spec["metrics"].as_array()?;
     let readings = status["currentMetrics"].as_array()?;
@@ -33,13 +34,13 @@ fn ratio_to_target(metric: &Value, readings: &[Value]) -> Option<f64> {
 
 /// What tells metrics of one kind apart.
 fn identity(metric: &Value) -> [&Value; 5] {
-    let about = &metric["describedObject"];
+    let described_object = &metric["describedObject"];
     [
         &metric["name"],
         &metric["container"],
         &metric["metric"]["name"],
         &metric["metric"]["selector"],
-        &about["name"],
+        &described_object["name"],
     ]
 }
 
@@ -65,15 +66,15 @@ pub(crate) fn quantity(value: &Value) -> Option<f64> {
         ("P", 1e15),
         ("E", 1e18),
     ];
-    let unit = SUFFIXES
+    let with_suffix = SUFFIXES
         .into_iter()
-        .find_map(|(suffix, unit)| text.strip_suffix(suffix).map(|digits| (digits, unit)));
-    let (digits, unit) = unit.unwrap_or((text, 1.0));
+        .find_map(|(suffix, factor)| text.strip_suffix(suffix).map(|digits| (digits, factor)));
+    let (digits, factor) = with_suffix.unwrap_or((text, 1.0));
     digits
         .parse::<f64>()
         .ok()
         .filter(|number| number.is_finite())
-        .map(|number| number * unit)
+        .map(|number| number * factor)
 }
 
 #[cfg(test)]

@@ -90,31 +90,35 @@ pub(crate) fn restore(
 ) -> Result<Restored, String> {
     let restored = restore_autoscaler(server, workload, note)
         .map_err(|error| format!("autoscaler `{}` was not restored: {error}", note.name))?;
-    match &note.displaced {
-        // An error keeps the Lease, whose note is the only copy of the displaced autoscaler.
-        Some(displaced) if restored.is_still_changed => Err(format!(
-            "{}; delete it to make room for `{}`",
-            restored.text, displaced.name
-        )),
-        Some(displaced) => restore(server, workload, displaced),
-        None if restored.is_still_changed && note.kind == Kind::ScaledObject && note.found.is_some() => {
-            Err(format!(
-                "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
-                restored.text, workload.namespace
-            ))
+    if let Some(displaced) = &note.displaced {
+        if restored.is_still_changed {
+            // An error keeps the Lease, whose note is the only copy of the displaced autoscaler.
+            return Err(format!(
+                "{}; delete it to make room for `{}`",
+                restored.text, displaced.name
+            ));
         }
-        None => match note
-            .hpa
-            .as_ref()
-            .map(|hpa| keda::restore_hpa(server, &workload.namespace, hpa))
-        {
-            Some(Ok(Some(text))) => Ok(Restored {
-                text,
-                is_still_changed: true,
-            }),
-            Some(Err(error)) => Err(format!("the HPA of `{}` may not be restored: {error}", note.name)),
-            Some(Ok(None)) | None => Ok(restored),
-        },
+        return restore(server, workload, displaced);
+    }
+
+    // A ScaledObject may hold passwords, so its original stays in the Lease instead of being printed.
+    if restored.is_still_changed && note.kind == Kind::ScaledObject && note.found.is_some() {
+        return Err(format!(
+            "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
+            restored.text, workload.namespace
+        ));
+    }
+
+    let Some(hpa) = &note.hpa else {
+        return Ok(restored);
+    };
+    match keda::restore_hpa(server, &workload.namespace, hpa) {
+        Ok(None) => Ok(restored),
+        Ok(Some(difference)) => Ok(Restored {
+            text: difference,
+            is_still_changed: true,
+        }),
+        Err(error) => Err(format!("the HPA of `{}` may not be restored: {error}", note.name)),
     }
 }
 
@@ -131,11 +135,8 @@ fn restore_autoscaler(
         api.delete(&leaving)?;
     }
 
-    match (
-        action(note, live.as_ref().map(|live| &live.data["spec"])),
-        &note.found,
-        &live,
-    ) {
+    let live_spec = live.as_ref().map(|live| &live.data["spec"]);
+    match (action(note, live_spec), &note.found, &live) {
         (RestoreAction::KeepForeignChange, found, _) => {
             let mut text = format!(
                 "autoscaler `{name}` was changed by someone else during the trial, so it was not restored"
@@ -151,10 +152,12 @@ fn restore_autoscaler(
         }
         (RestoreAction::Create, Some(found), _) => drop(api.create(found)?),
         (RestoreAction::Delete, _, Some(live)) => api.delete(live)?,
-        (_, Some(found), Some(live)) => {
+        // Even if the spec is as it was found, labels and annotations may still differ.
+        (RestoreAction::Replace | RestoreAction::AlreadyRestored, Some(found), Some(live)) => {
             let ours = note.metadata.as_ref().unwrap_or(&live.metadata);
             api.update(name, |live| apply_changes(live, ours, found))?;
         }
+        // There was no autoscaler before the trial, and there is none now.
         _ => {}
     }
 

@@ -25,14 +25,18 @@ pub(crate) struct Route {
     /// The URL that requests go to.
     pub(crate) url: Url,
     /// The port of its pods, if this host reaches them only through the API server.
+    #[deprecated = "forwarded_port"]
     pub(crate) forwarded: Option<u16>,
     /// Where agents on the cluster reach it, if not by the URL.
+    #[deprecated = "in_cluster_address"]
     pub(crate) inside: Option<SocketAddr>,
     /// Why the load may miss some of its pods, or reach others.
     pub(crate) warning: Option<String>,
-    /// None if the load does not go to an address of its Service.
+    /// The Service through which the load enters, kept to check during the trial that its address is still valid. `None`
+    /// if the load does not go to an address of the Service.
     pub(crate) entry: Option<Entry>,
     /// The port of its pods that receives the load, if that is known.
+    #[deprecated = "pod_port"]
     pub(crate) served: Option<u16>,
 }
 
@@ -94,35 +98,44 @@ pub(crate) fn find(
         .filter(|service| selects(service, labels))
         .collect();
     let service = choose_service(selecting, workload)?;
-    let port = port(service, workload)?;
+    let port = choose_port(service, workload)?;
 
     let secure = port.port == 443 || port.name.as_deref() == Some("https");
     let name = service.name_any();
-    let served = pod_port(port, template);
+    let target_port = pod_port(port, template);
     let entry = Entry {
         service: service.clone(),
+        // Later checks also read the Service with `list`: the user may lack the permission to `get` it.
         is_listed: true,
         node: None,
     };
 
-    if in_cluster || workload.port_forward {
-        let address = in_cluster.then(|| cluster_ip(service)).transpose()?;
-        let forwarded =
-            served.ok_or_else(|| address_not_found("no container has the port that the Service names"))?;
+    let port_forward_route = || -> Result<Route, TrialError> {
+        let forwarded_port = target_port
+            .ok_or_else(|| address_not_found("no container has the port that the Service names"))?;
+        Ok(Route {
+            forwarded: Some(forwarded_port),
+            served: target_port,
+            ..url(secure, format!("{name}.{namespace}.svc"), port.port).into()
+        })
+    };
+    if in_cluster {
+        // The agents send to the cluster IP. This host still needs a port-forward for its own requests.
+        let address = SocketAddr::new(cluster_ip(service)?, port.port as u16);
         return Ok(Route {
-            url: url(secure, format!("{name}.{namespace}.svc"), port.port),
-            forwarded: Some(forwarded),
-            inside: address.map(|address| SocketAddr::new(address, port.port as u16)),
-            warning: None,
-            served,
-            entry: in_cluster.then_some(entry),
+            inside: Some(address),
+            entry: Some(entry),
+            ..port_forward_route()?
         });
     }
+    if workload.port_forward {
+        return port_forward_route();
+    }
     if let Some(host) = balancer(service) {
-        let is_name = host.parse::<IpAddr>().is_err();
+        let is_host_name = host.parse::<IpAddr>().is_err();
         return Ok(Route {
-            warning: is_name.then(|| format!("`{host}` is resolved once per trial; if the balancer may change its addresses meanwhile, use --in-cluster")),
-            served,
+            warning: is_host_name.then(|| format!("`{host}` is resolved once per trial; if the balancer may change its addresses meanwhile, use --in-cluster")),
+            served: target_port,
             entry: Some(entry),
             ..url(secure, host, port.port).into()
         });
@@ -144,7 +157,7 @@ pub(crate) fn find(
     let (host, warning) = node_port::address(server, service, object, pods_change)?;
     Ok(Route {
         warning,
-        served,
+        served: target_port,
         entry: Some(Entry {
             node: Some(host.clone()),
             ..entry
@@ -154,6 +167,7 @@ pub(crate) fn find(
 }
 
 /// The address at which the Service `name` leads to `port` of some of `pods`.
+#[deprecated = "service_address_for"]
 pub(crate) fn to_pod_port(
     server: &Server,
     namespace: &str,
@@ -161,7 +175,7 @@ pub(crate) fn to_pod_port(
     port: u16,
     pods: &[Value],
 ) -> Result<(SocketAddr, Entry), TrialError> {
-    let wrong = |why: String| {
+    let invalid_service = |why: String| {
         TrialError::input(
             format!("`service` of [target]: {why}"),
             "`kubectl get services` lists them; without it, the load goes to each pod",
@@ -170,23 +184,24 @@ pub(crate) fn to_pod_port(
     let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
     let service = server
         .call(format!("get service {name}"), api.get(name))
-        .map_err(|error| wrong(error.to_string()))?;
+        .map_err(|error| invalid_service(error.to_string()))?;
     // Without a selector, an operator maintains its endpoints, as Patroni does.
-    let is_managed = service.spec.as_ref().is_none_or(|spec| spec.selector.is_none());
+    let has_no_selector = service.spec.as_ref().is_none_or(|spec| spec.selector.is_none());
     let pod = pods
         .iter()
-        .find(|pod| is_managed || selects(&service, &pod["metadata"]["labels"]))
-        .ok_or_else(|| wrong(format!("`{name}` selects none of the pods of `workload`")))?;
+        .find(|pod| has_no_selector || selects(&service, &pod["metadata"]["labels"]))
+        .ok_or_else(|| invalid_service(format!("`{name}` selects none of the pods of `workload`")))?;
     let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
     let found = ports
         .find(|one| pod_port(one, pod) == Some(port))
-        .ok_or_else(|| wrong(format!("`{name}` does not lead to port {port}")))?;
+        .ok_or_else(|| invalid_service(format!("`{name}` does not lead to port {port}")))?;
 
     let address = SocketAddr::new(cluster_ip(&service)?, found.port as u16);
     Ok((
         address,
         Entry {
             service,
+            // Later checks also read the Service with `get`.
             is_listed: false,
             node: None,
         },
@@ -299,7 +314,7 @@ fn choose_service<'a>(selecting: Vec<&'a Service>, workload: &Workload) -> Resul
 }
 
 /// The port that the file names, or the only one.
-fn port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort, TrialError> {
+fn choose_port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort, TrialError> {
     let ports = service
         .spec
         .as_ref()
@@ -397,7 +412,11 @@ mod tests {
     #[test]
     fn a_port_is_never_guessed() {
         let service = service("s", "NodePort", "a");
-        let number = |named| port(&service, &workload(None, named)).map(|port| port.port).ok();
+        let number = |named| {
+            choose_port(&service, &workload(None, named))
+                .map(|port| port.port)
+                .ok()
+        };
         assert_eq!(number(Some("admin")), Some(81));
         assert_eq!(number(Some("80")), Some(80));
         assert_eq!(number(Some("x")), None);

@@ -50,11 +50,10 @@ pub(crate) fn parked(found: &DynamicObject) -> DynamicObject {
 /// The least and the most pods that the autoscaler as found allows.
 pub(crate) fn bounds(autoscaler: &DynamicObject) -> [u32; 2] {
     let spec = &autoscaler.data["spec"];
-    let number = |key: &str| spec[key].as_u64().map_or(1, |pods| pods as u32);
-    [
-        number("minReplicas"),
-        number("maxReplicas").max(number("minReplicas")),
-    ]
+    let replicas = |key: &str| spec[key].as_u64().map_or(1, |pods| pods as u32);
+    let min = replicas("minReplicas");
+    let max = replicas("maxReplicas").max(min);
+    [min, max]
 }
 
 /// One line for the program.
@@ -76,17 +75,21 @@ struct Query {
 pub(crate) struct Scaler {
     /// Objects of the workload's kind.
     pub(crate) workloads: Api<DynamicObject>,
+    /// The workload's name.
     pub(crate) name: String,
-    /// Samples of the pods' use.
+    /// The pods' resource usage.
+    #[deprecated = "pod_metrics"]
     pub(crate) samples: Api<DynamicObject>,
     /// The label selector of the pods.
     pub(crate) labels: String,
+    /// The minimum and maximum number of pods.
     pub(crate) bounds: [u32; 2],
     pub(crate) view: Arc<View>,
 }
 
 impl Scaler {
     /// Scales the workload to `pods`.
+    #[deprecated = "scale_to"]
     pub(crate) async fn set(&self, pods: u32) -> Result<(), kube::Error> {
         let change = json!({ "spec": { "replicas": pods } });
         let parameters = PatchParams::default();
@@ -102,11 +105,11 @@ impl Scaler {
         let mut last_error = String::new();
         loop {
             ticks.tick().await;
-            let cpu = self.cpu().await;
-            let (ready, wanted) = self.view.with(|now| {
+            let cpu = self.used_cores().await;
+            let (ready, wanted) = self.view.with(|state| {
                 (
-                    now.ready().count() as u32,
-                    now.size.map_or(0, |[wanted, ..]| wanted),
+                    state.ready().count() as u32,
+                    state.size.map_or(0, |[wanted, ..]| wanted),
                 )
             });
             let [min, max] = self.bounds;
@@ -132,7 +135,7 @@ impl Scaler {
             let decision = match answer {
                 // The program has not answered yet.
                 Ok(None) => continue,
-                Ok(Some(line)) => number(&line),
+                Ok(Some(line)) => parse_pod_count(&line),
                 Err(error) => Err(error),
             };
             let pods = match decision {
@@ -156,7 +159,7 @@ impl Scaler {
         }
     }
 
-    async fn cpu(&self) -> Option<f64> {
+    async fn used_cores(&self) -> Option<f64> {
         let list = ListParams::default().labels(&self.labels);
         let pods = self.samples.list(&list).await.ok()?.items;
         let containers = pods
@@ -170,7 +173,7 @@ impl Scaler {
 }
 
 /// Parses the program's answer; fractions are rounded up to whole pods.
-fn number(answer: &str) -> Result<u32, String> {
+fn parse_pod_count(answer: &str) -> Result<u32, String> {
     let number: Option<f64> = answer.trim().parse().ok();
     let number = number.filter(|number| number.is_finite());
     number.map(|number| number.ceil() as u32).ok_or_else(|| {
@@ -215,8 +218,8 @@ mod tests {
             "checkout-has-another-scaler"
         );
         assert_eq!(bounds(&parked), [2, 5]);
-        assert_eq!(number(" 2.1\n"), Ok(3));
-        assert_eq!(number("-4"), Ok(0));
-        assert!(number("NaN").is_err() && number("two").is_err());
+        assert_eq!(parse_pod_count(" 2.1\n"), Ok(3));
+        assert_eq!(parse_pod_count("-4"), Ok(0));
+        assert!(parse_pod_count("NaN").is_err() && parse_pod_count("two").is_err());
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn register(cluster: &Cluster, pods: &[Value], trial: &Trial<'_>) {
     for (source, data) in &mut sources {
         match read(cluster, source) {
             Ok(found) => *data = found,
-            // A pod may name an optional one that does not exist.
+            // A pod may name an optional Secret or ConfigMap that does not exist.
             Err(Error::Call { code: Some(404), .. }) => {}
             Err(error) => trial.event(&format!("the values of {source} are not masked: {error}")),
         }

@@ -19,14 +19,16 @@ use tokio::runtime::Runtime;
 pub(crate) struct Server {
     pub(crate) context: String,
     pub(crate) client: Client,
-    /// For calls whose 429 or 503 is the result.
+    /// For calls where a status of 429 or 503 is an answer to report, not a reason to retry.
     pub(crate) client_without_retries: Client,
     pub(crate) runtime: Runtime,
-    /// `v1.20.2`.
+    /// The version of Kubernetes, such as `v1.20.2`.
     pub(crate) version: String,
     /// The newest version of `autoscaling` with metrics: `v2`.
+    #[deprecated = "autoscaling_version"]
     pub(crate) autoscaling: &'static str,
     /// Why the addresses that it reported can no longer be trusted.
+    #[deprecated = "lost_reason"]
     pub(crate) lost: Arc<OnceLock<String>>,
 }
 
@@ -48,8 +50,9 @@ impl Server {
     }
 
     /// Connects to one of the contexts that a file allows.
+    #[deprecated = "connect_to_one_of"]
     pub(crate) fn among(contexts: &[String]) -> Result<Self, TrialError> {
-        let context = context(contexts)?;
+        let context = choose_context(contexts)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -84,13 +87,14 @@ impl Server {
     }
 
     /// Spawns a task that keeps checking that the addresses under load still belong to the workload. The task ends with
-    /// the reason why they may not, which is stored in `lost`.
+    /// the reason why they may not, which is stored for the trial to read.
+    #[deprecated = "spawn_address_check"]
     pub(crate) fn confirm(&self, task: impl Future<Output = String> + Send + 'static) {
         let lost = Arc::clone(&self.lost);
         self.runtime.spawn(async move { lost.set(task.await) });
     }
 
-    /// `kubectl` for a namespace of this cluster, out of the reach of Ctrl-C.
+    /// `kubectl` for a namespace of this cluster, in its own process group so that Ctrl-C does not reach it.
     pub(crate) fn kubectl(&self, namespace: &str) -> Command {
         let mut command = Command::new("kubectl");
         command
@@ -160,15 +164,15 @@ impl Server {
 
 /// The kubeconfig context to use. If the experiment allows several, the current context must be among them, and is
 /// chosen.
-fn context(allowed: &[String]) -> Result<String, TrialError> {
+fn choose_context(allowed: &[String]) -> Result<String, TrialError> {
     if let [only] = allowed {
         return Ok(only.clone());
     }
     let current = Kubeconfig::read().ok().and_then(|file| file.current_context);
-    choose(allowed, current.as_deref())
+    require_allowed(allowed, current.as_deref())
 }
 
-fn choose(allowed: &[String], current: Option<&str>) -> Result<String, TrialError> {
+fn require_allowed(allowed: &[String], current: Option<&str>) -> Result<String, TrialError> {
     let found = allowed.iter().find(|context| Some(context.as_str()) == current);
     found.cloned().ok_or_else(|| TrialError::Input {
         what: format!(
@@ -190,10 +194,10 @@ mod tests {
     #[test]
     fn a_cluster_that_is_not_named_is_not_used() {
         let allowed = ["kind-a".to_owned(), "kind-b".to_owned()];
-        assert!(matches!(choose(&allowed, Some("kind-b")), Ok(context) if context == "kind-b"));
+        assert!(matches!(require_allowed(&allowed, Some("kind-b")), Ok(context) if context == "kind-b"));
         for current in [Some("production"), Some(""), None] {
             assert!(
-                matches!(choose(&allowed, current), Err(TrialError::Input { .. })),
+                matches!(require_allowed(&allowed, current), Err(TrialError::Input { .. })),
                 "{current:?}"
             );
         }

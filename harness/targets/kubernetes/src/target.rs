@@ -31,6 +31,7 @@ impl Target for KubernetesTarget<'_> {
         let cluster = Cluster::connect(self.0, &trial.experiment.faults, trial.is_in_cluster())?;
         // After an error, dropping it releases the lock.
         cluster.lock(trial)?;
+        // With `pods` in [target], each pod is addressed individually instead of through a Service.
         if self.0.has_containers() {
             return members::start(cluster, self.0, trial);
         }
@@ -69,7 +70,7 @@ impl Deployment for Running<'_> {
 
         let cluster = &self.workload.cluster;
         if cluster.agents.on_nodes != NodeAgents::Unneeded {
-            let ready: Vec<_> = cluster.view.with(|now| now.ready().cloned().collect());
+            let ready: Vec<_> = cluster.view.with(|state| state.ready().cloned().collect());
             let pods = ready.iter().map(|pod| Pods::only(cluster, &pod.uid).instance(0));
             self.replicas
                 .start_agents(pods.collect())
@@ -154,16 +155,18 @@ pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Ch
 
     let mut cluster = Cluster::connect(service, faults, in_cluster)?;
     if service.has_containers() {
-        return members::find(&mut cluster, service, &|_| ()).map(|_| Checked::default());
+        let ignore_notice = |_: &str| ();
+        members::find(&mut cluster, service, &ignore_notice)?;
+        return Ok(Checked::default());
     }
 
     let restored = lock::clear(&cluster.server, &workload.object)?;
     let found = Discovered::of(&cluster.server, service, workload, faults, in_cluster)?;
     let autoscaler = found.change.map(|change| change.wanted).or(found.autoscaler);
-    let fixed = found.object.data["spec"]["replicas"].as_u64();
+    let declared_replicas = found.object.data["spec"]["replicas"].as_u64();
     Ok(Checked {
         restored,
-        fewest_pods: autoscaler.as_ref().map(min_replicas).or(fixed),
+        fewest_pods: autoscaler.as_ref().map(min_replicas).or(declared_replicas),
     })
 }
 

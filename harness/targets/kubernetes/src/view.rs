@@ -26,18 +26,24 @@ pub(crate) struct WorkloadState {
     /// Desired, existing and ready pods; none before the workload was seen.
     pub(crate) size: Option<[u32; 3]>,
     /// When its size last changed, or Tally last changed its autoscaler.
+    #[deprecated = "last_scaling_change"]
     pub(crate) since: Option<Instant>,
     /// Whether an autoscaler scales it; if so, the autoscaler's status must be seen before the state is known.
+    #[deprecated = "expects_autoscaler"]
     pub(crate) is_scaled: bool,
     /// The initial pod count of a newly created autoscaler. It holds that count although it has seen no load.
+    #[deprecated = "new_autoscaler_size"]
     pub(crate) fresh_with: Option<u32>,
     /// The size that Tally has asked for, until a watch reports it.
+    #[deprecated = "pending_size"]
     pub(crate) asked_for: Option<u32>,
     /// When a pod last came, went or changed.
-    pods_changed: Option<Instant>,
+    last_pod_change: Option<Instant>,
     /// Whether pods were listed yet.
+    #[deprecated = "are_pods_listed"]
     pub(crate) listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
+    #[deprecated = "victim_uids"]
     pub(crate) hit: BTreeSet<String>,
     /// The name and the spec of the autoscaler.
     rule: Option<(String, Value)>,
@@ -50,11 +56,12 @@ pub(crate) struct WorkloadState {
 struct Record {
     start: Instant,
     writer: LineWriter,
+    /// The first failed write, which is reported when the record ends.
     error: Option<HistoryError>,
 }
 
 impl Record {
-    fn line(&mut self, received: Instant, fact: WorkloadFact) {
+    fn append(&mut self, received: Instant, fact: WorkloadFact) {
         // The time is negative for a fact that was received before the start of the trial.
         let after = received.saturating_duration_since(self.start).as_nanos() as i64;
         let before = self.start.saturating_duration_since(received).as_nanos() as i64;
@@ -78,13 +85,14 @@ impl WorkloadState {
     /// Whether as many pods exist and are ready as are desired.
     pub(crate) fn is_settled(&self) -> bool {
         let all_ready = self.pods.values().all(|pod| pod.ready);
-        let all = self.pods.len();
-        self.listed && all_ready && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
+        let pod_count = self.pods.len();
+        self.listed && all_ready && self.size.is_some_and(|[wanted, ..]| wanted as usize == pod_count)
     }
 
     /// Notes that the workload was just scaled to `pods`; it is not stable while the watches still report the old size.
     pub(crate) fn expect_size(&mut self, pods: u32) {
-        self.asked_for = Some(pods).filter(|pods| self.size.is_none_or(|[wanted, ..]| wanted != *pods));
+        let is_reported = self.size.is_some_and(|[wanted, ..]| wanted == pods);
+        self.asked_for = if is_reported { None } else { Some(pods) };
     }
 
     /// Whether it is to have an autoscaler, and none was seen.
@@ -94,7 +102,7 @@ impl WorkloadState {
 
     /// Why the workload is not stable at `moment`; none if it has been stable for `settle_time`.
     pub(crate) fn instability(&self, moment: Instant, settle_time: Duration) -> Option<String> {
-        let since = |then: Option<Instant>| {
+        let elapsed_since = |then: Option<Instant>| {
             then.map_or(Duration::ZERO, |then| moment.saturating_duration_since(then))
         };
         if let Some(asked_for) = self.asked_for {
@@ -109,7 +117,7 @@ impl WorkloadState {
                 format!("{ready} of {wanted} pods are ready")
             });
         }
-        if self.pods_changed.is_some() && since(self.pods_changed) < ROUTE_PROPAGATION_TIME {
+        if self.last_pod_change.is_some() && elapsed_since(self.last_pod_change) < ROUTE_PROPAGATION_TIME {
             return Some("its Service's endpoints are updating".to_owned());
         }
         let Some(WorkloadFact::Status { conditions, .. }) = &self.status else {
@@ -120,7 +128,7 @@ impl WorkloadState {
         if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
             return Some("its autoscaler's stabilization window has not passed".to_owned());
         }
-        let waited = since(self.since);
+        let waited = elapsed_since(self.since);
         if waited < FIRST_METRIC_TIMEOUT && conditions.iter().any(HpaCondition::lacks_metric) {
             return Some(format!(
                 "its autoscaler cannot read its metric yet; after {FIRST_METRIC_TIMEOUT:?} the load starts without it"
@@ -136,20 +144,24 @@ impl WorkloadState {
                     self.since = Some(received);
                 }
                 self.size = Some([*wanted, *there, *ready]);
-                self.asked_for.take_if(|asked_for| asked_for == wanted);
+                if self.asked_for == Some(*wanted) {
+                    self.asked_for = None;
+                }
             }
             WorkloadFact::Rule { name, spec } => {
                 self.rule = Some((name.clone(), spec.clone()));
-                (self.status, self.since) = (None, Some(received));
+                // The last status was about the previous spec.
+                self.status = None;
+                self.since = Some(received);
             }
             WorkloadFact::Status { .. } => self.status = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
                 self.pods.insert(pod.uid.clone(), pod.clone());
-                self.pods_changed = Some(received);
+                self.last_pod_change = Some(received);
             }
             WorkloadFact::Gone { uid } => {
                 self.pods.remove(uid);
-                self.pods_changed = Some(received);
+                self.last_pod_change = Some(received);
             }
             WorkloadFact::Tested { .. } | WorkloadFact::Pulled { .. } => {}
         }
@@ -162,7 +174,7 @@ impl WorkloadState {
             WorkloadFact::Rule { name, spec } => self
                 .rule
                 .as_ref()
-                .is_none_or(|known| (&known.0, &known.1) != (name, spec)),
+                .is_none_or(|(known_name, known_spec)| known_name != name || known_spec != spec),
             WorkloadFact::Status { .. } => self.status.as_ref() != Some(fact),
             WorkloadFact::Pod(pod) => self.pods.get(&pod.uid) != Some(pod),
             WorkloadFact::Gone { uid } | WorkloadFact::Pulled { uid } => self.pods.contains_key(uid),
@@ -174,13 +186,13 @@ impl WorkloadState {
 /// Shared between the watches and whoever waits for them.
 #[derive(Debug, Default)]
 pub(crate) struct View {
-    now: Mutex<WorkloadState>,
+    state: Mutex<WorkloadState>,
     changed: Condvar,
 }
 
 impl View {
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut WorkloadState) -> T) -> T {
-        act(&mut self.now.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Applies facts that were received at `received`, and wakes all waiters.
@@ -192,7 +204,7 @@ impl View {
                 }
                 state.apply(received, &fact);
                 if let Some(record) = &mut state.record {
-                    record.line(received, fact);
+                    record.append(received, fact);
                 }
             }
         });
@@ -200,8 +212,9 @@ impl View {
     }
 
     /// Marks the initial list of pods as complete.
+    #[deprecated = "mark_pods_listed"]
     pub(crate) fn list(&self) {
-        self.with(|now| now.listed = true);
+        self.with(|state| state.listed = true);
         self.changed.notify_all();
     }
 
@@ -212,7 +225,7 @@ impl View {
         mut find: impl FnMut(&WorkloadState) -> Option<T>,
     ) -> Option<T> {
         let deadline = Instant::now() + limit;
-        let mut state = self.now.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             if let Some(found) = find(&state) {
                 return Some(found);
@@ -227,6 +240,7 @@ impl View {
     }
 
     /// Starts recording into a trial's directory, beginning with the current state; `start` is when the trial begins.
+    #[deprecated = "start_recording"]
     pub(crate) fn record(
         &self,
         start: Instant,
@@ -255,7 +269,7 @@ impl View {
                 .chain(pods);
             let received = Instant::now();
             for fact in std::iter::once(tested).chain(known) {
-                record.line(received, fact);
+                record.append(received, fact);
             }
             state.record = Some(record);
         });
@@ -263,8 +277,9 @@ impl View {
     }
 
     /// Ends the record.
+    #[deprecated = "finish_recording"]
     pub(crate) fn close(&self) -> Result<(), HistoryError> {
-        match self.with(|now| now.record.take()) {
+        match self.with(|state| state.record.take()) {
             Some(Record {
                 error: Some(error), ..
             }) => Err(error),

@@ -70,22 +70,23 @@ pub(crate) async fn autoscalers(
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
                     // Fetched once per rise: these are the samples that the autoscaler has just read.
-                    let age = if has_risen(pressure, &was_high) && reads_samples(spec) {
-                        age(&samples, &labels).await
+                    let age = if detect_rise(pressure, &was_high) && uses_only_pod_samples(spec) {
+                        oldest_sample_age(&samples, &labels).await
                     } else {
                         None
                     };
 
-                    let synced = WorkloadFact::Status {
+                    let status_fact = WorkloadFact::Status {
                         desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
                         pressure,
                         age,
                         metrics: status["currentMetrics"].clone(),
                         conditions: conditions(status),
                     };
-                    view.update(received, [rule(&object, spec.clone()), synced]);
+                    view.update(received, [rule(&object, spec.clone()), status_fact]);
                 }
                 Change::Deleted(object) if scales_workload(&object) => {
+                    // A null spec records that the autoscaler is gone.
                     view.update(received, [rule(&object, Value::Null)]);
                 }
                 Change::Applied(_) | Change::Deleted(_) => {}
@@ -109,13 +110,13 @@ pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
 }
 
 /// Whether all metrics of an autoscaler come from the pods' samples. The age of other metrics is unknown.
-fn reads_samples(spec: &Value) -> bool {
+fn uses_only_pod_samples(spec: &Value) -> bool {
     let mut metrics = spec["metrics"].as_array().into_iter().flatten();
     metrics.all(|metric| metric["type"] == "Resource" || metric["type"] == "ContainerResource")
 }
 
-/// Whether a metric is above its target and was not in the previous status.
-fn has_risen(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
+/// Whether a metric is above its target and was not in the previous status. Updates `was_high` for the next call.
+fn detect_rise(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
     let is_high = pressure.is_some_and(|pressure| pressure > 1.0);
     let was_high = was_high.swap(is_high, Ordering::AcqRel);
     is_high && !was_high
@@ -134,28 +135,31 @@ fn conditions(status: &Value) -> Vec<HpaCondition> {
 }
 
 /// The age of the oldest of the pods' latest samples, in nanoseconds; none without permission or data.
-async fn age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
+async fn oldest_sample_age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
     let list = samples.list(&ListParams::default().labels(labels)).await.ok()?;
-    let taken = list
+    let sample_times = list
         .items
         .iter()
         .filter_map(|pod| pod.data["timestamp"].as_str()?.parse().ok());
-    let oldest: jiff::Timestamp = taken.min()?;
+    let oldest: jiff::Timestamp = sample_times.min()?;
     u64::try_from(jiff::Timestamp::now().duration_since(oldest).as_nanos()).ok()
 }
 
 /// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
 #[derive(Debug)]
 pub(crate) struct PodOwners {
+    #[deprecated = "replica_sets"]
     pub(crate) sets: Api<DynamicObject>,
     /// None if labels alone select the pods.
     pub(crate) workload: Option<DynamicObject>,
     /// By uid, whether a ReplicaSet is one of the workload's.
+    #[deprecated = "is_ours_by_uid"]
     pub(crate) known: BTreeMap<String, bool>,
 }
 
 impl PodOwners {
     /// Whether a pod belongs to the workload; labels alone could match other pods.
+    #[deprecated = "owns"]
     pub(crate) async fn made(&mut self, pod: &Pod) -> bool {
         let Some(workload) = &self.workload else {
             return true;
@@ -171,13 +175,13 @@ impl PodOwners {
         if let Some(known) = self.known.get(&owner.uid) {
             return *known;
         }
-        let Ok(set) = self.sets.get(&owner.name).await else {
+        let Ok(replica_set) = self.sets.get(&owner.name).await else {
             // A trial with `pods` in [target] may lack the permission to read ReplicaSets. Fall back on the name, which
             // a Deployment derives from its own.
             let hash = pod.labels().get("pod-template-hash");
             return hash.is_some_and(|hash| owner.name == format!("{}-{hash}", workload.name_any()));
         };
-        let mut owners = set.metadata.owner_references.iter().flatten();
+        let mut owners = replica_set.metadata.owner_references.iter().flatten();
         let is_ours = owners.any(|one| one.uid == uid);
         self.known.insert(owner.uid.clone(), is_ours);
         is_ours
@@ -215,6 +219,7 @@ pub(crate) async fn pods(
                 Change::Applied(_) if is_known || owners.made(pod).await => {
                     facts.push(WorkloadFact::Pod(state(pod)));
                 }
+                // The pod has the same labels, but another owner.
                 Change::Applied(_) => continue,
             }
             workload_changes.push(change);
@@ -232,11 +237,11 @@ pub(crate) async fn pods(
 /// Whether an autoscaler scales the object of that kind and name; versions of its group do not matter.
 pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool {
     let target = &autoscaler.data["spec"]["scaleTargetRef"];
-    let group = target["apiVersion"].as_str().unwrap_or("apps/v1");
+    let api_version = target["apiVersion"].as_str().unwrap_or("apps/v1");
     // Only a ScaledObject may leave out the kind.
     target["kind"].as_str().unwrap_or("Deployment") == kind
         && target["name"] == json!(name)
-        && group.starts_with("apps/")
+        && api_version.starts_with("apps/")
 }
 
 #[cfg(test)]
@@ -251,8 +256,10 @@ mod tests {
         let (spec, status) = (&object.data["spec"], &object.data["status"]);
         assert!(scales(&object, "Deployment", "checkout"));
         assert_eq!(pressure(spec, status), Some(75.0 / 60.0));
-        assert!(reads_samples(spec));
-        assert!(!reads_samples(&json!({ "metrics": [{ "type": "External" }] })));
+        assert!(uses_only_pod_samples(spec));
+        assert!(!uses_only_pod_samples(
+            &json!({ "metrics": [{ "type": "External" }] })
+        ));
         let reasons: Vec<String> = conditions(status).into_iter().map(|one| one.reason).collect();
         assert_eq!(
             reasons,
@@ -267,7 +274,7 @@ mod tests {
     #[test]
     fn every_rise_is_noticed_once() {
         let was_high = AtomicBool::new(false);
-        let rises = [2.0, 2.0, 0.5, 3.0].map(|pressure| has_risen(Some(pressure), &was_high));
+        let rises = [2.0, 2.0, 0.5, 3.0].map(|pressure| detect_rise(Some(pressure), &was_high));
         assert_eq!(rises, [true, false, false, true]);
     }
 }

@@ -28,6 +28,7 @@ pub(crate) struct NodeKill<'a> {
     /// The uids of the pods whose node may be killed. Default: those of the selector.
     candidates: Option<BTreeSet<String>>,
     loss: Loss,
+    /// Set while the node is down.
     outage: Option<Outage>,
 }
 
@@ -38,7 +39,7 @@ struct Loss {
     /// The workload's pods on it that were ready, by uid, with how often their containers had been started again.
     pods: BTreeMap<String, u32>,
     /// How many pods of the workload were ready before the fault, on all nodes.
-    ready: usize,
+    ready_before: usize,
 }
 
 impl<'a> NodeKill<'a> {
@@ -57,12 +58,12 @@ impl<'a> NodeKill<'a> {
     }
 
     /// Restarts the node if it is down. The outage note stays if that fails.
-    fn end(&mut self) -> Result<(), FaultError> {
+    fn end_outage(&mut self) -> Result<(), FaultError> {
         let Some(outage) = self.outage.take() else {
             return Ok(());
         };
         outage.end()?;
-        self.forget();
+        self.remove_note();
         Ok(())
     }
 
@@ -71,14 +72,14 @@ impl<'a> NodeKill<'a> {
     }
 
     /// Removes the outage note. A stale note is harmless: it only causes a running node to be started.
-    fn forget(&self) {
+    fn remove_note(&self) {
         if let Err(problem) = self.cluster.forget(&self.undo()) {
             tracing::warn!(%problem, "the note of an outage is left");
         }
     }
 
     /// Waits until the kubelet of the node says that it takes pods.
-    async fn node_ready(&self) {
+    async fn wait_until_node_is_ready(&self) {
         let api: Api<Node> = Api::all(self.cluster.server.client.clone());
         let node = watch_named(api, &self.loss.node);
         node.until(|nodes| nodes.iter().any(|node| is_ready(node))).await;
@@ -95,40 +96,44 @@ fn is_ready(node: &Node) -> bool {
 /// lost from then on.
 fn choose_node(
     state: &mut WorkloadState,
-    chosen: Option<&BTreeSet<String>>,
+    selected: Option<&BTreeSet<String>>,
     nodes: &[String],
     min_ready: u32,
     seed: u64,
 ) -> Result<Loss, FaultError> {
     let node_of = |pod: &PodState| pod.node.clone().unwrap_or_default();
     let ready_elsewhere = |node: &str| state.ready().filter(|pod| node_of(pod) != node).count();
-    let hosts: Vec<String> = candidate_pods(state, chosen)?.into_iter().map(node_of).collect();
+    // One entry per pod, so a node with more pods is more likely to be picked.
+    let hosts: Vec<String> = candidate_pods(state, selected)?
+        .into_iter()
+        .map(node_of)
+        .collect();
     let killable: Vec<&String> = hosts.iter().filter(|host| nodes.contains(host)).collect();
-    let spare: Vec<&String> = killable
+    let expendable: Vec<&String> = killable
         .iter()
         .copied()
         .filter(|host| ready_elsewhere(host) >= min_ready as usize)
         .collect();
 
     let Some(last) = killable.last() else {
-        let kept = hosts.into_iter().collect::<BTreeSet<_>>();
-        let kept = kept.into_iter().collect::<Vec<_>>().join(", ");
+        let distinct_hosts: BTreeSet<String> = hosts.into_iter().collect();
+        let host_names = Vec::from_iter(distinct_hosts).join(", ");
         return Err(FaultError(format!(
-            "the pods are on {kept}, and the API server or the load needs that"
+            "the pods are on {host_names}, and the API server or the load needs that"
         )));
     };
-    if spare.is_empty() {
+    if expendable.is_empty() {
         return Err(FaultError(format!(
             "without node {last} only {} pod(s) would be ready, and `min_ready = {min_ready}` must stay",
             ready_elsewhere(last)
         )));
     }
 
-    let node = String::clone(spare[(seed % spare.len() as u64) as usize]);
+    let node = String::clone(expendable[(seed % expendable.len() as u64) as usize]);
     let ready_on_node = state.ready().filter(|pod| node_of(pod) == node);
     let loss = Loss {
         pods: ready_on_node.map(|pod| (pod.uid.clone(), pod.restarts)).collect(),
-        ready: state.ready().count(),
+        ready_before: state.ready().count(),
         node,
     };
     state.hit.extend(loss.pods.keys().cloned());
@@ -144,22 +149,22 @@ fn recovery_evidence(state: &WorkloadState, loss: &Loss) -> Option<String> {
     };
     let ready = state.pods.values().filter(|pod| pod.ready).count();
     let wanted = state.size.map_or(usize::MAX, |[wanted, ..]| wanted as usize);
-    let has_recovered = loss.pods.iter().all(is_back) && ready >= loss.ready.min(wanted);
+    let has_recovered = loss.pods.iter().all(is_back) && ready >= loss.ready_before.min(wanted);
     has_recovered.then(|| format!("{ready} pods are ready"))
 }
 
 impl Fault for NodeKill<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = match self.candidates.take() {
+        let selected = match self.candidates.take() {
             None => selected_uids(self.cluster, self.injection.selector)?,
-            given => given,
+            Some(uids) => Some(uids),
         };
         let min_ready = self.cluster.workload.min_ready;
         let (nodes, seed) = (&self.cluster.nodes, self.injection.seed);
         self.loss = self
             .cluster
             .view
-            .with(|now| choose_node(now, chosen.as_ref(), nodes, min_ready, seed))?;
+            .with(|state| choose_node(state, selected.as_ref(), nodes, min_ready, seed))?;
         Ok(self.loss.node.clone())
     }
 
@@ -170,7 +175,7 @@ impl Fault for NodeKill<'_> {
         match Outage::begin(node, self.injection.duration) {
             Ok(outage) => self.outage = Some(outage),
             Err(problem) => {
-                self.forget();
+                self.remove_note();
                 return Err(problem);
             }
         }
@@ -189,7 +194,7 @@ impl Fault for NodeKill<'_> {
 
     fn recover(&mut self) -> Result<(), FaultError> {
         self.injection.wait();
-        self.end()
+        self.end_outage()
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
@@ -197,12 +202,13 @@ impl Fault for NodeKill<'_> {
         let seen = self
             .cluster
             .view
-            .wait(RECOVERY_TIMEOUT, |now| recovery_evidence(now, &self.loss));
+            .wait(RECOVERY_TIMEOUT, |state| recovery_evidence(state, &self.loss));
         let evidence =
             seen.ok_or_else(|| FaultError(format!("its pods were not ready within {RECOVERY_TIMEOUT:?}")))?;
         let runtime = &self.cluster.server.runtime;
-        let ready =
-            runtime.block_on(async { tokio::time::timeout(RECOVERY_TIMEOUT, self.node_ready()).await });
+        let ready = runtime.block_on(async {
+            tokio::time::timeout(RECOVERY_TIMEOUT, self.wait_until_node_is_ready()).await
+        });
         ready.map_err(|_| FaultError(format!("node {node} was not ready within {RECOVERY_TIMEOUT:?}")))?;
         Ok(self
             .injection
@@ -210,10 +216,10 @@ impl Fault for NodeKill<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.end()?;
+        self.end_outage()?;
         let pods = &self.loss.pods;
         let view = &self.cluster.view;
-        view.with(|now| now.hit.retain(|uid| !pods.contains_key(uid)));
+        view.with(|state| state.hit.retain(|uid| !pods.contains_key(uid)));
         Ok(())
     }
 }
@@ -224,8 +230,8 @@ mod tests {
 
     /// Pods by name, each with its node and how often it was started again; all are ready.
     fn now(pods: &[(&str, &str, u32)]) -> WorkloadState {
-        let mut now = WorkloadState::default();
-        now.size = Some([pods.len() as u32, 0, 0]);
+        let mut state = WorkloadState::default();
+        state.size = Some([pods.len() as u32, 0, 0]);
         for (name, node, restarts) in pods {
             let pod = PodState {
                 name: (*name).into(),
@@ -235,9 +241,9 @@ mod tests {
                 restarts: *restarts,
                 ..PodState::default()
             };
-            now.pods.insert(pod.uid.clone(), pod);
+            state.pods.insert(pod.uid.clone(), pod);
         }
-        now
+        state
     }
 
     const THREE: &[(&str, &str, u32)] = &[("a", "one", 0), ("b", "two", 0), ("c", "two", 3)];
@@ -263,9 +269,9 @@ mod tests {
     #[test]
     fn two_faults_do_not_count_the_same_pods() {
         let nodes = ["one".to_owned(), "two".to_owned()];
-        let mut now = now(THREE);
-        assert!(choose_node(&mut now, None, &nodes, 1, 0).is_ok());
-        assert!(choose_node(&mut now, None, &nodes, 1, 0).is_err());
+        let mut state = now(THREE);
+        assert!(choose_node(&mut state, None, &nodes, 1, 0).is_ok());
+        assert!(choose_node(&mut state, None, &nodes, 1, 0).is_err());
     }
 
     /// Stale readiness from a dead node is no recovery; restarted pods are, on that node or another.

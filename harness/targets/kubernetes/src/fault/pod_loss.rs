@@ -44,6 +44,7 @@ pub(crate) fn selected_uids(
     selector: &Selector,
 ) -> Result<Option<BTreeSet<String>>, FaultError> {
     let labels = selector.name();
+    // A selector is either the workload's own name or a label selector.
     if labels == cluster.workload.object.to_string() {
         return Ok(None);
     }
@@ -56,13 +57,13 @@ pub(crate) fn selected_uids(
     Ok(Some(uids.collect()))
 }
 
-/// The ready pods that can be hit, sorted by name.
+/// The ready pods that can be hit, sorted by name. `selected` limits them to these uids.
 pub(crate) fn candidate_pods<'a>(
     state: &'a WorkloadState,
-    chosen: Option<&BTreeSet<String>>,
+    selected: Option<&BTreeSet<String>>,
 ) -> Result<Vec<&'a PodState>, FaultError> {
-    let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
-    let mut candidates: Vec<&PodState> = state.ready().filter(is_chosen).collect();
+    let is_selected = |pod: &&PodState| selected.is_none_or(|selected| selected.contains(&pod.uid));
+    let mut candidates: Vec<&PodState> = state.ready().filter(is_selected).collect();
     candidates.sort_by(|one, other| one.name.cmp(&other.name));
     if candidates.is_empty() {
         return Err(FaultError(format!(
@@ -73,14 +74,14 @@ pub(crate) fn candidate_pods<'a>(
     Ok(candidates)
 }
 
-/// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
+/// Picks a random ready pod, provided that `min_ready` others remain. It counts as lost from then on.
 pub(crate) fn choose_victim(
     state: &mut WorkloadState,
-    chosen: Option<&BTreeSet<String>>,
+    selected: Option<&BTreeSet<String>>,
     min_ready: u32,
     seed: u64,
 ) -> Result<PodState, FaultError> {
-    let candidates = candidate_pods(state, chosen)?;
+    let candidates = candidate_pods(state, selected)?;
     let ready = state.ready().count();
     if ready <= min_ready as usize {
         return Err(FaultError(format!(
@@ -111,8 +112,8 @@ fn recovery_evidence(
         return None;
     }
     let ready = state.ready().count();
-    if let Some(next) = state.ready().find(|pod| !old_uids.contains(&pod.uid)) {
-        return Some(format!("pod {} is ready, {ready} in all", next.name));
+    if let Some(replacement) = state.ready().find(|pod| !old_uids.contains(&pod.uid)) {
+        return Some(format!("pod {} is ready, {ready} in all", replacement.name));
     }
     let wanted = state.size.map_or(u32::MAX, |[wanted, ..]| wanted);
     (ready >= wanted as usize).then(|| format!("{ready} pods are ready, and no more are asked for"))
@@ -120,18 +121,21 @@ fn recovery_evidence(
 
 impl Fault for PodLoss<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = selected_uids(self.cluster, self.injection.selector)?;
+        let selected = selected_uids(self.cluster, self.injection.selector)?;
         let min_ready = self.cluster.workload.min_ready;
         let seed = self.injection.seed;
         self.victim = self
             .cluster
             .view
-            .with(|now| choose_victim(now, chosen.as_ref(), min_ready, seed))?;
+            .with(|state| choose_victim(state, selected.as_ref(), min_ready, seed))?;
         Ok(self.victim.name.clone())
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.old_uids = self.cluster.view.with(|now| now.pods.keys().cloned().collect());
+        self.old_uids = self
+            .cluster
+            .view
+            .with(|state| state.pods.keys().cloned().collect());
         self.injection.begin();
         self.cluster
             .remove_pod(&self.victim.name, &self.victim.uid, self.evicts)
@@ -142,7 +146,7 @@ impl Fault for PodLoss<'_> {
         let seen = self
             .cluster
             .view
-            .wait(EFFECT_TIMEOUT, |now| loss_evidence(now, &self.victim));
+            .wait(EFFECT_TIMEOUT, |state| loss_evidence(state, &self.victim));
         let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT_TIMEOUT:?}")))?;
         Ok(self.injection.effect(evidence))
     }
@@ -154,17 +158,16 @@ impl Fault for PodLoss<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let limit = self.injection.duration + POD_READY_TIMEOUT;
-        let seen = self
-            .cluster
-            .view
-            .wait(limit, |now| recovery_evidence(now, &self.victim, &self.old_uids));
+        let seen = self.cluster.view.wait(limit, |state| {
+            recovery_evidence(state, &self.victim, &self.old_uids)
+        });
         let evidence = seen.ok_or_else(|| FaultError(format!("no other pod was ready within {limit:?}")))?;
         Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         // The pod is gone, or its removal was refused and it still takes requests.
-        self.cluster.view.with(|now| now.hit.remove(&self.victim.uid));
+        self.cluster.view.with(|state| state.hit.remove(&self.victim.uid));
         Ok(())
     }
 }
@@ -174,8 +177,8 @@ mod tests {
     use super::*;
 
     fn now(pods: &[(&str, bool)], wanted: u32) -> WorkloadState {
-        let mut now = WorkloadState::default();
-        now.size = Some([wanted, 0, 0]);
+        let mut state = WorkloadState::default();
+        state.size = Some([wanted, 0, 0]);
         for (name, ready) in pods {
             let pod = PodState {
                 name: (*name).into(),
@@ -183,18 +186,18 @@ mod tests {
                 ready: *ready,
                 ..PodState::default()
             };
-            now.pods.insert(pod.uid.clone(), pod);
+            state.pods.insert(pod.uid.clone(), pod);
         }
-        now
+        state
     }
 
     /// A pod is not hit if it is not ready, does not match the labels, or must stay.
     #[test]
     fn only_a_pod_that_can_be_spared_is_hit() {
-        let name = |chosen: Option<&[&str]>, min_ready, seed| {
-            let chosen = chosen.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
+        let name = |selected: Option<&[&str]>, min_ready, seed| {
+            let selected = selected.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
             let mut two = now(&[("a", true), ("b", true), ("c", false)], 3);
-            choose_victim(&mut two, chosen.as_ref(), min_ready, seed).map(|pod| pod.name)
+            choose_victim(&mut two, selected.as_ref(), min_ready, seed).map(|pod| pod.name)
         };
         assert_eq!(name(None, 1, 0), Ok("a".to_owned()));
         assert_eq!(name(None, 1, 5), Ok("b".to_owned()));

@@ -13,7 +13,7 @@ use crate::view::WorkloadState;
 
 /// How long the first new pod may take to be seen.
 const EFFECT_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long after the fault's own time all pods may take to be new.
+/// How long after the fault's duration it may take until every pod is replaced.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A new generation of all pods.
@@ -36,14 +36,14 @@ impl<'a> Rollout<'a> {
 
 /// Evidence that pods are being replaced.
 fn start_evidence(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
-    let next = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
-    next.map(|pod| format!("pod {} is new", pod.name))
+    let new_pod = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
+    new_pod.map(|pod| format!("pod {} is new", pod.name))
 }
 
 /// Evidence that the rollout is complete: no old pod is left, and the desired number is ready.
 fn completion_evidence(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
-    let is_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
-    (is_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
+    let are_all_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
+    (are_all_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
 }
 
 impl Fault for Rollout<'_> {

@@ -18,7 +18,7 @@ struct Candidate {
     name: String,
     address: String,
     /// The workload's ready pods on it.
-    pods: usize,
+    ready_pods: usize,
     /// Whether the workload's pods can be scheduled on it.
     takes_pods: bool,
 }
@@ -33,28 +33,31 @@ pub(crate) fn address(
 ) -> Result<(String, Option<String>), TrialError> {
     let nodes = server.runtime.block_on(tally_kubernetes::nodes(&server.client));
     let nodes = nodes.map_err(|error| address_not_found(&error.to_string()))?;
-    let mut ready =
+    let mut ready_nodes =
         (nodes.into_iter().filter(|node| node.ready)).filter_map(|node| Some((node.name, node.address?)));
     let policy = service
         .spec
         .as_ref()
         .and_then(|spec| spec.external_traffic_policy.as_deref());
     if policy != Some("Local") {
-        let (_, address) = ready
+        // Every node forwards to all pods, so any node will do.
+        let (_, address) = ready_nodes
             .next()
             .ok_or_else(|| address_not_found("no node of the cluster is ready"))?;
         return Ok((address, None));
     }
-    let (pods, eligible) = (ready_pods(server, object)?, nodes::eligible(server, object)?);
+
+    let pods_by_node = ready_pods(server, object)?;
+    let eligible = nodes::eligible(server, object)?;
     let candidate = |(name, address)| Candidate {
-        pods: pods.get(&name).copied().unwrap_or(0),
+        ready_pods: pods_by_node.get(&name).copied().unwrap_or(0),
         takes_pods: eligible.contains(&name),
         name,
         address,
     };
     choose_for_local_policy(
         &service.name_any(),
-        &ready.map(candidate).collect::<Vec<_>>(),
+        &ready_nodes.map(candidate).collect::<Vec<_>>(),
         pods_change,
     )
 }
@@ -81,11 +84,12 @@ fn choose_for_local_policy(
 ) -> Result<(String, Option<String>), TrialError> {
     let hosts: Vec<&Candidate> = nodes
         .iter()
-        .filter(|node| node.takes_pods || node.pods > 0)
+        .filter(|node| node.takes_pods || node.ready_pods > 0)
         .collect();
     let policy = format!("Service `{service}` has `externalTrafficPolicy: Local`");
-    let busiest = hosts.iter().max_by_key(|node| node.pods);
-    let Some(node) = busiest.filter(|node| node.pods > 0 || hosts.len() == 1) else {
+    let busiest = hosts.iter().max_by_key(|node| node.ready_pods);
+    // A node without pods will do if it is the only one on which they can appear.
+    let Some(node) = busiest.filter(|node| node.ready_pods > 0 || hosts.len() == 1) else {
         return Err(address_not_found(&format!(
             "{policy}, and no ready node has a ready pod"
         )));
@@ -98,11 +102,11 @@ fn choose_for_local_policy(
             "run with --in-cluster, name your load balancer with `url` in [target], or set the policy to Cluster",
         ));
     }
-    let all: usize = hosts.iter().map(|node| node.pods).sum();
-    let warning = (node.pods < all).then(|| {
+    let total_pods: usize = hosts.iter().map(|node| node.ready_pods).sum();
+    let warning = (node.ready_pods < total_pods).then(|| {
         format!(
-            "{policy}: only {} of its {all} pods get load, those on node {}",
-            node.pods, node.name
+            "{policy}: only {} of its {total_pods} pods get load, those on node {}",
+            node.ready_pods, node.name
         )
     });
     Ok((node.address.clone(), warning))
@@ -117,7 +121,7 @@ mod tests {
         let node = |(index, pods): (usize, &usize)| Candidate {
             name: format!("node-{index}"),
             address: format!("ip-{index}"),
-            pods: *pods,
+            ready_pods: *pods,
             takes_pods: index > 0,
         };
         let nodes: Vec<Candidate> = [0].iter().chain(workers).enumerate().map(node).collect();
