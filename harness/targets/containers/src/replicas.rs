@@ -23,11 +23,12 @@ pub struct Replicas<'a> {
     trial: &'a Trial<'a>,
     /// A fleet without nodes, which owns the agents that the victims' fleets share.
     fleet: Fleet,
-    /// One for each fault of the plan.
+    /// One slot for each fault of the plan, allocated up front so that a fault can borrow its victim from `&self`.
     victims: Vec<OnceLock<Replica<'a>>>,
     next_slot: AtomicUsize,
 }
 
+/// The pod that one fault hits. It is node 0 of its own fleet.
 #[derive(Debug)]
 struct Replica<'a> {
     trial: &'a Trial<'a>,
@@ -56,7 +57,9 @@ impl<'a> Replicas<'a> {
 
         let is_cancelled = || self.trial.is_cancelled();
         let started = in_parallel(pods, |pod| {
-            if self.fleet.agent(&pod, &is_cancelled)?.lost.get().is_some() {
+            // `agent` starts the machine's agent if it has none, so the second call replaces a lost one.
+            let is_agent_lost = self.fleet.agent(&pod, &is_cancelled)?.lost.get().is_some();
+            if is_agent_lost {
                 self.fleet.stop_agent(pod.machine.as_deref().unwrap_or_default());
             }
             self.fleet.agent(&pod, &is_cancelled).map(drop)
@@ -108,13 +111,13 @@ impl<'a> Replicas<'a> {
         Ok(Box::new(ContainerFault::new(victim, disruption, injection)))
     }
 
-    fn fleets(&self) -> impl Iterator<Item = &Fleet> {
+    fn victim_fleets(&self) -> impl Iterator<Item = &Fleet> {
         self.victims.iter().filter_map(|slot| Some(&slot.get()?.fleet))
     }
 
     /// How many packets the agents dropped although no fault asked for it.
     pub fn dropped_packets(&self) -> u64 {
-        self.fleets()
+        self.victim_fleets()
             .map(|fleet| fleet.overflows.load(Ordering::Relaxed))
             .sum()
     }
@@ -122,10 +125,11 @@ impl<'a> Replicas<'a> {
     /// What happened to the victims that users should know, each with its remedy.
     pub fn warnings(&self) -> Vec<(String, String)> {
         let mut warnings = Vec::new();
-        for fleet in self.fleets() {
-            // A later restart may be that of another fault.
+        for fleet in self.victim_fleets() {
+            // Stop tracking restarts: one after this fault may have been caused by another fault.
             fleet.notes()[0].incarnation = None;
-            warnings.extend(crate::warnings::of_nodes(fleet, true));
+            let is_on_kubernetes = true;
+            warnings.extend(crate::warnings::of_nodes(fleet, is_on_kubernetes));
         }
         warnings
     }
@@ -143,7 +147,8 @@ impl Context for Replica<'_> {
 
     /// A fault ends with its pod, which an autoscaler may remove at any time.
     fn is_cancelled(&self) -> bool {
-        self.trial.is_cancelled() || self.fleet.engine.instance(0).sandbox.is_empty()
+        let is_pod_gone = || self.fleet.engine.instance(0).sandbox.is_empty();
+        self.trial.is_cancelled() || is_pod_gone()
     }
 }
 
@@ -168,6 +173,6 @@ impl FaultSubject for Replica<'_> {
         !self.trial.is_cancelled() && Duration::from_nanos(self.now()) < phases.warmup + phases.measure
     }
 
-    /// Only a deletion loses a log, and none of these faults is one.
+    /// Does nothing: a log is lost only when its pod is deleted, which none of these faults does.
     fn save_log(&self, _: usize) {}
 }

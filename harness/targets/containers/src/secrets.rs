@@ -14,14 +14,14 @@ use crate::json::{entries, items, text};
 /// The largest file that is searched. It is Docker's limit for a secret.
 const MAX_FILE_BYTES: u64 = 500 * 1024;
 
-/// The text of a small regular file. A pipe is left to its reader.
+/// The text of a small regular file. A pipe is not read, because that would take its data from the container.
 pub(crate) fn small_file(path: &Path) -> Option<String> {
     let metadata = path.metadata().ok()?;
     // The files of /proc claim to be empty, and reading one such as `kmsg` would consume it.
     if !metadata.is_file() || !(1..=MAX_FILE_BYTES).contains(&metadata.len()) {
         return None;
     }
-    // A comment in another encoding must not hide the rest.
+    // Decode lossily, so that a comment in another encoding does not hide the rest. U+FEFF is a byte order mark.
     let bytes = std::fs::read(path).ok()?;
     Some(
         String::from_utf8_lossy(&bytes)
@@ -41,13 +41,14 @@ pub(crate) fn content_of(entry: &Value) -> Option<String> {
     }
 }
 
-/// Registers the secrets in `found`. The experiment, the `names` of services and images, and the path of `runs` count
+/// Registers the secrets in `found`. The experiment, the `public_names` of services and images, and the path of `runs` count
 /// as public text, because reports must be able to show them.
-fn register(found: ContainerSecrets, names: &[&Value], experiment: &Experiment, runs: &Path) {
-    let public = json!([experiment, names, runs.to_string_lossy()]);
+fn register(found: ContainerSecrets, public_names: &[&Value], experiment: &Experiment, runs: &Path) {
+    let public = json!([experiment, public_names, runs.to_string_lossy()]);
     tally_secrets::register(found.into_secrets(&public.to_string()));
 }
 
+/// Searches one command line, given in `parts` such as entrypoint and arguments. Each is a list or a string.
 fn add_command(found: &mut ContainerSecrets, parts: &[&Value]) {
     // Compose keeps the command of a hook as it was written, which may be one string.
     let arguments = parts.iter().flat_map(|part| items(part).chain([*part]));
@@ -59,15 +60,15 @@ pub(crate) fn register_compose(file: &Value, experiment: &Experiment, runs: &Pat
     let service_names: Value = entries(&file["services"])
         .map(|(name, _)| name.as_str())
         .collect();
-    let mut names = vec![&service_names];
+    let mut public_names = vec![&service_names];
     for (_, service) in entries(&file["services"]) {
-        names.extend([
+        public_names.extend([
             &service["image"],
             &service["container_name"],
             &service["hostname"],
         ]);
     }
-    register(of_compose(file), &names, experiment, runs);
+    register(of_compose(file), &public_names, experiment, runs);
 }
 
 fn of_compose(file: &Value) -> ContainerSecrets {
@@ -102,7 +103,7 @@ fn of_compose(file: &Value) -> ContainerSecrets {
 /// `containers` are as `docker container inspect` prints them.
 pub(crate) fn register_inspected(containers: &[Value], experiment: &Experiment, runs: &Path) {
     let mut found = ContainerSecrets::default();
-    let mut names = Vec::new();
+    let mut public_names = Vec::new();
     for container in containers {
         let config = &container["Config"];
         for (name, value) in items(&config["Env"]).filter_map(|entry| text(entry).split_once('=')) {
@@ -120,9 +121,9 @@ pub(crate) fn register_inspected(containers: &[Value], experiment: &Experiment, 
                 found.add_document(&content);
             }
         }
-        names.extend([&container["Name"], &config["Image"]]);
+        public_names.extend([&container["Name"], &config["Image"]]);
     }
-    register(found, &names, experiment, runs);
+    register(found, &public_names, experiment, runs);
 }
 
 #[cfg(test)]

@@ -29,13 +29,16 @@ pub(crate) async fn until_orphaned(fleet: &Fleet, node: usize) {
         return std::future::pending().await;
     };
 
-    let before = fleet.engine.instance(owner).incarnation;
-    while fleet.live(owner).is_some_and(|now| now.incarnation == before) {
+    let first_incarnation = fleet.engine.instance(owner).incarnation;
+    while fleet
+        .live(owner)
+        .is_some_and(|current| current.incarnation == first_incarnation)
+    {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Refuses a fault on one of `candidates` that would miss some of its links. The error has a remedy.
+/// Refuses a fault on one of `candidates` that would miss some of its links. The error is the problem and its remedy.
 pub(crate) fn check(
     fleet: &Fleet,
     fault: &NetworkFault,
@@ -82,16 +85,18 @@ fn missed_peer<'a>(
     guest: &String,
     owner: Option<&String>,
 ) -> Option<&'a String> {
-    // A sidecar is on the side of its victim, unless the fault is about their link alone.
+    // The victim's own guest is meant to be cut off with it, unless `from` names that guest as the other side.
     if owner == Some(victim) && fault.from.as_ref() != Some(guest) {
         return None;
     }
 
-    let effect = |node: &str, peer: &str| {
+    // What the fault does to the connections that `node` opens to `peer`, and to those that `peer` opens to `node`.
+    let affected_directions = |node: &str, peer: &str| {
         [(node, peer), (peer, node)].map(|(from, to)| fault.direction_on(from, to, |name| name == victim))
     };
     fleet.names.iter().filter(|peer| *peer != guest).find(|peer| {
-        let wanted = effect(guest, peer);
-        wanted != [None, None] && owner.is_none_or(|owner| effect(owner, peer) != wanted)
+        let wanted = affected_directions(guest, peer);
+        let should_be_affected = wanted != [None, None];
+        should_be_affected && owner.is_none_or(|owner| affected_directions(owner, peer) != wanted)
     })
 }

@@ -8,7 +8,7 @@ use crate::fleet::Fleet;
 /// A start that takes longer gets a warning. The kubelet's first back-off is 10 s.
 const LATE_START: Duration = Duration::from_secs(8);
 
-/// Each warning with its remedy.
+/// The warnings about the nodes of `fleet`, as pairs of message and remedy.
 pub(crate) fn of_nodes(fleet: &Fleet, is_on_kubernetes: bool) -> Vec<(String, String)> {
     let mut warnings = Vec::new();
     fleet.note_restarts();
@@ -34,7 +34,8 @@ pub(crate) fn of_nodes(fleet: &Fleet, is_on_kubernetes: bool) -> Vec<(String, St
             ));
         }
 
-        if instance.state == State::Exited(0) && notes.incarnation.is_some() && !notes.awaits_start {
+        let was_seen_running = notes.incarnation.is_some();
+        if instance.state == State::Exited(0) && was_seen_running && !notes.awaits_start {
             warnings.push((
                 format!("`{name}` was running when the load began, then exited with code 0 and stayed down"),
                 format!("unless its work was done, read logs/{name}.log"),

@@ -24,6 +24,7 @@ pub(crate) use node::{Node, run};
 /// The nodes of all programs of a trial.
 #[derive(Debug)]
 pub(crate) struct Cluster {
+    /// Records role changes from the start of the load until it is dropped.
     observer: OnceLock<Observer>,
     /// In the order of `nodes`.
     pub(crate) programs: Programs,
@@ -32,7 +33,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Fills in the values of every node, and starts none. Their disks are prepared for `faults`.
+    /// Expands the templates of every node, and starts none. Their disks are prepared for `faults`.
     pub(crate) fn new(
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
@@ -80,7 +81,7 @@ impl Cluster {
         routes: &ProxiedRoutes,
     ) -> Result<(), TrialError> {
         let nodes = Arc::clone(&self.nodes);
-        let same_program = |node: &Node, next: &Node| node.spec.group() == next.spec.group();
+
         // A stage is the nodes that start together. It ends with a program that the later ones have to wait for.
         for stage in nodes.chunk_by(|node, next| !node.spec.is_awaited || same_program(node, next)) {
             in_parallel(stage, |node| prepare(node, client))
@@ -90,12 +91,10 @@ impl Cluster {
             self.programs
                 .add(&programs, &client.logs)
                 .map_err(|error| TrialError::Setup(error.to_string()))?;
-            if let Some(last) = stage
-                .chunk_by(same_program)
-                .next_back()
-                .filter(|last| last[0].spec.is_awaited)
+            if let Some(last_program) = stage.chunk_by(same_program).next_back()
+                && last_program[0].spec.is_awaited
             {
-                self.set_up(last, client, routes)?;
+                self.set_up(last_program, client, routes)?;
             }
         }
 
@@ -121,12 +120,17 @@ impl Cluster {
         Startup {
             roles: &self.roles,
             client,
-            must_be_alive: move || self.must_be_alive(),
+            must_be_alive: move || self.require_no_crash(),
         }
     }
 
     /// A node's own readiness probe, or else the default one.
-    fn is_up(&self, node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes) -> Result<(), String> {
+    fn probe_node(
+        &self,
+        node: &Node,
+        client: &ServiceClient<'_>,
+        routes: &ProxiedRoutes,
+    ) -> Result<(), String> {
         let custom_probe = self.startup(client).probe(&node.spec.name);
         custom_probe.unwrap_or_else(|| default_probe(node, client, routes))
     }
@@ -143,7 +147,7 @@ impl Cluster {
         trial.status(&format!("waiting for `{}`", first.spec.group()));
         self.wait_for_nodes(client, &|state| {
             let node = nodes.iter().find(|node| node.spec.name == state.program);
-            node.map_or(Ok(()), |node| self.is_up(node, client, routes))
+            node.map_or(Ok(()), |node| self.probe_node(node, client, routes))
         })?;
         self.startup(client).set_up(first.spec.group())
     }
@@ -160,7 +164,7 @@ impl Cluster {
         let ready = self
             .programs
             .until_ready(client.service.ready_timeout, is_ready, &should_give_up);
-        self.must_be_alive()?;
+        self.require_no_crash()?;
         client.check_driver()?;
         ready.map_err(|error| match error {
             NotReady::Silent {
@@ -177,7 +181,7 @@ impl Cluster {
         })
     }
 
-    fn must_be_alive(&self) -> Result<(), TrialError> {
+    fn require_no_crash(&self) -> Result<(), TrialError> {
         self.programs
             .crashed()
             .first()
@@ -185,6 +189,7 @@ impl Cluster {
     }
 
     /// Checks whether a node is usable; the error says why not.
+    #[deprecated = "check_ready"]
     pub(crate) fn is_ready(
         &self,
         state: &State,
@@ -194,8 +199,9 @@ impl Cluster {
         let Some(node) = self.nodes.iter().find(|node| node.spec.name == state.program) else {
             return Ok(());
         };
-        self.is_up(node, client, routes)?;
-        // The target's probe may need what `setup` creates, so it comes last.
+        self.probe_node(node, client, routes)?;
+        // The target's probe may need what `setup` creates, so it comes last. Without a `ready` of its own, the
+        // node has just had that probe as its default.
         if node.is_target && node.spec.ready.is_some() {
             probe_target(node, client)
         } else {
@@ -221,20 +227,21 @@ impl Cluster {
     pub(crate) fn stop(mut self) -> Result<(), String> {
         drop(self.observer);
         let begun = Instant::now();
-        let mut first = self.nodes.len();
-        for program in self
-            .nodes
-            .chunk_by(|node, next| node.spec.group() == next.spec.group())
-            .rev()
-        {
-            // Programs that ignore SIGTERM would each take a grace period, so the rest stop together after one.
+        let mut first_stopped = self.nodes.len();
+        for program in self.nodes.chunk_by(same_program).rev() {
+            // Each program that ignores SIGTERM takes a grace period. Once one period has passed, the remaining programs
+            // are left to `stop` below, which stops them together.
             if begun.elapsed() < tally_programs::GRACE {
-                first -= program.len();
-                self.programs.stop_from(first);
+                first_stopped -= program.len();
+                self.programs.stop_from(first_stopped);
             }
         }
         self.programs.stop().map_err(|error| error.to_string())
     }
+}
+
+fn same_program(node: &Node, other: &Node) -> bool {
+    node.spec.group() == other.spec.group()
 }
 
 /// Writes the files of a node, and runs its `init`.
@@ -277,6 +284,7 @@ fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes
     connected.map_err(|error| format!("port {port}: {error}"))
 }
 
+/// Sends the target's probe to this node if the load is routed by node, and otherwise to the service's address.
 fn probe_target(node: &Node, client: &ServiceClient<'_>) -> Result<(), String> {
     match node.address {
         Some(address) if !client.nodes.targets().is_empty() => client.probe.ask_at(address),

@@ -21,18 +21,19 @@ impl Target for UrlTarget<'_> {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
         let missing = || TrialError::input("[target] has no `url`", "say where the service listens");
         let url = self.0.url.clone().ok_or_else(missing)?;
-        Ok(Box::new(External::at(trial, self.0, url)?))
+        Ok(Box::new(External::new(trial, self.0, url)?))
     }
 }
 
 struct External<'a> {
+    /// Records role changes from the start of the load until it is dropped.
     observer: OnceLock<Observer>,
     roles: Arc<Roles>,
     service: LocalService<'a>,
 }
 
 impl<'a> External<'a> {
-    fn at(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
+    fn new(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
         let scope = scope::of_trial(service)?;
         let addresses = address::addresses(service, &url)?;
         let service = LocalService::new(trial, service, url, addresses, scope)?;
@@ -51,6 +52,7 @@ impl Deployment for External<'_> {
         let startup = Startup {
             roles: &self.roles,
             client,
+            // The processes are not Tally's, so it cannot see them crash.
             must_be_alive: || Ok(()),
         };
         if let Some(first) = client.service.running.first() {
@@ -88,7 +90,8 @@ impl Deployment for External<'_> {
         if client.trial.plan.has_one_way_change() {
             return None;
         }
-        self.service.check_recovery_at_url(faults, || None)
+        let no_log = || None;
+        self.service.check_recovery_at_url(faults, no_log)
     }
 
     fn stop(self: Box<Self>) -> Result<(), String> {

@@ -36,8 +36,10 @@ pub(crate) struct PreparedCommands {
 /// The parts of a running service that faults use.
 #[derive(Clone, Copy)]
 pub(crate) struct ServiceFaults<'a> {
+    /// The programs that Tally started on this host, if any.
     pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) routes: &'a ProxiedRoutes,
+    /// The network between the nodes, if Tally can affect its packets.
     pub(crate) peers: Option<&'a dyn PeerNetwork>,
     /// See [`commands`].
     pub(crate) commands: &'a [PreparedCommands],
@@ -69,7 +71,7 @@ impl<'a> ServiceFaults<'a> {
     }
 
     /// The fault made of the commands that were prepared for it.
-    fn prepared<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
+    fn command_fault<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
         let victims = injection.victims();
         let is_for_injection =
             |prepared: &&PreparedCommands| prepared.fault == injection.name && victims == [&prepared.victim];
@@ -88,7 +90,7 @@ impl<'a> ServiceFaults<'a> {
 
 impl Injector<tally_core::CommandFault> for ServiceFaults<'_> {
     fn fault<'a>(&'a self, _: &tally_core::CommandFault, injection: Injection<'a>) -> Built<'a> {
-        self.prepared(injection)
+        self.command_fault(injection)
     }
 }
 
@@ -105,7 +107,7 @@ impl Injector<NetworkFault> for ServiceFaults<'_> {
 /// The faults of the kind `command`, for a target without nodes.
 #[derive(Debug)]
 pub struct OwnCommands {
-    all: Vec<PreparedCommands>,
+    prepared_commands: Vec<PreparedCommands>,
     logs: PathBuf,
 }
 
@@ -116,16 +118,16 @@ impl OwnCommands {
     /// If a command cannot be built, or its program is not there.
     pub fn new(client: &ServiceClient<'_>) -> Result<Self, TrialError> {
         let trial = client.trial;
-        let all = commands(
+        let prepared_commands = commands(
             &client.service,
             trial.plan,
             &client.scope,
             &trial.run.data_directory(trial.number),
         )?;
-        require_executables(&all)?;
+        require_executables(&prepared_commands)?;
 
         Ok(Self {
-            all,
+            prepared_commands,
             logs: client.logs.clone(),
         })
     }
@@ -133,7 +135,10 @@ impl OwnCommands {
 
 impl Injector<tally_core::CommandFault> for OwnCommands {
     fn fault<'a>(&'a self, _: &tally_core::CommandFault, injection: Injection<'a>) -> Built<'a> {
-        let prepared = self.all.iter().find(|prepared| prepared.fault == injection.name);
+        let prepared = self
+            .prepared_commands
+            .iter()
+            .find(|prepared| prepared.fault == injection.name);
         let commands = &prepared.ok_or_else(|| injection.unsupported())?.commands;
         Ok(Box::new(CommandFault::new(commands, injection, &self.logs)))
     }
@@ -158,32 +163,33 @@ where
 }
 
 /// Expands the commands of every `command` fault of `plan`, for each possible victim. Runs nothing.
+#[deprecated = "prepare_commands"]
 pub(crate) fn commands(
     service: &Service,
     plan: &Plan,
     scope: &Scope,
-    scratch: &Path,
+    data_directory: &Path,
 ) -> Result<Vec<PreparedCommands>, TrialError> {
     let mut prepared = Vec::new();
     for fault in &plan.faults {
-        let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
+        let Some(Primitive::Command(declared)) = fault.kind.primitive() else {
             continue;
         };
         for victim in &fault.selector.among {
-            let commands = commands.by_node.get(victim).unwrap_or(&commands);
+            let templates = declared.by_node.get(victim).unwrap_or(&declared);
             let scope = if service.programs.iter().any(|program| program.name == *victim) {
-                scope_of(victim, scope, scratch)?
+                scope_of(victim, scope, data_directory)?
             } else {
                 scope.clone()
             };
-            let words = |key: &str, templates: &[Template]| {
+            let expand = |key: &str, templates: &[Template]| {
                 let place = format!("`{key}` of the fault `{}`", fault.name);
                 words(templates, &scope, &place)
             };
             let commands = Commands {
-                begin: words("do", &commands.begin)?,
-                undo: words("undo", &commands.undo)?,
-                proof: words("proof", &commands.proof)?,
+                begin: expand("do", &templates.begin)?,
+                undo: expand("undo", &templates.undo)?,
+                proof: expand("proof", &templates.proof)?,
                 environment: Vec::new(),
                 folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
             };
@@ -198,8 +204,8 @@ pub(crate) fn commands(
 }
 
 /// Refuses commands whose programs are not there.
-pub(crate) fn require_executables(all: &[PreparedCommands]) -> Result<(), TrialError> {
-    for PreparedCommands { fault, commands, .. } in all {
+pub(crate) fn require_executables(prepared_commands: &[PreparedCommands]) -> Result<(), TrialError> {
+    for PreparedCommands { fault, commands, .. } in prepared_commands {
         commands.check().map_err(|error| {
             let help = "a fault's commands are looked for like those of programs";
             TrialError::input(format!("fault `{fault}`: {error}"), help)

@@ -18,19 +18,15 @@ pub(crate) type Addresses = BTreeMap<String, SocketAddr>;
 
 /// Resolves the URLs. Of a host with several addresses, the first that accepts connections is taken.
 pub(crate) fn addresses(service: &Service) -> Result<Addresses, TrialError> {
-    let mut found = Vec::new();
+    let mut resolved = Vec::new();
     for node in service.nodes() {
         if let Some(url) = &node.url {
-            found.push((&node.name, url, address::addresses(service, url)?));
+            resolved.push((&node.name, url, address::addresses(service, url)?));
         }
     }
-    let chosen = in_parallel(&found, |(_, _, all)| {
-        let accepts =
-            |one: &&SocketAddr| all.len() == 1 || TcpStream::connect_timeout(one, PROBE_TIMEOUT).is_ok();
-        all.iter().find(accepts).or(all.first()).copied()
-    });
+    let chosen = in_parallel(&resolved, |(_, _, candidates)| choose_address(candidates));
     let mut addresses = Addresses::new();
-    for ((name, url, _), address) in found.into_iter().zip(chosen) {
+    for ((name, url, _), address) in resolved.into_iter().zip(chosen) {
         let address = address.ok_or_else(|| TrialError::Setup(format!("{url} has no address")))?;
         if let Some((other, _)) = addresses.iter().find(|(_, known)| **known == address) {
             return Err(TrialError::input(
@@ -43,14 +39,24 @@ pub(crate) fn addresses(service: &Service) -> Result<Addresses, TrialError> {
     Ok(addresses)
 }
 
+/// The first candidate that accepts a connection, or else the first. A single candidate is not tested.
+fn choose_address(candidates: &[SocketAddr]) -> Option<SocketAddr> {
+    if let [only] = candidates {
+        return Some(*only);
+    }
+    let accepts = |address: &&SocketAddr| TcpStream::connect_timeout(address, PROBE_TIMEOUT).is_ok();
+    candidates.iter().find(accepts).or(candidates.first()).copied()
+}
+
+/// Prepares the probes of each node. A node has one address, which is used whichever port a probe names.
 pub(crate) fn members(
     experiment: &Experiment,
     service: &Service,
     scope: &Scope,
-    address: &dyn Fn(&str) -> Option<SocketAddr>,
+    address_of_node: &dyn Fn(&str) -> Option<SocketAddr>,
 ) -> Result<Vec<Member>, TrialError> {
     let bind = |node: &tally_config::Program| {
-        Member::bind(node, experiment, service, scope, &|_| address(&node.name))
+        Member::bind(node, experiment, service, scope, &|_| address_of_node(&node.name))
     };
     service.running.iter().map(bind).collect()
 }

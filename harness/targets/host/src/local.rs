@@ -18,7 +18,7 @@ use crate::listed;
 use crate::peers::PeerNetwork;
 use crate::routes::ProxiedRoutes;
 
-/// The shortest wait for a recovery at a URL, whose ready timeout is meant for a service that is up already.
+/// The shortest wait for a service at a URL to recover. Its `ready_timeout` assumes that it is already up.
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A service whose faults are injected from this host.
@@ -29,6 +29,7 @@ pub struct LocalService<'a> {
     /// The proxied connections that faults will hit; all others are direct.
     pub(crate) routes: ProxiedRoutes,
     /// The addresses of the nodes that have a URL.
+    #[deprecated = "node_addresses"]
     pub(crate) listed: listed::Addresses,
     /// The commands of command-based faults.
     pub(crate) commands: Vec<PreparedCommands>,
@@ -55,6 +56,7 @@ impl<'a> LocalService<'a> {
 
         let listed = listed::addresses(service)?;
         let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &listed, &scope)?;
+        // If the load is relayed, it goes to the proxy's address instead of the service's.
         let addresses = routes
             .entry(service.first_target_name())
             .map_or(addresses, |entry| vec![entry]);
@@ -122,7 +124,8 @@ impl<'a> LocalService<'a> {
         timeout: Duration,
         wait: impl FnOnce() -> Option<(String, String, Option<PathBuf>)>,
     ) -> Option<Crash> {
-        let fault = fault_to_blame(faults, self.client.service.nodes().count() <= 1)?;
+        let is_single_node = self.client.service.nodes().count() <= 1;
+        let fault = fault_to_blame(faults, is_single_node)?;
         if faults.iter().any(|fault| self.may_still_be_active(fault)) {
             return None;
         }
@@ -131,12 +134,12 @@ impl<'a> LocalService<'a> {
         if self.client.trial.is_cancelled() || self.client.is_driver_at_fault() {
             return None;
         }
-        let log = log.and_then(|log| {
+        let log_excerpt = log.and_then(|log| {
             let lines = last_lines(&log)?.join("\n    ");
             Some(format!("; its last lines, from {}:\n    {lines}", log.display()))
         });
-        let log = log.unwrap_or_default();
-        let detail = format!("still not ready {timeout:?} after the load had ended ({reason}){log}");
+        let log_excerpt = log_excerpt.unwrap_or_default();
+        let detail = format!("still not ready {timeout:?} after the load had ended ({reason}){log_excerpt}");
         Some(stayed_down(&who, fault, &detail))
     }
 
@@ -171,8 +174,8 @@ fn fault_to_blame(faults: &[FaultRecord], is_single_node: bool) -> Option<&Fault
     } else {
         None
     };
-    let since = last_healed.map_or(0, |fault| fault.planned);
-    let unhealed = effective().find(|fault| fault.healed.is_none() && fault.planned >= since);
+    let survived_until = last_healed.map_or(0, |fault| fault.planned);
+    let unhealed = effective().find(|fault| fault.healed.is_none() && fault.planned >= survived_until);
     let fault = unhealed.or_else(|| effective().next_back())?;
     // A single node that has failed ever since an earlier fault was broken by that one.
     let is_cause = |earlier: &&FaultRecord| {

@@ -38,7 +38,7 @@ pub trait PeerNetwork: Sync {
 
 /// A fault that lasts until it is healed or dropped.
 pub trait PeerFault {
-    /// What it has done, by sender and receiver.
+    /// The counts of affected packets, keyed by the indices of sender and receiver.
     fn counts(&self) -> BTreeMap<(usize, usize), Counts>;
 
     /// Ends it.
@@ -63,6 +63,7 @@ impl PeerNetwork for Network {
     }
 }
 
+// These call the inherent methods of `Injected`, which have the same names.
 impl PeerFault for Injected<'_> {
     fn counts(&self) -> BTreeMap<(usize, usize), Counts> {
         self.counts()

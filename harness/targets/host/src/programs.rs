@@ -23,11 +23,11 @@ impl Target for ProgramsTarget<'_> {
         if startup_fault(trial.experiment).is_some() {
             // A power loss is planned during start-up. First start once without faults, so that a service that cannot
             // start at all is not blamed on the fault.
-            let mut control = self.deploy(trial, &[])?;
-            control
+            let mut fault_free = self.deploy(trial, &[])?;
+            fault_free
                 .cluster
-                .start(&control.service.client, &control.service.routes)?;
-            control.stop().map_err(TrialError::Setup)?;
+                .start(&fault_free.service.client, &fault_free.service.routes)?;
+            fault_free.stop().map_err(TrialError::Setup)?;
             remove_data(&trial.run.data_directory(trial.number))?;
             trial.step("the service starts without a power loss; starting it afresh");
         }
@@ -55,10 +55,10 @@ impl ProgramsTarget<'_> {
         let local = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Box::new(RunningPrograms {
             cluster: Cluster::new(&local.client, &local.routes, &data, faults)?,
-            failed_start: None,
-            early_overflows: 0,
+            start_failure: None,
+            drops_before_load: 0,
             service: local,
-            _access: access,
+            _data_access: access,
         }))
     }
 }
@@ -67,19 +67,21 @@ struct RunningPrograms<'a> {
     cluster: Cluster,
     service: LocalService<'a>,
     /// Why the service did not come up after a power loss during its start.
-    failed_start: Option<String>,
+    start_failure: Option<String>,
     /// Packets that the switch dropped before the load began. They affect no timing.
-    early_overflows: u64,
-    _access: GuardedAccess,
+    drops_before_load: u64,
+    /// Keeps the data directory accessible to the programs until this is dropped.
+    _data_access: GuardedAccess,
 }
 
 impl RunningPrograms<'_> {
     fn until_ready(&self) -> Result<(), NotReady> {
         let client = &self.service.client;
         let is_ready = |state: &State| self.cluster.is_ready(state, client, &self.service.routes);
-        (self.cluster.programs).until_ready(client.service.ready_timeout, &is_ready, &|| {
-            client.trial.is_cancelled() || client.check_driver().is_err()
-        })
+        let should_give_up = || client.trial.is_cancelled() || client.check_driver().is_err();
+        self.cluster
+            .programs
+            .until_ready(client.service.ready_timeout, &is_ready, &should_give_up)
     }
 }
 
@@ -90,11 +92,11 @@ impl Deployment for RunningPrograms<'_> {
             Err(TrialError::Setup(why))
                 if self.cluster.programs.has_lost_power() && !self.service.client.trial.is_cancelled() =>
             {
-                self.failed_start = Some(why);
+                self.start_failure = Some(why);
                 Ok(())
             }
             started => {
-                self.early_overflows = self.service.routes.overflows();
+                self.drops_before_load = self.service.routes.overflows();
                 started.and_then(|()| self.service.client.on_ready())
             }
         }
@@ -138,7 +140,7 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
-        if let Some(why) = self.failed_start.as_ref()
+        if let Some(why) = self.start_failure.as_ref()
             && self.cluster.programs.crashed().is_empty()
         {
             let name = startup_fault(self.service.client.trial.experiment)?;
@@ -174,6 +176,7 @@ impl Deployment for RunningPrograms<'_> {
             }
         });
         let exits = self.cluster.programs.driver_exits().into_iter();
+        // A driver may exit when its disk fails, so `warnings` reports those exits instead.
         let exits = exits.filter(|exits| !exits.on_faulty_disk).map(|exits| Crash {
             text: exits.to_string(),
             stayed_down: None,
@@ -185,23 +188,27 @@ impl Deployment for RunningPrograms<'_> {
         self.service
             .routes
             .overflows()
-            .saturating_sub(self.early_overflows)
+            .saturating_sub(self.drops_before_load)
     }
 
     fn warnings(&self) -> Vec<(String, String)> {
         let exits = self.cluster.programs.driver_exits().into_iter();
         let remedy = "exiting is a correct reaction to a failing disk, so it was started again";
-        let network = self.service.routes.network.iter();
-        exits
+        let mut warnings: Vec<_> = exits
             .filter(|exits| exits.on_faulty_disk)
             .map(|exits| (exits.to_string(), remedy.to_owned()))
-            .chain(network.flat_map(|network| {
-                switched::warnings(&self.service.client.service, network, self.dropped_packets())
-            }))
-            .collect()
+            .collect();
+        if let Some(network) = &self.service.routes.network {
+            warnings.extend(switched::warnings(
+                &self.service.client.service,
+                network,
+                self.dropped_packets(),
+            ));
+        }
+        warnings
     }
 
-    /// Their data stays until the verdict is known.
+    /// Stops the programs. Their data stays until the verdict is known.
     fn stop(self: Box<Self>) -> Result<(), String> {
         self.cluster.stop()
     }

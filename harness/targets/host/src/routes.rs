@@ -29,15 +29,17 @@ const FILES_PER_ROUTE: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct ProxiedRoutes {
     /// In the order of the proxy's routes.
+    #[deprecated = "links"]
     pub(crate) all: Vec<Link>,
     pub(crate) proxy: Option<Proxy>,
     /// The port key of each control route. In the proxy these routes follow the routes of `all`. They carry probes,
     /// and no fault hits them.
-    control: Vec<String>,
+    control_port_keys: Vec<String>,
     /// None if the programs share the host's network.
     pub(crate) network: Option<tally_network::Network>,
 }
 
+/// Lets the proxy open sockets in a node's namespace.
 #[derive(Debug)]
 struct NodeNetwork(Arc<Namespace>);
 
@@ -96,28 +98,29 @@ impl ProxiedRoutes {
             }
         });
 
-        let failed = |error: io::Error| {
+        let relay_error = |error: io::Error| {
             TrialError::Setup(format!("cannot relay the connections between programs: {error}"))
         };
         let namespace = |name: &str| {
-            let (network, node) = node(opened.network.as_ref(), name)?;
+            let (network, node) = find_node(opened.network.as_ref(), name)?;
             Some(network.namespace(node))
         };
         let network =
             |name: &str| Some(Arc::new(NodeNetwork(Arc::clone(namespace(name)?))) as Arc<dyn Network>);
 
         let mut routes = Vec::new();
-        let mut control = Vec::new();
+        let mut control_routes = Vec::new();
         for link in &opened.all {
             let local_port = scope::port(scope, &link.port.key);
             // The route leads to the node's port on loopback, or else to the node's own URL, or else to the service's.
             let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
             let mut to = local_port.map_or_else(|| addresses.to_vec(), address::own);
-            let same_family = to
+            // One IPv4 and one IPv6 address are usually one server. Several of one family suggest several servers.
+            let same_family_count = to
                 .iter()
                 .filter(|address| address.is_ipv4() == to[0].is_ipv4())
                 .count();
-            if same_family > 1 {
+            if same_family_count > 1 {
                 tracing::warn!(
                     "network faults need a proxy, which sends all load to the first of {to:?} that accepts it"
                 );
@@ -128,9 +131,10 @@ impl ProxiedRoutes {
             {
                 to = namespace.addresses(port).into();
             }
+            // With namespaces the proxy can reuse the port number. On a shared network the server occupies it.
             let port = match local_port {
                 Some(port) if has_namespaces => port,
-                _ => reserve_port().map_err(failed)?,
+                _ => reserve_port().map_err(relay_error)?,
             };
             let route = Route {
                 port,
@@ -142,15 +146,15 @@ impl ProxiedRoutes {
             };
             // Probes also need the proxy to enter the namespace, so they get a second route, which no fault hits.
             if has_namespaces && link.from == LOAD {
-                control.push(Route {
-                    port: 0,
+                control_routes.push(Route {
+                    port: 0, // Any free port.
                     ..route.clone()
                 });
-                opened.control.push(link.port.key.clone());
+                opened.control_port_keys.push(link.port.key.clone());
             }
             routes.push(route);
         }
-        routes.extend(control);
+        routes.extend(control_routes);
 
         if !routes.is_empty() || !faults.is_empty() {
             // A relayed connection of the load has three sockets in this process.
@@ -159,12 +163,12 @@ impl ProxiedRoutes {
                     + service.programs.len() * switched::FILES_PER_NODE
                     + 3 * service.connection.max_connections as usize,
             );
-            opened.proxy = Some(Proxy::start(routes).map_err(failed)?);
+            opened.proxy = Some(Proxy::start(routes).map_err(relay_error)?);
         }
         Ok(opened)
     }
 
-    fn address(&self, route: usize) -> Option<SocketAddr> {
+    fn route_address(&self, route: usize) -> Option<SocketAddr> {
         Some(SocketAddr::from((
             Ipv4Addr::LOCALHOST,
             self.proxy.as_ref()?.port(route),
@@ -172,8 +176,9 @@ impl ProxiedRoutes {
     }
 
     /// The address that takes the load for `node`, if its route is relayed.
+    #[deprecated = "load_address"]
     pub(crate) fn entry(&self, node: &str) -> Option<SocketAddr> {
-        self.address(
+        self.route_address(
             self.all
                 .iter()
                 .position(|link| link.from == LOAD && link.to == node && link.can_redirect)?,
@@ -182,20 +187,21 @@ impl ProxiedRoutes {
 
     /// An address of the port `key` that no network fault affects.
     pub(crate) fn fault_free_address(&self, key: &str, scope: &Scope) -> Option<SocketAddr> {
-        match self.control.iter().position(|known| known == key) {
-            Some(index) => self.address(self.all.len() + index),
+        match self.control_port_keys.iter().position(|known| known == key) {
+            Some(index) => self.route_address(self.all.len() + index),
             None => Some(SocketAddr::from((Ipv4Addr::LOCALHOST, scope::port(scope, key)?))),
         }
     }
 
+    #[deprecated = "host_names"]
     pub(crate) fn namespace(&self, name: &str) -> Option<&Namespace> {
-        let (network, node) = node(self.network.as_ref(), name)?;
+        let (network, node) = find_node(self.network.as_ref(), name)?;
         Some(network.namespace(node))
     }
 
     /// The host names that a node sees, unless they are those of the host.
     pub(crate) fn names(&self, name: &str) -> Option<Names> {
-        let (network, node) = node(self.network.as_ref(), name)?;
+        let (network, node) = find_node(self.network.as_ref(), name)?;
         let layout = network.layout();
         layout.are_separate_hosts.then(|| Names::of(layout, node))
     }
@@ -208,6 +214,7 @@ impl ProxiedRoutes {
     /// Rewrites `ports` from the numbers that the host dials to the numbers that `program` has to dial.
     pub(crate) fn redirect(&self, program: &str, ports: &mut [(String, u16)]) {
         for (key, port) in ports {
+            // In a namespace a program dials the server's real port. Otherwise it dials the proxy, if its link is relayed.
             if self.network.is_some() {
                 let link = self.all.iter().find(|link| link.port.key == *key);
                 *port = link.and_then(|link| link.port.fixed).unwrap_or(*port);
@@ -218,16 +225,18 @@ impl ProxiedRoutes {
                 .iter()
                 .position(|link| link.from == program && link.port.key == *key);
             *port = route
-                .and_then(|route| self.address(route))
+                .and_then(|route| self.route_address(route))
                 .map_or(*port, |address| address.port());
         }
     }
 }
 
 /// The index of the node with this name in its network.
-fn node<'a>(
+fn find_node<'a>(
     network: Option<&'a tally_network::Network>,
     name: &str,
 ) -> Option<(&'a tally_network::Network, usize)> {
-    network.zip(network?.layout().hosts.iter().position(|host| host.name == name))
+    let network = network?;
+    let index = network.layout().hosts.iter().position(|host| host.name == name)?;
+    Some((network, index))
 }

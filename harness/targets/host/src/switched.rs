@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use tally_config::{LOAD, LinkMode, Port, Program, Service, node_address};
+use tally_config::{LOAD, Link, LinkMode, Port, Program, Service, node_address};
 use tally_core::{FaultSpec, NetworkFault};
 use tally_network::{Host, Layout, NAMESPACES_NEED, Network};
 use tally_request::Scope;
@@ -46,7 +46,7 @@ pub(crate) fn create(
     };
 
     // Namespaces are optional but better for a cluster with any network fault, and for a fault between two peers.
-    let is_preferred = !faults.is_empty() && service.has_cluster() || separates_peers(service, faults);
+    let is_preferred = (!faults.is_empty() && service.has_cluster()) || separates_peers(service, faults);
     if needed_by.is_none() && !is_preferred {
         return Ok(None);
     }
@@ -67,21 +67,24 @@ pub(crate) fn create(
     }
 }
 
-/// Whether a fault gets between two programs that refer to each other. Like the nodes of a cluster, they may compare addresses.
+/// Whether a fault gets between two programs that refer to each other. Such peers may compare their addresses,
+/// which would differ if each were given a proxy's port for the other.
 fn separates_peers(service: &Service, faults: &[(&FaultSpec, NetworkFault)]) -> bool {
     let mut links = service.links();
     links.retain(|link| link.can_redirect && link.from != LOAD);
     // From outside a namespace, only declared ports can be reached.
     let are_ports_declared = service.url.is_none() && service.spare_ports().is_empty();
-    are_ports_declared
-        && links.iter().any(|link| {
-            faults
-                .iter()
-                .any(|(spec, network)| link.may_be_hit(network, &spec.selector.among))
-                && links
-                    .iter()
-                    .any(|back| (&back.from, &back.to) == (&link.to, &link.from))
-        })
+    let may_be_hit = |link: &Link| {
+        faults
+            .iter()
+            .any(|(spec, network)| link.may_be_hit(network, &spec.selector.among))
+    };
+    let has_reverse = |link: &Link| {
+        links
+            .iter()
+            .any(|other| other.from == link.to && other.to == link.from)
+    };
+    are_ports_declared && links.iter().any(|link| may_be_hit(link) && has_reverse(link))
 }
 
 fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
@@ -109,6 +112,7 @@ fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
 
 /// The port number on which the owner of `port` listens. For a fixed port this can differ from the number in `scope`,
 /// which is the one that the host dials.
+#[deprecated = "listening_port"]
 pub(crate) fn number(port: &Port, scope: &Scope) -> Option<u16> {
     port.fixed.or_else(|| tally_load::scope::port(scope, &port.key))
 }

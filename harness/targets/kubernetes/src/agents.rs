@@ -24,7 +24,7 @@ use crate::server::Server;
 use job::Job;
 
 /// The image name that deploy/image.sh uses.
-const IMAGE: &str = "tally:dev";
+const DEFAULT_IMAGE: &str = "tally:dev";
 /// How long a node agent may run beyond the phases of the plan: for setup, recovery and read-back.
 const OVERTIME: Duration = Duration::from_hours(6);
 
@@ -41,14 +41,15 @@ pub(crate) enum NodeAgents {
 }
 
 impl NodeAgents {
+    /// Chooses the agents that `faults` need. `in_cluster` says that the load is sent from inside the cluster.
     pub(crate) fn of(server: &Server, service: &Service, faults: &[Primitive], in_cluster: bool) -> Self {
-        let addresses_each_pod = service.has_containers();
+        let connects_to_each_pod = service.has_containers();
         let privileged_faults: Vec<_> = faults
             .iter()
             .filter(|fault| match fault {
                 Primitive::Process(_) => true,
                 // A single relay might be on the machine that is killed.
-                Primitive::Pod(PodFault::NodeKill) => addresses_each_pod,
+                Primitive::Pod(PodFault::NodeKill) => connects_to_each_pod,
                 _ => enters_containers(fault, in_cluster),
             })
             .collect();
@@ -57,12 +58,12 @@ impl NodeAgents {
             .all(|fault| **fault == Primitive::Network(NetworkFault::PARTITION));
 
         if privileged_faults.is_empty() {
-            if addresses_each_pod {
+            if connects_to_each_pod {
                 Self::Relay
             } else {
                 Self::Unneeded
             }
-        } else if !addresses_each_pod && only_partitions && nodes::are_in_local_docker(server) {
+        } else if !connects_to_each_pod && only_partitions && nodes::are_in_local_docker(server) {
             Self::InDocker
         } else {
             Self::Privileged
@@ -80,9 +81,9 @@ pub(crate) struct Agents {
     namespace: String,
     image: Option<String>,
     /// The user's changes to the pod template, from the key `agent_pod`.
-    patch: Value,
+    pod_patch: Value,
     /// How long a node agent may run.
-    limit: Duration,
+    time_limit: Duration,
     jobs: Mutex<Vec<Job>>,
 }
 
@@ -98,32 +99,36 @@ impl Agents {
             on_nodes,
             namespace: namespace.to_owned(),
             image: image.clone(),
-            patch: pod::patch_of(service)?,
-            limit: OVERTIME,
+            pod_patch: pod::patch_of(service)?,
+            time_limit: OVERTIME,
             jobs: Mutex::default(),
         })
     }
 
     fn image(&self) -> &str {
-        self.image.as_deref().unwrap_or(IMAGE)
+        self.image.as_deref().unwrap_or(DEFAULT_IMAGE)
     }
 
     fn node_pod(&self) -> Value {
         pod::node_agent(self.image(), self.on_nodes == NodeAgents::Privileged)
     }
 
-    /// Why the pod of a node agent could not be created.
+    /// Why a node agent's pod would be refused, if it would. Nothing is created.
     pub(crate) fn refusal(&self, server: &Server) -> Option<String> {
         if self.image.is_none() && !server.context.starts_with("kind-") {
             let help = "build one with deploy/image.sh, push it to your registry, and name it with `agent_image` in [target]";
             return Some(format!("the agent needs an image of Tally; {help}"));
         }
-        pod::refusal(server, &self.namespace, pod::merged(self.node_pod(), &self.patch))
+        pod::refusal(
+            server,
+            &self.namespace,
+            pod::merged(self.node_pod(), &self.pod_patch),
+        )
     }
 
-    /// Provides the image of the node agent on kind, and starts none yet.
+    /// Sets the node agents' time limit and, on kind, builds and loads their image if none is named. Starts no agent.
     pub(crate) fn prepare(&mut self, server: &Server, trial: &Trial<'_>) -> Result<(), TrialError> {
-        self.limit = trial.plan.phases.total().saturating_add(OVERTIME);
+        self.time_limit = trial.plan.phases.total().saturating_add(OVERTIME);
 
         if self.on_nodes.are_jobs()
             && self.image.is_none()
@@ -143,13 +148,14 @@ impl Agents {
         server: &Server,
         pod: Value,
         count: u32,
-        limit: Duration,
+        time_limit: Duration,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<Vec<(String, Vec<IpAddr>)>, String> {
-        let pod = pod::merged(pod, &self.patch);
+        let pod = pod::merged(pod, &self.pod_patch);
         let mut jobs = Vec::new();
-        let created = (0..count)
-            .try_for_each(|_| Job::create(server, &self.namespace, &pod, limit).map(|job| jobs.push(job)));
+        let created = (0..count).try_for_each(|_| {
+            Job::create(server, &self.namespace, &pod, time_limit).map(|job| jobs.push(job))
+        });
         let running: Result<_, _> =
             created.and_then(|()| jobs.iter().map(|job| job.until_running(is_cancelled)).collect());
         // The Jobs are kept even after a failure, so that `remove` deletes them.
@@ -183,7 +189,7 @@ impl Agents {
 
         let mut pod = self.node_pod();
         pod["spec"]["nodeName"] = json!(machine);
-        let (name, _) = &self.start(server, pod, 1, self.limit, is_cancelled)?[0];
+        let (name, _) = &self.start(server, pod, 1, self.time_limit, is_cancelled)?[0];
 
         let mut command = server.kubectl(&self.namespace);
         command.args(["exec", "--stdin", "--container=tally", name]);
@@ -197,16 +203,14 @@ impl Agents {
         server: &Server,
         apart_from: Option<&Value>,
         count: u32,
-        limit: Duration,
+        time_limit: Duration,
         cx: &dyn Context,
     ) -> Result<(AgentHosts, Vec<IpAddr>), String> {
-        let pod = pod::load_agent(
-            self.image(),
-            self.on_nodes.are_jobs().then_some(pod::USER),
-            apart_from,
-        );
+        // With node agents, the image may be the one that `prepare` built, which names no user.
+        let user = self.on_nodes.are_jobs().then_some(pod::USER);
+        let pod = pod::load_agent(self.image(), user, apart_from);
         let pods = self
-            .start(server, pod, count, limit, &|| cx.is_cancelled())
+            .start(server, pod, count, time_limit, &|| cx.is_cancelled())
             .map_err(|why| format!("the agents do not start: {why}"))?;
 
         let hosts = AgentHosts {
@@ -232,31 +236,31 @@ impl Agents {
     }
 }
 
-/// Starts the load agents of a service that is no workload.
+/// Starts the load agents of a service that is not a Kubernetes workload.
 ///
 /// # Errors
 /// If the cluster cannot be reached, or they do not start.
 pub fn start_agents(
     service: &Service,
     count: u32,
-    limit: Duration,
+    time_limit: Duration,
     cx: &dyn Context,
 ) -> Result<AgentHosts, String> {
     let server = Server::among(&service.agent_contexts).map_err(|error| error.to_string())?;
     let agents = Agents::new(&server, service, NodeAgents::Unneeded).map_err(|error| error.to_string())?;
 
-    match agents.load_agents(&server, None, count, limit, cx) {
+    match agents.load_agents(&server, None, count, time_limit, cx) {
         Ok((hosts, _)) => Ok(AgentHosts {
             remove: Box::new(move || {
                 // The Jobs are deleted on the server's runtime, which must live until then.
-                let _connected = server;
+                let _keep_runtime_alive = server;
                 agents.remove()
             }),
             ..hosts
         }),
         Err(why) => Err(match agents.remove() {
             Ok(()) => why,
-            Err(left) => format!("{why}; {left}"),
+            Err(removal_error) => format!("{why}; {removal_error}"),
         }),
     }
 }

@@ -16,8 +16,11 @@ use crate::server::Server;
 const MANAGER: &str = "tally";
 /// How long finalizers and the garbage collector may take to remove an autoscaler.
 const DELETION_TIMEOUT: Duration = Duration::from_mins(1);
-/// How often a write is tried that loses a race with the controller, which writes the status at any moment.
+/// How often a write is tried. It can conflict with the controller, which updates the status at any moment.
 const WRITE_ATTEMPTS: u32 = 8;
+
+/// The HTTP status of a write to an object that has changed since it was read.
+const CONFLICT: u16 = 409;
 
 /// A kind of autoscaler.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,7 +171,7 @@ impl<'a> Autoscalers<'a> {
                 .server
                 .call(&call, self.api.replace(name, &self.parameters, &object))
             {
-                Err(error) if error.code() == Some(409) && tries < WRITE_ATTEMPTS => tries += 1,
+                Err(error) if error.code() == Some(CONFLICT) && tries < WRITE_ATTEMPTS => tries += 1,
                 written => return written,
             }
         }
@@ -178,13 +181,12 @@ impl<'a> Autoscalers<'a> {
     pub(crate) fn delete(&self, object: &DynamicObject) -> Result<(), Error> {
         let (name, uid) = (object.name_any(), object.uid());
         let call = format!("delete autoscaler {name}");
-        let parameters = DeleteParams {
-            dry_run: self.parameters.dry_run,
-            ..match self.kind {
-                Kind::HorizontalPodAutoscaler => DeleteParams::default(),
-                Kind::ScaledObject => DeleteParams::foreground(),
-            }
+        let mut parameters = match self.kind {
+            Kind::HorizontalPodAutoscaler => DeleteParams::default(),
+            // With foreground deletion, the ScaledObject disappears only after its HPA.
+            Kind::ScaledObject => DeleteParams::foreground(),
         };
+        parameters.dry_run = self.parameters.dry_run;
         self.server.call(&call, self.api.delete(&name, &parameters))?;
         if parameters.dry_run {
             return Ok(());

@@ -22,6 +22,7 @@ pub(crate) struct Change {
     found: Option<DynamicObject>,
     pub(crate) wanted: DynamicObject,
     /// How to undo it.
+    #[deprecated = "restore_record"]
     pub(crate) note: RestoreRecord,
 }
 
@@ -47,10 +48,10 @@ impl Change {
         };
 
         let wanted = if let Some(file) = &workload.manifest {
-            let read = manifest::read(&manifest::text(&service.file(file))?, workload, found)?;
+            let declared = manifest::read(&manifest::text(&service.file(file))?, workload, found)?;
             match found {
-                Some(found) if Kind::of(found) == Kind::of(&read) => merged(found, &read),
-                _ => read,
+                Some(found) if Kind::of(found) == Kind::of(&declared) => merged(found, &declared),
+                _ => declared,
             }
         } else if let Some(patch) = &workload.patch {
             patched(server, namespace, require_autoscaler("patch")?, patch)?
@@ -101,7 +102,7 @@ impl Change {
         }))
     }
 
-    /// Deletes the autoscaler that was found; the restore note must be written first.
+    /// Deletes the autoscaler that was found; the restore record must be written first.
     pub(crate) fn remove_found(&self, server: &Server) -> Result<(), Error> {
         let Some(found) = &self.found else { return Ok(()) };
         let api = Autoscalers::new(server, &self.namespace, Kind::of(found));
@@ -115,19 +116,22 @@ impl Change {
         Ok(live.is_some_and(|live| live.data["spec"] == self.note.ours))
     }
 
-    /// Applies the change; the restore note must be written first.
+    /// Applies the change; the restore record must be written first.
     pub(crate) fn apply(&self, server: &Server) -> Result<(), Error> {
-        if self.note.displaced.is_some() {
+        let replaces_other_kind = self.note.displaced.is_some();
+        if replaces_other_kind {
             self.remove_found(server)?;
         }
         let api = Autoscalers::new(server, &self.namespace, self.note.kind);
-        match (&self.note.found, api.get(&self.note.name)?) {
-            (Some(found), Some(_)) => api.update(&self.note.name, |live| {
+        let exists = api.get(&self.note.name)?.is_some();
+        if exists && let Some(found) = &self.note.found {
+            api.update(&self.note.name, |live| {
                 apply_changes(live, &found.metadata, &self.wanted);
-            }),
-            _ => api.create(&self.wanted),
+            })?;
+        } else {
+            api.create(&self.wanted)?;
         }
-        .map(drop)
+        Ok(())
     }
 }
 
@@ -193,7 +197,8 @@ fn dry_run(
         return Ok(restore_record(wanted, Some(found), tried.data["spec"].take()));
     }
 
-    // KEDA's webhook refuses a workload that still has an autoscaler, also in a dry run, but does not look for the workload then
+    // KEDA's webhook refuses a workload that still has an autoscaler, even in a dry run. So try a copy that points at
+    // another name, and put the real name back. In a dry run the webhook does not check that the workload exists
     // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
     let mut trial_spec = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
     trial_spec["scaleTargetRef"]["name"] = wanted.data["spec"]["scaleTargetRef"]["name"].clone();
@@ -211,10 +216,8 @@ fn patched(
     text: &str,
 ) -> Result<DynamicObject, TrialError> {
     let patch = read_patch(text)?;
-    let (name, parameters) = (
-        found.name_any(),
-        PatchParams::default().dry_run().validation_strict(),
-    );
+    let name = found.name_any();
+    let parameters = PatchParams::default().dry_run().validation_strict();
     let api = Autoscalers::new(server, namespace, Kind::of(found)).api;
     let tried = server.call(
         format!("patch autoscaler {name}"),
@@ -269,7 +272,10 @@ pub fn check_files(service: &Service) -> Result<(), TrialError> {
         manifest::read(&manifest::text(&service.file(file))?, workload, None)?;
     }
     scaler::program(service, workload)?;
-    workload.patch.as_deref().map(read_patch).transpose().map(drop)
+    if let Some(patch) = &workload.patch {
+        read_patch(patch)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -43,7 +43,8 @@ pub(crate) struct Cluster {
     /// The latest state that the watches have reported.
     pub(crate) view: Arc<View>,
     pub(crate) agents: Agents,
-    /// The nodes that a fault may kill.
+    /// The Kubernetes nodes that a fault may kill.
+    #[deprecated = "killable_machines"]
     pub(crate) nodes: Vec<String>,
     /// Which pod currently stands for each named node of the experiment.
     lanes: Arc<Mutex<Lanes>>,
@@ -56,7 +57,7 @@ pub(crate) struct Cluster {
 struct Held {
     lock: Option<LeaseLock>,
     /// What has to be restored, once something may have been changed.
-    note: Option<RestoreRecord>,
+    restore_record: Option<RestoreRecord>,
     /// The task that queries the user's scaling program.
     scaler: Option<AbortHandle>,
     /// How to end the faults under way.
@@ -123,6 +124,7 @@ impl Cluster {
         let name = &self.workload.object;
         let labels = match &object {
             Some(object) => pods::selector(&object.data["spec"]["selector"]),
+            // Without an object, the name is itself a label selector.
             None => name.name.clone(),
         };
         let owners = PodOwners {
@@ -134,7 +136,8 @@ impl Cluster {
         };
 
         let api = self.pods();
-        let watch = ConfirmedWatch::new(!names.is_empty(), move || watch_objects(api.clone(), &labels));
+        let connects_to_pods = !names.is_empty();
+        let watch = ConfirmedWatch::new(connects_to_pods, move || watch_objects(api.clone(), &labels));
         *self.lanes() = Lanes::new(names, port);
         self.server.confirm(watch::pods(
             watch,
@@ -204,25 +207,29 @@ impl Cluster {
     }
 
     /// Saves how to undo a change, before it is made.
+    #[deprecated = "save_restore_record"]
     pub(crate) fn note(&self, change: &Change) -> Result<(), TrialError> {
         let mut held = self.held();
-        held.note = Some(change.note.clone());
+        held.restore_record = Some(change.note.clone());
         held.lock
             .as_ref()
             .map_or(Ok(()), |lock| lock.note(&self.server, &change.note))
     }
 
     /// Stores how to end a fault, before it begins.
+    #[deprecated = "save_undo"]
     pub(crate) fn remember(&self, undo: Undo) -> Result<(), FaultError> {
-        self.note_faults(|all| all.insert(undo))
+        self.update_undo(|all| all.insert(undo))
     }
 
-    /// Removes that note once the fault has ended.
+    /// Removes a stored undo step once its fault has ended.
+    #[deprecated = "remove_undo"]
     pub(crate) fn forget(&self, undo: &Undo) -> Result<(), FaultError> {
-        self.note_faults(|all| all.remove(undo))
+        self.update_undo(|all| all.remove(undo))
     }
 
-    fn note_faults(&self, change: impl FnOnce(&mut BTreeSet<Undo>) -> bool) -> Result<(), FaultError> {
+    /// Changes the undo steps and saves them in the Lease, where the next run finds them if this one is killed.
+    fn update_undo(&self, change: impl FnOnce(&mut BTreeSet<Undo>) -> bool) -> Result<(), FaultError> {
         let mut held = self.held();
         change(&mut held.undo);
         let lock = held.lock.as_ref();
@@ -247,12 +254,10 @@ impl Cluster {
         let retry_hint = "`tally down EXPERIMENT` tries again";
         let faults_ended = restore::try_all(held.undo.iter().map(Undo::run));
         let restored = held
-            .note
-            .map(|note| restore::restore(&self.server, &self.workload.object, &note));
-        let not_restored = match faults_ended.and(restored.transpose()) {
-            Ok(restored) => restored
-                .filter(|restored| restored.is_still_changed)
-                .map(|restored| restored.text),
+            .restore_record
+            .map(|record| restore::restore(&self.server, &self.workload.object, &record));
+        let restored = match faults_ended.and(restored.transpose()) {
+            Ok(restored) => restored,
             Err(error) => {
                 // The Lease stays, with its notes, for the next run.
                 lock.leave();
@@ -261,7 +266,10 @@ impl Cluster {
         };
 
         lock.release(&self.server)?;
-        not_restored.map_or(closed, Err)
+        match restored {
+            Some(outcome) if outcome.is_still_changed => Err(outcome.text),
+            _ => closed,
+        }
     }
 }
 
@@ -273,7 +281,8 @@ impl Drop for Cluster {
     }
 }
 
-/// The client renews the token of a credential plug-in, but not its certificate. Without one, nothing could be restored.
+/// Refuses a client certificate that expires during the trial, after which nothing could be restored. The client renews
+/// the token of a credential plug-in, but not its certificate.
 fn check_credentials(expiry: Option<Timestamp>, now: Timestamp, trial: Duration) -> Result<(), TrialError> {
     let needed = trial.saturating_add(CREDENTIALS_MARGIN);
     match expiry {

@@ -20,27 +20,27 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A watch of pods that is reopened periodically, because a broken watch cannot be told from one that has no changes to
 /// report.
 pub(crate) struct ConfirmedWatch<F> {
-    open: F,
+    open_watch: F,
     /// Whether the watch is reopened periodically. Each renewal lists all pods, which is worthwhile only if Tally dials them.
-    is_renewed: bool,
+    renews_periodically: bool,
     watch: Objects<Pod>,
     /// When it is renewed; none before its first list.
     renew_at: Option<Instant>,
 }
 
 impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
-    pub(crate) fn new(is_renewed: bool, open: F) -> Self {
+    pub(crate) fn new(renews_periodically: bool, open_watch: F) -> Self {
         Self {
-            watch: open(),
-            open,
-            is_renewed,
+            watch: open_watch(),
+            open_watch,
+            renews_periodically,
             renew_at: None,
         }
     }
 
     /// The next changes. The error says that the pods are not known any more.
     pub(crate) async fn next(&mut self) -> Result<Vec<Change<Pod>>, String> {
-        if !self.is_renewed {
+        if !self.renews_periodically {
             return self
                 .watch
                 .next()
@@ -51,9 +51,10 @@ impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
             if let Ok(Some(changes)) = timeout_at(renew_at, self.watch.next()).await {
                 return Ok(changes);
             }
-            self.watch.renew((self.open)());
+            self.watch.renew((self.open_watch)());
         }
 
+        // A new watch begins with a list of the pods, which is the confirmation.
         let listed = timeout(TIMEOUT, self.watch.next()).await.ok().flatten();
         self.renew_at = Some(Instant::now() + INTERVAL);
         listed.ok_or_else(|| format!("the API server has not listed the pods for {TIMEOUT:?}"))
@@ -65,13 +66,16 @@ impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
 pub(crate) struct Entry {
     pub(crate) service: Service,
     /// Whether it was found by `list` rather than `get`. The user may have only that permission.
+    #[deprecated = "was_found_by_list"]
     pub(crate) is_listed: bool,
     /// The address of the node whose node port is used.
+    #[deprecated = "node_address"]
     pub(crate) node: Option<String>,
 }
 
 impl Entry {
     /// Its selector, for a list of pods; empty if it has none.
+    #[deprecated = "pod_selector"]
     pub(crate) fn labels(&self) -> String {
         let selector = self
             .service
@@ -126,6 +130,7 @@ impl Entry {
             api.get_opt(&name).await.ok()?
         };
 
+        // A deleted Service counts as one without addresses.
         let current_addresses = addresses(&current.unwrap_or_default());
         Some(
             addresses(&self.service)
@@ -147,6 +152,7 @@ fn addresses(service: &Service) -> Vec<String> {
 }
 
 /// The address of a load balancer, if there is one.
+#[deprecated = "load_balancer_address"]
 pub(crate) fn balancer(service: &Service) -> Option<String> {
     let entries = service
         .status

@@ -7,6 +7,7 @@ use tally_config::WorkloadName;
 
 use crate::server::Server;
 
+/// The API group, version, kind and plural name.
 const VERTICAL_AUTOSCALER: [&str; 4] = [
     "autoscaling.k8s.io",
     "v1",
@@ -16,12 +17,9 @@ const VERTICAL_AUTOSCALER: [&str; 4] = [
 
 /// A warning for each such controller; `object` is the workload.
 pub(crate) fn warnings(server: &Server, name: &WorkloadName, object: &DynamicObject) -> Vec<String> {
-    let (api, all) = (
-        server.objects(&name.namespace, VERTICAL_AUTOSCALER),
-        ListParams::default(),
-    );
-    // Most clusters do not know this kind, and the permission to list it is not required.
-    let listed = server.call("list vertical autoscalers", api.list(&all));
+    let api = server.objects(&name.namespace, VERTICAL_AUTOSCALER);
+    // Errors are ignored: most clusters do not know this kind, and the permission to list it is not required.
+    let listed = server.call("list vertical autoscalers", api.list(&ListParams::default()));
     let listed = listed.map(|list| list.items).unwrap_or_default();
     let vertical = listed
         .iter()

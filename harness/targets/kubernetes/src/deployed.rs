@@ -47,7 +47,7 @@ pub(crate) struct Deployed {
     /// The trial's change to the autoscaler.
     change: Option<Change>,
     /// The user's scaling program, which replaces the autoscaler.
-    program: Option<Script>,
+    scaling_program: Option<Script>,
 }
 
 impl Deployed {
@@ -60,7 +60,7 @@ impl Deployed {
         service: &Service,
         trial: &Trial<'_>,
     ) -> Result<Self, TrialError> {
-        let program = scaler::program(service, &cluster.workload)?;
+        let scaling_program = scaler::program(service, &cluster.workload)?;
         let found = Discovered::of(
             &cluster.server,
             service,
@@ -95,9 +95,9 @@ impl Deployed {
             selector: found.object.data["spec"]["selector"].clone(),
             autoscaler: found.autoscaler,
             change: found.change,
-            program,
+            scaling_program,
         };
-        deployed.watch();
+        deployed.start_watches();
         deployed.cluster.watch_pods(
             Some(found.object),
             Vec::new(),
@@ -111,10 +111,11 @@ impl Deployed {
     ///
     /// # Errors
     /// If no port is free for a port-forward.
+    #[deprecated = "reachable_service"]
     pub(crate) fn reached(&self, service: &Service) -> Result<(Service, Url), TrialError> {
         let mut service = service.clone();
         if service.url.is_none() {
-            // The file names the cluster, which allows the hosts that the cluster reports.
+            // The experiment names the cluster, so a host that the cluster reports is allowed to receive load.
             service.hosts.push(self.route.url.host.clone());
             service.url = Some(self.route.url.clone());
         }
@@ -151,7 +152,7 @@ impl Deployed {
             }
             self.await_keda(change, cx)?;
             // Stability before the change does not count.
-            self.cluster.view.with(|now| now.since = Some(Instant::now()));
+            self.cluster.view.with(|state| state.since = Some(Instant::now()));
         }
 
         self.wait_until_stable(cx)
@@ -171,20 +172,26 @@ impl Deployed {
             }
 
             // No event marks the passing of time, so the condition is also polled once a second.
-            let instability = |now: &WorkloadState| now.instability(Instant::now(), SETTLE_TIME);
+            let instability = |state: &WorkloadState| state.instability(Instant::now(), SETTLE_TIME);
             let is_stable = self
                 .cluster
                 .view
-                .wait(POLL_INTERVAL, |now| instability(now).is_none().then_some(()));
+                .wait(POLL_INTERVAL, |state| instability(state).is_none().then_some(()))
+                .is_some();
             if cx.is_cancelled() {
                 return Ok(());
             }
-            if is_stable.is_some() {
+            if is_stable {
                 return self.check_change_in_place(cx);
             }
 
-            let why = self.cluster.view.with(|now| instability(now)).unwrap_or_default();
-            if began.elapsed() > KEDA_HPA_TIMEOUT && self.cluster.view.with(|now| now.lacks_autoscaler()) {
+            let why = self
+                .cluster
+                .view
+                .with(|state| instability(state))
+                .unwrap_or_default();
+            if began.elapsed() > KEDA_HPA_TIMEOUT && self.cluster.view.with(|state| state.lacks_autoscaler())
+            {
                 return Err(TrialError::Setup(format!(
                     "{} has no HorizontalPodAutoscaler after {KEDA_HPA_TIMEOUT:?}: if KEDA should create it, check the log of its operator",
                     self.cluster.workload.object
@@ -250,18 +257,20 @@ impl Deployed {
         if workload.scaler.is_some() {
             // Starts from the minimum, as an idle autoscaler would.
             scale_to_minimum()?;
-            self.cluster.view.with(|now| now.expect_size(min_replicas as u32));
+            self.cluster
+                .view
+                .with(|state| state.expect_size(min_replicas as u32));
         }
         let is_new = workload.recreate_autoscaler || change.note.found.is_none();
         self.cluster
             .view
-            .with(|now| now.fresh_with = is_new.then_some(min_replicas as u32));
+            .with(|state| state.fresh_with = is_new.then_some(min_replicas as u32));
         Ok(())
     }
 
     /// `shop/deployment/checkout on kind-shop: 2 pod(s) ready, autoscaler checkout, load goes to http://...`
     fn describe(&self) -> String {
-        let pods = self.cluster.view.with(|now| now.ready().count());
+        let pods = self.cluster.view.with(|state| state.ready().count());
         let scaled = match &self.autoscaler {
             Some(autoscaler) => format!("autoscaler {}", autoscaler.name_any()),
             None => "no autoscaler".to_owned(),
@@ -275,7 +284,8 @@ impl Deployed {
     /// The scaler that carries out the decisions of the user's program, if there is one.
     fn scaler(&self) -> Option<Scaler> {
         let (server, name) = (&self.cluster.server, &self.cluster.workload.object);
-        self.program.as_ref()?;
+        // Without a scaling program there is no scaler.
+        self.scaling_program.as_ref()?;
         Some(Scaler {
             workloads: server.workloads(name),
             name: name.name.clone(),
@@ -286,7 +296,7 @@ impl Deployed {
         })
     }
 
-    fn watch(&self) {
+    fn start_watches(&self) {
         let (server, name) = (&self.cluster.server, &self.cluster.workload.object);
         let runtime = &server.runtime;
         let labels = selector(&self.selector);
@@ -307,8 +317,8 @@ impl Deployed {
                 view(),
             ));
         }
-        if (self.autoscaler.is_some() || self.change.is_some()) && self.program.is_none() {
-            self.cluster.view.with(|now| now.is_scaled = true);
+        if (self.autoscaler.is_some() || self.change.is_some()) && self.scaling_program.is_none() {
+            self.cluster.view.with(|state| state.is_scaled = true);
             let samples = server.pod_metrics(&name.namespace);
             let autoscalers = server.autoscalers(&name.namespace);
             runtime.spawn(watch::autoscalers(
@@ -321,15 +331,16 @@ impl Deployed {
         }
     }
 
-    /// Starts recording into the directory `trial`, and starts the scaling program. The trial begins at `start`.
-    pub(crate) fn begin(&self, start: Instant, trial: &Path) -> Result<(), TrialError> {
+    /// Starts recording into the directory `trial_directory`, and starts the scaling program. The trial begins at `start`.
+    #[deprecated = "begin_trial"]
+    pub(crate) fn begin(&self, start: Instant, trial_directory: &Path) -> Result<(), TrialError> {
         let tested = WorkloadFact::Tested {
             workload: self.cluster.workload.object.to_string(),
             endpoint: self.route.to_string(),
             server: self.cluster.server.version.clone(),
         };
-        self.cluster.view.record(start, trial, tested)?;
-        if let (Some(scaler), Some(program)) = (self.scaler(), &self.program) {
+        self.cluster.view.record(start, trial_directory, tested)?;
+        if let (Some(scaler), Some(program)) = (self.scaler(), &self.scaling_program) {
             let [min, max] = scaler.bounds;
             let rule = WorkloadFact::Rule {
                 name: program.line(),

@@ -26,6 +26,7 @@ pub(crate) struct Discovered {
     /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
     /// Nodes that a fault may kill; empty if no fault kills one.
+    #[deprecated = "killable_machines"]
     pub(crate) nodes: Vec<String>,
 }
 
@@ -45,19 +46,19 @@ impl Discovered {
         }
 
         let faults = kinds(faults);
-        let pods_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
-        let mut route = route::find(server, service, workload, object, in_cluster, pods_change)?;
+        let pods_may_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
+        let mut route = route::find(server, service, workload, object, in_cluster, pods_may_change)?;
         check_endpoints(server, workload, object, &mut route)?;
 
-        let pod = &object.data["spec"]["template"]["spec"];
+        let pod_spec = &object.data["spec"]["template"]["spec"];
         let nodes = if faults.contains(&Primitive::Pod(PodFault::NodeKill)) {
-            nodes::find(server, workload, pod, &route.url.host)?
+            nodes::find(server, workload, pod_spec, &route.url.host)?
         } else {
             Vec::new()
         };
         for kind in &faults {
             match kind {
-                Primitive::Network(_) if pod["hostNetwork"] == true => {
+                Primitive::Network(_) if pod_spec["hostNetwork"] == true => {
                     return Err(TrialError::input(
                         "a network fault would hit a whole node, because the pods have `hostNetwork`",
                         "use `node-kill`",
@@ -106,14 +107,17 @@ fn plan_autoscaler_change(
         owning_scaled_object.as_ref().or(autoscaler),
     )?;
 
-    // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
+    // Save the size where no autoscaler would restore it: if there was none, or if KEDA replaces an HPA. KEDA may scale
+    // to zero, and an HPA does not scale up from zero.
     if let Some(change) = &mut change
         && (autoscaler.is_none() || change.note.displaced.is_some())
     {
         change.note.replicas = object.data["spec"]["replicas"].as_u64();
     }
     // KEDA may not reset its HPA when the ScaledObject is restored, so the HPA is saved too.
-    if let (Some(change), Some(hpa), Some(_)) = (&mut change, autoscaler, &owning_scaled_object)
+    if owning_scaled_object.is_some()
+        && let Some(change) = &mut change
+        && let Some(hpa) = autoscaler
         && change.note.displaced.is_none()
     {
         change.note.hpa = Some(OriginalHpa {
@@ -135,6 +139,7 @@ pub(crate) const fn takes_pod_out(fault: &Primitive) -> bool {
     }
 }
 
+#[deprecated = "fault_primitives"]
 pub(crate) fn kinds(faults: &[Fault]) -> Vec<Primitive> {
     faults.iter().filter_map(|fault| fault.kind.primitive()).collect()
 }
@@ -169,7 +174,7 @@ async fn live_pods(server: &Server, workload: &DynamicObject, labels: &str) -> k
     Ok(selected)
 }
 
-/// Refuses a Service that also leads to other pods, unless the file names it. They would get the load, and share in the verdict.
+/// Refuses a Service that also leads to other pods, unless the experiment names it. They would get the load, and share in the verdict.
 fn check_endpoints(
     server: &Server,
     workload: &Workload,
@@ -222,6 +227,7 @@ fn check_fault_selector(
     fault: &Fault,
 ) -> Result<(), TrialError> {
     let workload_name = workload.object.to_string();
+    // Here `program` holds either a label selector or the workload's name, which needs no check.
     let Some(labels) = fault
         .selector
         .program
@@ -234,9 +240,12 @@ fn check_fault_selector(
         let listed = server.call("list pods", live_pods(server, object, labels));
         listed.map(|pods| !pods.own.is_empty())
     };
-    let own = crate::pods::selector(&object.data["spec"]["selector"]);
-    let why = match has_pods(&format!("{own},{labels}")) {
-        Ok(false) if matches!(has_pods(&own), Ok(true)) => format!("matches no pod of {workload_name}"),
+    let workload_labels = crate::pods::selector(&object.data["spec"]["selector"]);
+    let why = match has_pods(&format!("{workload_labels},{labels}")) {
+        // The selector is to blame only if the workload has pods at all.
+        Ok(false) if matches!(has_pods(&workload_labels), Ok(true)) => {
+            format!("matches no pod of {workload_name}")
+        }
         Ok(_) => return Ok(()),
         Err(error) if error.code() == Some(400) => format!("is refused: {error}"),
         Err(error) => return Err(TrialError::Setup(error.to_string())),
@@ -300,6 +309,7 @@ fn check_pod_to_spare(
 }
 
 /// The workload itself.
+#[deprecated = "get_workload"]
 pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
     let name = &workload.object;
     let api = server.workloads(name);
@@ -330,6 +340,7 @@ pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObje
 }
 
 /// The autoscaler that scales the workload, if it has one.
+#[deprecated = "find_autoscaler"]
 pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<DynamicObject>, TrialError> {
     let name = &workload.object;
     let api = server.autoscalers(&name.namespace);

@@ -20,7 +20,7 @@ until timeout 60 docker start "$1" >/dev/null; do
   sleep 1
 done
 "#;
-/// How much longer than planned a node may be down if this process stands still.
+/// How much longer than planned a node may be down if this process hangs.
 const DOWNTIME_MARGIN: Duration = Duration::from_mins(1);
 
 /// A node that is down until this is ended or dropped.
@@ -64,10 +64,13 @@ impl Outage {
     ///
     /// # Errors
     /// Docker's error message.
+    #[deprecated = "wait_until_killed"]
     pub fn gone(&mut self) -> Result<(), FaultError> {
         let mut line = String::new();
-        let read = self.stdout.as_mut().map(|stdout| stdout.read_line(&mut line));
-        if matches!(read, Some(Ok(1..))) {
+        // The script prints one line, and only if the kill succeeded.
+        if let Some(stdout) = &mut self.stdout
+            && stdout.read_line(&mut line).is_ok_and(|bytes| bytes > 0)
+        {
             return Ok(());
         }
         Err(FaultError(format!(
@@ -76,7 +79,7 @@ impl Outage {
         )))
     }
 
-    /// Has the node started again, and waits for that.
+    /// Closes the script's input, which makes it restart the node, and waits for the restart.
     ///
     /// # Errors
     /// If Docker does not start it.
@@ -94,19 +97,21 @@ impl Outage {
     /// The first line of the script's error output.
     fn error_line(&mut self) -> String {
         let mut line = String::new();
-        let stderr = self.script.stderr.take().map(BufReader::new);
-        let read = stderr.map(|mut stderr| stderr.read_line(&mut line));
-        match read {
-            Some(Ok(1..)) => line.trim().to_owned(),
-            _ => "Docker does not say why".to_owned(),
+        if let Some(stderr) = self.script.stderr.take()
+            && BufReader::new(stderr)
+                .read_line(&mut line)
+                .is_ok_and(|bytes| bytes > 0)
+        {
+            return line.trim().to_owned();
         }
+        "Docker does not say why".to_owned()
     }
 }
 
 /// The machine id of a running node, which is unique to it (`man 5 machine-id`).
 ///
 /// # Errors
-/// If it is no container here, or does not run.
+/// If it is not a container on this host, or does not run.
 pub(crate) fn machine_id(node: &str) -> Result<String, String> {
     output(&mut docker(&["exec", node, "cat", "/etc/machine-id"])).map(|id| id.trim().to_owned())
 }
@@ -114,7 +119,7 @@ pub(crate) fn machine_id(node: &str) -> Result<String, String> {
 /// Starts a node; one that runs stays as it is.
 ///
 /// # Errors
-/// If it is no container here, or cannot be started.
+/// If it is not a container on this host, or cannot be started.
 pub(crate) fn start(node: &str) -> Result<(), String> {
     output(&mut docker(&["start", "--", node])).map(drop)
 }

@@ -19,8 +19,10 @@ use crate::fault::{NodeKill, Rollout};
 pub(crate) struct Pods {
     cluster: Arc<Cluster>,
     /// If set, the pod with this uid is the only node. Otherwise the nodes are those that `pods` in `[target]` declares.
-    only: Option<String>,
+    only_uid: Option<String>,
+    /// The address of a balancer that takes the load instead of the pods.
     pub(crate) balancer: Option<SocketAddr>,
+    /// The addresses behind the API server's Service.
     pub(crate) api_servers: Vec<IpAddr>,
 }
 
@@ -28,7 +30,7 @@ impl Pods {
     pub(crate) fn of(cluster: &Arc<Cluster>) -> Self {
         Self {
             cluster: Arc::clone(cluster),
-            only: None,
+            only_uid: None,
             balancer: None,
             api_servers: Vec::new(),
         }
@@ -36,7 +38,7 @@ impl Pods {
 
     pub(crate) fn only(cluster: &Arc<Cluster>, uid: &str) -> Self {
         Self {
-            only: Some(uid.to_owned()),
+            only_uid: Some(uid.to_owned()),
             ..Self::of(cluster)
         }
     }
@@ -56,7 +58,7 @@ impl Pods {
 
 impl Engine for Pods {
     fn instance(&self, node: usize) -> Instance {
-        let mut instance = match &self.only {
+        let mut instance = match &self.only_uid {
             Some(uid) => self.cluster.lanes().pod(uid),
             None => self.cluster.lanes().instance(node),
         };
@@ -119,13 +121,19 @@ impl Engine for Pods {
     }
 
     fn logs(&self, instance: &Instance) -> Vec<Command> {
-        let logs = |which| {
+        let logs = |previous_flag| {
             self.kubectl(
                 "logs",
                 instance,
-                &["--timestamps", "--tail=10000", "--request-timeout=15s", which],
+                &[
+                    "--timestamps",
+                    "--tail=10000",
+                    "--request-timeout=15s",
+                    previous_flag,
+                ],
             )
         };
+        // The log from before the container's last restart, then the current one.
         ["--previous=true", "--previous=false"].map(logs).into()
     }
 

@@ -35,11 +35,14 @@ impl fmt::Display for PodSource {
 /// The values of a [`PodSource`], by key.
 pub type SourceData = BTreeMap<String, String>;
 
-/// What a pod makes of the values of a source.
+/// How a pod uses the values of a source.
 #[derive(Clone, Copy)]
 enum Usage<'a> {
+    /// The value under `key` becomes the environment variable `name`.
     Variable { name: &'a str, key: &'a str },
+    /// Every key becomes an environment variable (`envFrom`).
     Variables,
+    /// The values are mounted as files.
     Files,
 }
 
@@ -48,7 +51,7 @@ fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The source that one of two alternative references names.
-fn source(secret: &Value, config_map: &Value) -> Option<PodSource> {
+fn referenced_source(secret: &Value, config_map: &Value) -> Option<PodSource> {
     if let Some(name) = secret["name"].as_str().or(secret["secretName"].as_str()) {
         return Some(PodSource::Secret(name.to_owned()));
     }
@@ -64,15 +67,22 @@ fn usages(pod: &Value) -> Vec<(PodSource, Usage<'_>)> {
             let config_map = &variable["valueFrom"]["configMapKeyRef"];
             let name = text(&variable["name"]);
             let key = secret["key"].as_str().unwrap_or(text(&config_map["key"]));
-            found.extend(source(secret, config_map).zip(Some(Usage::Variable { name, key })));
+            if let Some(source) = referenced_source(secret, config_map) {
+                found.push((source, Usage::Variable { name, key }));
+            }
         }
-        for all in items(&container["envFrom"]) {
-            found.extend(source(&all["secretRef"], &all["configMapRef"]).zip(Some(Usage::Variables)));
+        for env_from in items(&container["envFrom"]) {
+            if let Some(source) = referenced_source(&env_from["secretRef"], &env_from["configMapRef"]) {
+                found.push((source, Usage::Variables));
+            }
         }
     }
     for volume in items(&pod["spec"]["volumes"]) {
+        // A projected volume lists several sources; any other volume refers to its source directly.
         for part in items(&volume["projected"]["sources"]).chain([volume]) {
-            found.extend(source(&part["secret"], &part["configMap"]).zip(Some(Usage::Files)));
+            if let Some(source) = referenced_source(&part["secret"], &part["configMap"]) {
+                found.push((source, Usage::Files));
+            }
         }
     }
     found

@@ -22,13 +22,17 @@ use crate::routes::ProxiedRoutes;
 
 #[derive(Debug)]
 pub(crate) struct Node {
+    /// The node as the experiment declares it.
     pub(super) spec: tally_config::Program,
+    /// The process to start, with all templates expanded.
     pub(super) program: Program,
     /// Whether it receives the load.
     pub(super) is_target: bool,
-    /// Its port for the load, or else its first, as probes reach it.
+    /// Where probes reach the port that receives the load, or else its first port.
     pub(super) address: Option<SocketAddr>,
+    /// The path within the data directory and the content of each file to write.
     files: Vec<(PathBuf, String)>,
+    /// The commands to run before the first start, each as a list of arguments.
     pub(super) init: Vec<Vec<String>>,
 }
 
@@ -140,14 +144,15 @@ impl Node {
         };
         chown(data)?;
 
-        for (name, text) in &self.files {
+        for (relative_path, text) in &self.files {
             let mut path = data.clone();
-            for directory in name.parent().into_iter().flatten() {
+            // Create the parents one by one, because the user must own each of them.
+            for directory in relative_path.parent().into_iter().flatten() {
                 path.push(directory);
                 std::fs::create_dir_all(&path)?;
                 chown(&path)?;
             }
-            let path = data.join(name);
+            let path = data.join(relative_path);
             File::options()
                 .write(true)
                 .create_new(true)
@@ -177,6 +182,7 @@ pub(crate) fn run(
 #[derive(Debug)]
 pub(super) struct Processes {
     pub(super) nodes: Arc<[Node]>,
+    /// Tells whether each process is currently running.
     pub(super) phases: Phases,
 }
 

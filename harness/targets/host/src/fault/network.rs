@@ -40,7 +40,7 @@ pub(super) struct LinkFault<'a> {
     victims: Vec<String>,
     /// The affected routes by index, each with its affected direction.
     affected_routes: Vec<(usize, tally_core::Direction)>,
-    /// In the order of `affected_routes`.
+    /// The proxy's active faults, in the order of `affected_routes`.
     injected: Vec<Injected>,
     packets: Option<PacketFault<'a>>,
 }
@@ -67,6 +67,7 @@ impl<'a> LinkFault<'a> {
         })
     }
 
+    /// The affected links of the proxy, each with the index of its route.
     fn links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
         self.affected_routes
             .iter()
@@ -146,10 +147,11 @@ impl<'a> LinkFault<'a> {
     }
 
     fn describe_proxy_counts(&self) -> Option<String> {
-        let counts = self.injected.iter().map(Injected::counts);
-        let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
-            (connections + counts.connections, bytes + counts.bytes)
-        });
+        let (mut connections, mut bytes) = (0, 0);
+        for counts in self.injected.iter().map(Injected::counts) {
+            connections += counts.connections;
+            bytes += counts.bytes;
+        }
         let what = match self.network.failure {
             NetworkFailure::Slow { .. } => {
                 format!("{bytes} bytes on {connections} connection(s) were held up")
@@ -221,17 +223,18 @@ impl<'a> LinkFault<'a> {
     }
 }
 
-fn node_name(name: &str) -> &str {
+/// The name of a link's end in the history, where the load is called [`CLIENTS`].
+fn recorded_name(name: &str) -> &str {
     if name == LOAD { CLIENTS } else { name }
 }
 
-fn client(link: &Link) -> &str {
+fn describe_client(link: &Link) -> &str {
     if link.from == LOAD { "the load" } else { &link.from }
 }
 
 /// Describes a route: `the load to front`.
 fn describe(link: &Link) -> String {
-    format!("{} to {}", client(link), link.to)
+    format!("{} to {}", describe_client(link), link.to)
 }
 
 impl Fault for LinkFault<'_> {
@@ -251,10 +254,10 @@ impl Fault for LinkFault<'_> {
 
         let service = &self.service.client.service;
         let scope = &self.service.client.scope;
-        let switch = self.service.peers;
+        let peers = self.service.peers;
         let mut client_links = Vec::new();
         // If the load comes from within the peers' network, its links are broken there instead of in the proxy.
-        if switch.is_some_and(PeerNetwork::has_clients) {
+        if peers.is_some_and(PeerNetwork::has_clients) {
             let links = &self.service.routes.all;
             client_links.extend(
                 self.affected_routes
@@ -262,8 +265,8 @@ impl Fault for LinkFault<'_> {
                     .map(|(index, direction)| (links[index].to.as_str(), direction)),
             );
         }
-        self.packets = switch.and_then(|switch| {
-            PacketFault::new(switch, &self.network, service, scope, is_victim, &client_links)
+        self.packets = peers.and_then(|peers| {
+            PacketFault::new(peers, &self.network, service, scope, is_victim, &client_links)
         });
 
         if self.affected_routes.is_empty() && self.packets.is_none() {
@@ -278,7 +281,7 @@ impl Fault for LinkFault<'_> {
         // cluster, or else the links.
         if !self.network.links.sets.is_empty() {
             let describe_set = |set: &Vec<String>| {
-                let names: Vec<_> = set.iter().map(|name| node_name(name)).collect();
+                let names: Vec<_> = set.iter().map(|name| recorded_name(name)).collect();
                 names.join(" ")
             };
             let sets: Vec<_> = self.network.links.sets.iter().map(describe_set).collect();
@@ -289,20 +292,24 @@ impl Fault for LinkFault<'_> {
             return Ok(self.victims.join(", "));
         }
 
-        let relayed = self.links().map(|(_, link)| (client(link), link.to.as_str()));
+        let relayed = self
+            .links()
+            .map(|(_, link)| (describe_client(link), link.to.as_str()));
         let switched = self
             .packets
             .iter()
             .flat_map(PacketFault::links)
             .map(|(from, to, _)| (from, to));
-        let links = relayed
-            .chain(switched)
-            .map(|(from, to)| match (is_victim(to), among) {
-                (false, _) => format!("to {to}"),
+        let links = relayed.chain(switched).map(|(from, to)| {
+            if !is_victim(to) {
+                format!("to {to}")
+            } else if among.len() == 1 {
                 // The only candidate need not be named.
-                (true, [_]) => format!("from {from}"),
-                (true, _) => format!("{to} from {from}"),
-            });
+                format!("from {from}")
+            } else {
+                format!("{to} from {from}")
+            }
+        });
         let mut links: Vec<String> = links.collect();
         links.dedup();
         Ok(links.join(", "))
@@ -324,12 +331,11 @@ impl Fault for LinkFault<'_> {
     fn scope(&self) -> FaultScope {
         let mut links = BTreeSet::new();
         // Clients are not cut off by the loss of a port that the load does not use.
-        let relayed = self
-            .links()
-            .zip(&self.affected_routes)
-            .filter(|((_, link), _)| link.from != LOAD || link.can_redirect);
-        let relayed =
-            relayed.map(|((_, link), (_, direction))| (node_name(&link.from), link.to.as_str(), *direction));
+        let relayed = self.affected_routes.iter().filter_map(|&(index, direction)| {
+            let link = &self.service.routes.all[index];
+            let is_unused_by_load = link.from == LOAD && !link.can_redirect;
+            (!is_unused_by_load).then(|| (recorded_name(&link.from), link.to.as_str(), direction))
+        });
         for (client, server, direction) in relayed.chain(self.packets.iter().flat_map(PacketFault::links)) {
             let one_way = |from: &str, to: &str| tally_history::Link {
                 from: from.to_owned(),
@@ -372,6 +378,7 @@ impl Fault for LinkFault<'_> {
                         self.describe_unused_links()
                     )));
                 }
+                // Wait one interval. With a proxied route, wake as soon as the fault affects a connection.
                 match self.injected.first() {
                     Some(first) => {
                         first.until(POLL_INTERVAL, |counts| counts.connections > 0);
@@ -394,7 +401,7 @@ impl Fault for LinkFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
-        let give_up = || Instant::now() >= deadline || self.injection.cx.is_cancelled();
+        let should_give_up = || Instant::now() >= deadline || self.injection.cx.is_cancelled();
 
         // An unused port may have no listener, so the used ones are probed.
         let mut links: Vec<_> = self.used_links().collect();
@@ -402,17 +409,18 @@ impl Fault for LinkFault<'_> {
             links.extend(self.links().take(1));
         }
 
+        // This text stays only if other faults prevent every probe below.
         let mut proof = "it was removed from its links, which another fault still affects";
         if let Some(packets) = &self.packets {
-            let shown = poll_until(POLL_INTERVAL, give_up, || {
+            let packet_proof = poll_until(POLL_INTERVAL, should_give_up, || {
                 packets.confirm_passage(PROBE_RETRY_INTERVAL)
             })
             .map_err(FaultError)?;
-            proof = shown.unwrap_or(proof);
+            proof = packet_proof.unwrap_or(proof);
         }
 
         for (index, link) in links {
-            let probed = poll_until(POLL_INTERVAL, give_up, || {
+            let probed = poll_until(POLL_INTERVAL, should_give_up, || {
                 if !self.is_obstructed(index, link) {
                     self.confirm_passage(index, link)?;
                     proof = "a new connection gets through";
@@ -423,8 +431,8 @@ impl Fault for LinkFault<'_> {
         }
 
         let at = self.injection.cx.now();
-        let longest = self.injected.iter().map(|fault| fault.counts().longest).max();
-        let longest = longest
+        let longest_hold_ns = self.injected.iter().map(|fault| fault.counts().longest).max();
+        let hold_clause = longest_hold_ns
             .filter(|longest| *longest > 0)
             .map_or_else(String::new, |nanos| {
                 format!(", for {:.1} ms at most", nanos as f64 / 1e6)
@@ -433,7 +441,7 @@ impl Fault for LinkFault<'_> {
             .describe_counts()
             .unwrap_or_else(|| "no open connection was affected".to_owned());
         let used: BTreeSet<String> = self.used_links().map(|(_, link)| describe(link)).collect();
-        let used = if self.has_cluster() && !used.is_empty() {
+        let links_clause = if self.has_cluster() && !used.is_empty() {
             format!(": {}", Vec::from_iter(used).join(", "))
         } else {
             String::new()
@@ -441,7 +449,7 @@ impl Fault for LinkFault<'_> {
         Ok(Effect {
             at,
             evidence: format!(
-                "{proof}; in all {totals}{longest}{used}{}",
+                "{proof}; in all {totals}{hold_clause}{links_clause}{}",
                 self.describe_unused_links()
             ),
         })

@@ -43,6 +43,7 @@ impl<'a> PacketFault<'a> {
         let mut rules = Vec::new();
         let names = service.nodes().map(|node| node.name.as_str());
         let mut names: Vec<&str> = names.chain(service.outsiders().iter().copied()).collect();
+        // An entry of the fault's `ports` is the name of a declared port, or else a number that applies to every server.
         let is_declared = |name: &str| {
             service
                 .nodes()
@@ -56,7 +57,7 @@ impl<'a> PacketFault<'a> {
             .filter(|port| !is_declared(port))
             .filter_map(|port| port.parse::<u16>().ok());
 
-        for (server, to) in names.iter().enumerate() {
+        for (server, server_name) in names.iter().enumerate() {
             let named_ports = service
                 .nodes()
                 .nth(server)
@@ -79,16 +80,16 @@ impl<'a> PacketFault<'a> {
                 upstream: direction != Direction::Downstream,
                 downstream: direction != Direction::Upstream,
             };
-            for (client, from) in service
+            for (client, client_node) in service
                 .nodes()
                 .enumerate()
                 .filter(|(client, _)| *client != server)
             {
-                if let Some(direction) = fault.direction_on(&from.name, to, &is_victim) {
+                if let Some(direction) = fault.direction_on(&client_node.name, server_name, &is_victim) {
                     rules.push(rule(client, direction));
                 }
             }
-            if let Some((_, direction)) = client_links.iter().find(|(node, _)| node == to) {
+            if let Some((_, direction)) = client_links.iter().find(|(node, _)| node == server_name) {
                 // The clients get the next index; their name is added below.
                 rules.push(rule(names.len(), *direction));
             }
@@ -164,6 +165,7 @@ impl<'a> PacketFault<'a> {
     /// Names the affected pairs of nodes that have never exchanged a packet. Only a switch knows that; without one, it
     /// names the pairs for which the fault counted no packet.
     pub(super) fn describe_unused_links(&self) -> Option<String> {
+        // The smaller index comes first, so that both directions of a link give the same pair.
         let mut pairs: Vec<_> = self
             .rules
             .iter()
@@ -194,8 +196,10 @@ impl<'a> PacketFault<'a> {
             .try_for_each(|rule| self.probe(rule, Probe::Refused, "was not refused", timeout))
     }
 
-    /// Checks that packets pass on the links that no other fault affects, and returns the proof if there is such a link. Of those on which
-    /// the fault did nothing, at most one is probed: a large cluster has hundreds, which would delay the recorded end.
+    /// Checks that packets pass again, and returns the evidence; none if other faults still affect every link.
+    ///
+    /// At most one of the links without affected packets is probed: a large cluster has hundreds, and probing them all
+    /// would delay the recorded end of the fault.
     pub(super) fn confirm_passage(&self, timeout: Duration) -> Result<Option<&'static str>, String> {
         let Some(switch) = self.network.switch() else {
             return Ok(Some("the kernel has removed its rules"));
@@ -218,6 +222,7 @@ impl<'a> PacketFault<'a> {
         Ok(has_probed.then_some("packets get through again"))
     }
 
+    /// Fails unless a probe on the link of `rule` has the `expected` result. Without a switch, nothing is checked.
     fn probe(
         &self,
         rule: &Rule,

@@ -12,12 +12,12 @@ use tally_proxy::{HttpCounts, HttpFault, InjectedHttp, OtherProtocol};
 use crate::routes::ProxiedRoutes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// How long to wait for a request that shows the end. There may be none, and the next fault may be due soon.
+/// How long to wait for a request that proves recovery. There may be none, and the next fault may be due soon.
 const NEXT_REQUEST_WAIT: Duration = Duration::from_millis(250);
 
 /// Links whose connections pass through a proxy.
 pub trait HttpLinks: Sync {
-    /// All of them. The proxy follows the requests of those that a planned fault may hit.
+    /// All proxied links. The proxy parses HTTP only on those that a planned fault may hit.
     fn links(&self) -> &[Link];
 
     /// Starts a fault on the links with these indices.
@@ -139,7 +139,7 @@ impl<'a> RequestFault<'a> {
     }
 
     /// The counts of all links together.
-    fn total(&self) -> Result<HttpCounts, FaultError> {
+    fn total_counts(&self) -> Result<HttpCounts, FaultError> {
         let mut total = HttpCounts::default();
         for counts in self.active.as_ref().ok_or("it was not injected")?.counts()? {
             total.requests += counts.requests;
@@ -154,10 +154,10 @@ impl<'a> RequestFault<'a> {
 
     /// `6 of 20 matching request(s) got status 503`.
     fn describe(&self, counts: &HttpCounts) -> String {
-        let effect = match (self.fault.status, self.fault.delay.is_zero()) {
-            (Some(status), true) => format!("got status {status}"),
-            (Some(status), false) => format!("were held, and got status {status}"),
-            (None, _) => "were held".to_owned(),
+        let effect = match self.fault.status {
+            Some(status) if self.fault.delay.is_zero() => format!("got status {status}"),
+            Some(status) => format!("were held, and got status {status}"),
+            None => "were held".to_owned(),
         };
         format!(
             "{} of {} matching request(s) {effect}",
@@ -165,7 +165,7 @@ impl<'a> RequestFault<'a> {
         )
     }
 
-    /// Fails if some of the traffic could not be affected, whatever became of the rest.
+    /// Fails if any connection used another protocol than plain HTTP/1.1, because it escaped the fault.
     fn require_only_http(&self, counts: &HttpCounts) -> Result<(), FaultError> {
         let protocol = match counts.other_protocol {
             None => return Ok(()),
@@ -240,7 +240,7 @@ impl Fault for RequestFault<'_> {
                 active.heal()?;
             }
 
-            let counts = self.total()?;
+            let counts = self.total_counts()?;
             if counts.affected > 0 {
                 let evidence = format!("its first effect: {}", self.describe(&counts));
                 return Ok(self.injection.effect(evidence));
@@ -259,11 +259,12 @@ impl Fault for RequestFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let (at, deadline) = (self.injection.cx.now(), Instant::now() + NEXT_REQUEST_WAIT);
-        let mut counts = self.total()?;
+        let at = self.injection.cx.now();
+        let deadline = Instant::now() + NEXT_REQUEST_WAIT;
+        let mut counts = self.total_counts()?;
         while counts.spared_since_healing == 0 && Instant::now() < deadline {
             std::thread::sleep(POLL_INTERVAL);
-            counts = self.total()?;
+            counts = self.total_counts()?;
         }
         self.require_only_http(&counts)?;
 

@@ -14,7 +14,7 @@ use crate::server::Server;
 
 /// Interval for polling whether the run was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the pod may take to run.
+/// How long the pod may take to start.
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
@@ -31,14 +31,14 @@ impl Job {
         server: &Server,
         namespace: &str,
         pod: &Value,
-        limit: Duration,
+        time_limit: Duration,
     ) -> Result<Self, String> {
         let jobs = tally_kubernetes::jobs(server.client.clone(), namespace);
-        let made = server
+        let created = server
             .runtime
-            .block_on(tally_kubernetes::run_job(&jobs, pod, limit));
+            .block_on(tally_kubernetes::run_job(&jobs, pod, time_limit));
         Ok(Self {
-            name: made.map_err(|error| error.to_string())?,
+            name: created.map_err(|error| error.to_string())?,
             namespace: namespace.to_owned(),
             jobs,
             pods: Api::namespaced(server.client.clone(), namespace),
@@ -53,11 +53,13 @@ impl Job {
     }
 
     fn delete(self) -> Result<(), String> {
-        let (call, parameters) = (format!("delete job {}", self.name), DeleteParams::background());
+        let call = format!("delete job {}", self.name);
+        let parameters = DeleteParams::background();
         match self
             .runtime
             .block_on(in_time(call, self.jobs.delete(&self.name, &parameters)))
         {
+            // 404 means that the Job is already gone.
             Err(error) if error.code() != Some(404) => Err(error.to_string()),
             _ => Ok(()),
         }
@@ -73,12 +75,12 @@ impl Job {
 
     async fn watch(&self, is_cancelled: &dyn Fn() -> bool) -> Result<(String, Vec<IpAddr>), String> {
         let mut watch = watch_objects(self.pods.clone(), &format!("job-name={}", self.name));
-        let until = tokio::time::Instant::now() + START_TIMEOUT;
-        let mut why = format!(
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+        let mut timeout_reason = format!(
             "a pod did not run within {START_TIMEOUT:?}; `kubectl -n {} get events` may say why",
             self.namespace
         );
-        while tokio::time::Instant::now() < until {
+        while tokio::time::Instant::now() < deadline {
             if is_cancelled() {
                 return Err("the run was interrupted".to_owned());
             }
@@ -91,22 +93,23 @@ impl Job {
                     return Err("a pod was deleted".to_owned());
                 };
                 let has_ended = pods::has_ended(&pod, jiff::Timestamp::now());
-                let (addresses, pod) = (pods::addresses(&pod), pods::state(&pod));
-                if pod.started && !addresses.is_empty() {
-                    return Ok((pod.name, addresses));
-                } else if pod.stuck.starts_with("Unschedulable") {
+                let addresses = pods::addresses(&pod);
+                let state = pods::state(&pod);
+                if state.started && !addresses.is_empty() {
+                    return Ok((state.name, addresses));
+                } else if state.stuck.starts_with("Unschedulable") {
                     // The cluster may be adding a node.
-                    why = pod.stuck;
-                } else if !pod.stuck.is_empty() {
-                    return Err(pod.stuck);
+                    timeout_reason = state.stuck;
+                } else if !state.stuck.is_empty() {
+                    return Err(state.stuck);
                 } else if has_ended {
-                    let machine = pod.node.unwrap_or_default();
+                    let machine = state.node.unwrap_or_default();
                     return Err(format!(
                         "it exited at once on {machine}, as an image for another CPU architecture does"
                     ));
                 }
             }
         }
-        Err(why)
+        Err(timeout_reason)
     }
 }

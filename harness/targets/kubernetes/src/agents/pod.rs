@@ -26,7 +26,7 @@ fn base_pod(role: &str, image: &str) -> Value {
         "metadata": {
             "generateName": format!("tally-{role}-"),
             "labels": { "app.kubernetes.io/part-of": "tally", "app.kubernetes.io/component": role },
-            // It keeps its sidecar, which a mesh with strict mTLS requires.
+            // A mesh with strict mTLS requires the Istio sidecar, so the agent waits for it instead of opting out.
             "annotations": { "proxy.istio.io/config": "holdApplicationUntilProxyStarts: true" },
         },
         "spec": {
@@ -136,7 +136,7 @@ fn read_patch(text: &str) -> Result<Value, String> {
     let pod = merged(base_pod("agent", "tally"), &patch);
     let known: PodTemplateSpec = serde_json::from_value(pod.clone()).map_err(|error| error.to_string())?;
 
-    // The API server would drop a misspelt field in silence.
+    // The API server would drop a misspelt field silently. Parsing drops it too, so a comparison finds it.
     if let Some(path) = unknown_field(&pod, &json!(known)) {
         return Err(format!("a pod template has no field `{}`", &path[1..]));
     }
@@ -146,10 +146,11 @@ fn read_patch(text: &str) -> Result<Value, String> {
     Ok(patch)
 }
 
-/// The path of a field that `written` has and `known` lacks.
+/// The path of a field that `written` has and `known` lacks, with a leading dot: `.spec.containers[0].imgae`.
 fn unknown_field(written: &Value, known: &Value) -> Option<String> {
     match written {
         Value::Null => None,
+        // This is the unknown field. Its path is built as the recursion returns.
         _ if known.is_null() => Some(String::new()),
         Value::Object(fields) => fields
             .iter()
@@ -174,18 +175,17 @@ pub(super) fn refusal(server: &Server, namespace: &str, pod: Value) -> Option<St
         .call("try the pod of the node agent", api.create(&dry_run, &pod))
         .err()?
         .to_string();
-    Some(
-        match why
-            .split_once("violates PodSecurity ")
-            .and_then(|(_, rest)| rest.split('"').nth(1))
-        {
-            Some(level) => format!(
-                "its Pod Security level `{level}` forbids `kill`, `stop`, `pause` and network faults in pods; they need the label \
+    // The message reads: ... violates PodSecurity "baseline:latest": ...
+    let violated_level = why
+        .split_once("violates PodSecurity ")
+        .and_then(|(_, rest)| rest.split('"').nth(1));
+    Some(match violated_level {
+        Some(level) => format!(
+            "its Pod Security level `{level}` forbids `kill`, `stop`, `pause` and network faults in pods; they need the label \
              pod-security.kubernetes.io/enforce=privileged, while `pod-delete`, `evict`, `rollout`, `step` and, without --in-cluster, `from = \"clients\"` work as it is"
-            ),
-            None => why,
-        },
-    )
+        ),
+        None => why,
+    })
 }
 
 #[cfg(test)]
