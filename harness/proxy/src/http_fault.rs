@@ -21,7 +21,7 @@ pub struct HttpFault {
     pub delay: Duration,
     /// The probability that a matching request is affected, from 0 to 1.
     pub share: f64,
-    /// Empty for all.
+    /// The methods that the fault applies to; empty means every method.
     pub methods: Vec<String>,
     /// The path without its query, in which `*` stands for any text; none for all.
     pub path: Option<String>,
@@ -37,6 +37,7 @@ impl HttpFault {
     }
 }
 
+/// Whether the whole `path` matches `pattern`, in which `*` stands for any text.
 fn matches_pattern(pattern: &str, path: &str) -> bool {
     let Some((before_last, suffix)) = pattern.rsplit_once('*') else {
         return pattern == path;
@@ -48,6 +49,7 @@ fn matches_pattern(pattern: &str, path: &str) -> bool {
         .and_then(|rest| rest.strip_suffix(suffix));
 
     middle
+        // The pieces between the stars must occur in order.
         .and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)))
         .is_some()
 }
@@ -74,14 +76,15 @@ pub struct HttpCounts {
     pub affected: u64,
     /// Matching requests that it has let pass since it was healed.
     pub spared_since_healing: u64,
-    /// The method and path of one that did not match.
+    /// The method and path of one request that did not match.
     pub unmatched_example: Option<String>,
     /// A protocol other than HTTP/1.x that clients used during the fault. Such traffic passes unaffected.
     pub other_protocol: Option<OtherProtocol>,
 }
 
+/// An injected fault. It stays listed after healing, to count the requests that it then lets pass.
 #[derive(Debug)]
-struct Active {
+struct FaultState {
     fault: HttpFault,
     rng: Mutex<ChaCha8Rng>,
     counts: Mutex<HttpCounts>,
@@ -97,16 +100,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Treatment {
     /// The delays to apply, each with a signal that ends it early when its fault is healed.
     pub(crate) delays: Vec<(Duration, watch::Receiver<bool>)>,
+    /// The status with which the proxy answers; `None` forwards the request.
     pub(crate) status: Option<u16>,
 }
 
 /// The faults of one route, in the order in which they were injected.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct HttpFaults(Arc<Mutex<Vec<Arc<Active>>>>);
+pub(crate) struct HttpFaults(Arc<Mutex<Vec<Arc<FaultState>>>>);
 
 impl HttpFaults {
     pub(crate) fn inject(&self, fault: HttpFault, seed: u64) -> InjectedHttp {
-        let active = Arc::new(Active {
+        let active = Arc::new(FaultState {
             fault,
             rng: Mutex::new(ChaCha8Rng::seed_from_u64(seed)),
             counts: Mutex::default(),
@@ -123,7 +127,8 @@ impl HttpFaults {
     pub(crate) fn treat(&self, method: &str, path: &str) -> Treatment {
         let mut treatment = Treatment::default();
         for active in lock(&self.0).iter() {
-            let (fault, mut counts) = (&active.fault, lock(&active.counts));
+            let fault = &active.fault;
+            let mut counts = lock(&active.counts);
             let is_match = fault.matches(method, path);
             if *active.is_healed.borrow() {
                 counts.spared_since_healing += u64::from(is_match);
@@ -142,8 +147,8 @@ impl HttpFaults {
                 continue;
             }
 
-            let answers = fault.status.is_some() && treatment.status.is_none();
-            counts.affected += u64::from(answers || !fault.delay.is_zero());
+            let sets_status = fault.status.is_some() && treatment.status.is_none();
+            counts.affected += u64::from(sets_status || !fault.delay.is_zero());
             treatment.status = treatment.status.or(fault.status);
             if !fault.delay.is_zero() {
                 treatment.delays.push((fault.delay, active.is_healed.subscribe()));
@@ -167,16 +172,16 @@ impl HttpFaults {
 #[must_use]
 pub struct InjectedHttp {
     faults: HttpFaults,
-    active: Arc<Active>,
+    active: Arc<FaultState>,
 }
 
 impl InjectedHttp {
-    /// Ends it. The requests that it holds go on at once.
+    /// Ends the fault. The requests that it holds go on at once.
     pub fn heal(&self) {
         self.active.is_healed.send_replace(true);
     }
 
-    /// What it has seen.
+    /// The requests that the fault has seen so far.
     pub fn counts(&self) -> HttpCounts {
         lock(&self.active.counts).clone()
     }

@@ -20,7 +20,7 @@ use crate::slowdown::Slowdown;
 /// The state of a route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// Connections that were made to the program since the proxy runs.
+    /// Connections that were made to the program since the proxy started.
     pub reached: u64,
     /// Nobody listens: new connections are refused.
     pub is_closed: bool,
@@ -34,6 +34,7 @@ pub struct Counts {
     /// Bytes that were delayed, for any length of time.
     pub bytes: u64,
     /// The longest delay of any bytes that have been delivered, in nanoseconds.
+    #[deprecated = "longest_delay_ns"]
     pub longest: u64,
 }
 
@@ -63,7 +64,8 @@ impl<T: Copy> Watched<T> {
         let waited = self
             .changed
             .wait_timeout_while(self.lock(), limit, |value| !condition(value));
-        Some(*waited.unwrap_or_else(PoisonError::into_inner).0).filter(&condition)
+        let (value, _timeout) = waited.unwrap_or_else(PoisonError::into_inner);
+        condition(&value).then_some(*value)
     }
 }
 
@@ -74,7 +76,7 @@ pub(crate) struct Active {
     seed: u64,
     counts: Watched<Counts>,
     /// The numbers of the affected connections.
-    affected: Mutex<BTreeSet<u64>>,
+    affected_connections: Mutex<BTreeSet<u64>>,
 }
 
 /// Faults that are active together.
@@ -110,7 +112,7 @@ impl Faults {
         self.only(|fault| matches!(fault, NetworkFault::Slow(_, direction) if direction.includes(upstream)))
     }
 
-    /// Their combined slowdown of one direction, and its seed.
+    /// Their combined slowdown of one direction, and the seed of the first fault that slows it.
     pub(crate) fn slowdown(&self, upstream: bool) -> Option<(Slowdown, u64)> {
         let slowdowns = self.0.iter().filter_map(|active| match active.fault {
             NetworkFault::Slow(slow, direction) => {
@@ -122,10 +124,11 @@ impl Faults {
     }
 
     /// Counts a connection that they delayed or broke, and its delayed bytes.
+    #[deprecated = "record_affected"]
     pub(crate) fn count(&self, connection: u64, bytes: usize) {
         for active in &self.0 {
             let is_new = active
-                .affected
+                .affected_connections
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .insert(connection);
@@ -160,14 +163,14 @@ impl Injected {
             fault,
             seed,
             counts: Watched::default(),
-            affected: Mutex::default(),
+            affected_connections: Mutex::default(),
         });
         link.faults
             .send_modify(|faults| faults.0.push(Arc::clone(&active)));
         Self { link, active }
     }
 
-    /// Ends it. What it held arrives at once, unless another fault holds it too.
+    /// Ends the fault. The bytes that it held arrive at once, unless another fault holds them too.
     pub fn heal(&self) {
         self.link
             .faults
@@ -227,7 +230,8 @@ impl Link {
         self.clock.now()
     }
 
-    /// See [`Slowdown::arrival`].
+    /// When `bytes` that are sent `now` arrive. Reserves their share of the route's bandwidth; see [`Slowdown::arrival`].
+    #[deprecated = "schedule_arrival"]
     pub(crate) fn arrival(
         &self,
         slowdown: &Slowdown,

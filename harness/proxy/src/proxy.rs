@@ -29,6 +29,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub struct Proxy {
     links: Vec<Arc<Link>>,
     ports: Vec<u16>,
+    /// Dropping this sender stops the thread.
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -58,7 +59,7 @@ impl Proxy {
                     // If listening fails, the port refuses all clients, which the fault on this route notices.
                     tokio::spawn(accept(link, listener));
                 }
-                let _gone = stopped.await;
+                let _proxy_dropped = stopped.await;
             });
         })?;
         Ok(Self {
@@ -79,9 +80,9 @@ impl Proxy {
         Injected::new(Arc::clone(&self.links[link]), fault, seed)
     }
 
-    /// The same for a fault of requests. The route must have [`is_http`](Route::is_http).
+    /// Like [`Self::inject`], for a fault that affects HTTP requests. The route must have [`is_http`](Route::is_http).
     pub fn inject_http(&self, link: usize, fault: HttpFault, seed: u64) -> InjectedHttp {
-        // Otherwise all links would fail the same requests in turn.
+        // Each link gets its own seed, or all links would fail the same requests in turn.
         self.links[link]
             .http_faults
             .inject(fault, seed.wrapping_add(link as u64))
@@ -109,6 +110,7 @@ impl Proxy {
     pub fn connect(&self, link: usize, limit: Duration) -> io::Result<TcpStream> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[link]));
         let stream = TcpStream::from(socket(self.links[link].route.listen_in.as_deref(), address)?);
+        // On Linux, the write timeout also limits `connect`.
         stream.set_write_timeout(Some(limit))?;
         connect(&stream, &address)?;
         Ok(stream)
@@ -144,24 +146,24 @@ fn open_listener(route: &Route) -> io::Result<TcpListener> {
 ///
 /// # Errors
 /// If the port cannot be listened on any more.
-async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
+async fn accept(link: Arc<Link>, bound_socket: TcpListener) -> io::Result<()> {
     let mut fault_watch = link.watch_faults();
     let mut connections = JoinSet::new();
-    let mut number = 0;
+    let mut connection_number = 0;
     let refuses = |faults: &Faults| faults.any(|fault| fault == NetworkFault::Refuse);
     loop {
         // A new tokio listener for each period of listening: after a shutdown, the old one reports readiness for ever.
-        let listener = tokio::net::TcpListener::from_std(port.try_clone()?)?;
+        let listener = tokio::net::TcpListener::from_std(bound_socket.try_clone()?)?;
         while !refuses(&fault_watch.borrow_and_update()) {
             tokio::select! {
                 changed = fault_watch.changed() => if changed.is_err() { return Ok(()) },
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => {
-                        number += 1;
+                        connection_number += 1;
                         let link = Arc::clone(&link);
                         connections.spawn(async move {
-                            let _late = client.set_nodelay(true);
-                            connection::serve(&link, client, number).await;
+                            let _best_effort = client.set_nodelay(true);
+                            connection::serve(&link, client, connection_number).await;
                         });
                     }
                     Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
@@ -171,12 +173,12 @@ async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
         }
         drop(listener);
         // The port stays bound, so that nobody else gets it.
-        shutdown(&port, Shutdown::Both)?;
+        shutdown(&bound_socket, Shutdown::Both)?;
         link.status.update(|status| status.is_closed = true);
         if fault_watch.wait_for(|faults| !refuses(faults)).await.is_err() {
             return Ok(());
         }
-        listen(&port, BACKLOG)?;
+        listen(&bound_socket, BACKLOG)?;
         link.status.update(|status| status.is_closed = false);
     }
 }

@@ -23,27 +23,28 @@ const NEVER: u64 = u64::MAX;
 /// The bytes that one direction has buffered, which also count towards the total of its route.
 struct Buffered<'a> {
     bytes: usize,
-    total: &'a AtomicUsize,
+    route_total: &'a AtomicUsize,
 }
 
 impl Buffered<'_> {
     fn add(&mut self, bytes: usize) {
         self.bytes += bytes;
-        self.total.fetch_add(bytes, Ordering::Relaxed);
+        self.route_total.fetch_add(bytes, Ordering::Relaxed);
     }
 
     fn remove(&mut self, bytes: usize) {
         self.bytes -= bytes;
-        self.total.fetch_sub(bytes, Ordering::Relaxed);
+        self.route_total.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// Whether more may be read. A fixed window would limit the bandwidth of a link that is only to be delayed.
-    fn has_room(&self, link: &LinkState) -> bool {
+    fn has_room(&self, link_state: &LinkState) -> bool {
         let Some(in_flight) = self.bytes.checked_sub(WINDOW_BYTES) else {
             return true;
         };
-        let fits = matches!(link, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
-        fits && self.total.load(Ordering::Relaxed) < MAX_IN_FLIGHT_BYTES
+        let fits_on_link =
+            matches!(link_state, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
+        fits_on_link && self.route_total.load(Ordering::Relaxed) < MAX_IN_FLIGHT_BYTES
     }
 }
 
@@ -58,7 +59,7 @@ impl Drop for Buffered<'_> {
 pub(crate) struct Lane {
     /// True for the direction to the program.
     pub(crate) upstream: bool,
-    /// The number of their connection.
+    /// The number of the connection on its route.
     pub(crate) connection: u64,
 }
 
@@ -69,6 +70,7 @@ struct Chunk {
     /// When the chunk is to be delivered, on the same clock; `NEVER` while the link is blocked.
     due: u64,
     bytes: Vec<u8>,
+    /// The faults that were active when the chunk was read. Its delay is recorded for them.
     held_by: Faults,
 }
 
@@ -81,8 +83,10 @@ enum LinkState {
 
 impl LinkState {
     fn for_lane(faults: &Faults, lane: Lane) -> Self {
+        if faults.any(|fault| fault.blocks(lane.upstream)) {
+            return Self::Blocked;
+        }
         match faults.slowdown(lane.upstream) {
-            _ if faults.any(|fault| fault.blocks(lane.upstream)) => Self::Blocked,
             Some((slowdown, seed)) => Self::Slow(slowdown, Box::new(lane.rng(seed))),
             None => Self::Open,
         }
@@ -114,9 +118,10 @@ pub(crate) async fn relay(
     let mut held: VecDeque<Chunk> = VecDeque::new();
     let mut buffered = Buffered {
         bytes: 0,
-        total: &link.buffered,
+        route_total: &link.buffered,
     };
-    let (mut last_arrival, mut ended) = (0, false);
+    let mut last_arrival = 0;
+    let mut has_read_end = false;
     let mut buffer = vec![0; CHUNK_BYTES];
 
     loop {
@@ -132,8 +137,8 @@ pub(crate) async fn relay(
                     return Ok(());
                 }
                 let previous_faults = std::mem::replace(&mut faults, fault_watch.borrow_and_update().holding(lane.upstream));
-                // The change does not affect this direction.
-                if previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty() {
+                let is_lane_unchanged = previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty();
+                if is_lane_unchanged {
                     continue;
                 }
 
@@ -154,15 +159,15 @@ pub(crate) async fn relay(
                 }
                 writer.write_all(&chunk.bytes).await?;
             }
-            read = reader.read(&mut buffer[..max_read_bytes]), if !ended && buffered.has_room(&link_state) => {
+            read = reader.read(&mut buffer[..max_read_bytes]), if !has_read_end && buffered.has_room(&link_state) => {
                 let length = read?;
-                ended = length == 0;
+                has_read_end = length == 0;
 
                 let now = link.now();
                 let due = match &mut link_state {
                     // With no fault and no earlier chunk waiting, the bytes skip the queue.
                     LinkState::Open if held.is_empty() => {
-                        if ended {
+                        if has_read_end {
                             return writer.shutdown().await;
                         }
                         writer.write_all(&buffer[..length]).await?;

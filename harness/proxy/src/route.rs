@@ -22,11 +22,11 @@ pub trait Network: Debug + Send + Sync {
 pub struct Route {
     /// The loopback port (127.0.0.1) to listen on; 0 for any port, which then cannot be closed and reopened by a fault.
     pub port: u16,
-    /// Where that port is; none for the network of this process.
+    /// The network namespace of `port`; `None` for that of this process.
     pub listen_in: Option<Arc<dyn Network>>,
     /// Addresses of the program, tried in this order for each connection.
     pub to: Vec<SocketAddr>,
-    /// Where those addresses are.
+    /// The network namespace of the program's addresses; `None` for that of this process.
     pub connect_in: Option<Arc<dyn Network>>,
     /// Whether it listens on all addresses, instead of the loopback. Only for the network of a container.
     pub listens_everywhere: bool,
@@ -41,15 +41,13 @@ pub(crate) fn socket(network: Option<&dyn Network>, address: SocketAddr) -> io::
     } else {
         AddressFamily::INET6
     };
-    network.map_or_else(
-        || {
-            Ok(socket_with(
-                family,
-                SocketType::STREAM,
-                SocketFlags::CLOEXEC,
-                None,
-            )?)
-        },
-        |network| network.socket(address),
-    )
+    match network {
+        Some(network) => network.socket(address),
+        None => Ok(socket_with(
+            family,
+            SocketType::STREAM,
+            SocketFlags::CLOEXEC,
+            None,
+        )?),
+    }
 }

@@ -12,6 +12,10 @@ const RTO: u64 = 200_000_000;
 const CONNECT_RTO: u64 = 1_000_000_000;
 /// Maximum consecutive losses of one segment.
 const MAX_CONSECUTIVE_LOSSES: u32 = 8;
+/// The highest probability of loss that one fault can set.
+const MAX_LOSS: f64 = 0.9;
+/// On a link of limited bandwidth, each chunk takes at most 20 ms to send.
+const CHUNKS_PER_SECOND: u64 = 50;
 
 /// The slowdown of one direction.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -20,6 +24,7 @@ pub(crate) struct Slowdown {
     jitter: u64,
     /// Bytes per second; 0 for no limit.
     bandwidth: u64,
+    /// The probability that a segment is lost.
     loss: f64,
 }
 
@@ -27,10 +32,11 @@ impl Slowdown {
     /// The slowdown towards the program (`upstream`) or from it; none if that direction is not affected.
     pub(crate) fn of(slow: &Slow, direction: Direction, upstream: bool) -> Option<Self> {
         // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip.
-        let steady = slow.delay.saturating_sub(slow.jitter) / 2;
+        // A round trip of 100 ms ± 20 ms becomes 40 ms upstream and 60 ms ± 20 ms downstream.
+        let half_of_shortest_trip = slow.delay.saturating_sub(slow.jitter) / 2;
         let (delay, jitter) = match direction {
-            Direction::Both if upstream => (steady, Duration::ZERO),
-            Direction::Both => (slow.delay.saturating_sub(steady), slow.jitter),
+            Direction::Both if upstream => (half_of_shortest_trip, Duration::ZERO),
+            Direction::Both => (slow.delay.saturating_sub(half_of_shortest_trip), slow.jitter),
             Direction::Upstream | Direction::Downstream => (slow.delay, slow.jitter),
         };
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
@@ -38,11 +44,12 @@ impl Slowdown {
             delay: nanos(delay),
             jitter: nanos(jitter),
             bandwidth: slow.bandwidth.map_or(0, u64::from),
-            loss: slow.loss.clamp(0.0, 0.9),
+            loss: slow.loss.clamp(0.0, MAX_LOSS),
         })
     }
 
     /// The slowdown of two links in series.
+    #[deprecated = "followed_by"]
     pub(crate) fn then(self, next: Self) -> Self {
         let limits = [self.bandwidth, next.bandwidth]
             .into_iter()
@@ -80,6 +87,7 @@ impl Slowdown {
     }
 
     /// How long the first segment of a connection is in flight.
+    #[deprecated = "handshake_transit_time"]
     pub(crate) fn connecting(&self, rng: &mut impl Rng) -> u64 {
         self.transit_time(CONNECT_RTO, rng)
     }
@@ -100,18 +108,21 @@ impl Slowdown {
 
     /// How many bytes the link holds when it is used to the full: bandwidth times delay.
     pub(crate) fn capacity(&self) -> u64 {
-        let longest = u128::from(self.delay.saturating_add(self.jitter));
+        let longest_delay = u128::from(self.delay.saturating_add(self.jitter));
         match self.bandwidth {
             0 => u64::MAX,
-            rate => u64::try_from(u128::from(rate) * longest / 1_000_000_000).unwrap_or(u64::MAX),
+            rate => u64::try_from(u128::from(rate) * longest_delay / 1_000_000_000).unwrap_or(u64::MAX),
         }
     }
 
     /// Maximum chunk size: what the link can send in 20 ms, so that a low bandwidth delivers bytes gradually.
+    #[deprecated = "max_chunk_bytes"]
     pub(crate) fn chunk(&self, max: usize) -> usize {
         match self.bandwidth {
             0 => max,
-            rate => usize::try_from(rate / 50).unwrap_or(max).clamp(1, max),
+            rate => usize::try_from(rate / CHUNKS_PER_SECOND)
+                .unwrap_or(max)
+                .clamp(1, max),
         }
     }
 }

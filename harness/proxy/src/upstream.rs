@@ -18,8 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCAL_ACCEPT_TIME: Duration = Duration::from_millis(10);
 
 /// Connects to the program, after any delay that the active faults add.
-pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
-    delay_handshake(link, number).await;
+pub(crate) async fn reach(link: &Link, connection_number: u64) -> io::Result<TcpStream> {
+    delay_handshake(link, connection_number).await;
 
     let mut last_error = io::Error::other("the program has no address");
     for address in &link.route.to {
@@ -32,11 +32,14 @@ pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
 }
 
 /// Waits until no fault blocks the way to the program, and then as long as a handshake takes on the slow link.
-/// `number` identifies the connection.
-async fn delay_handshake(link: &Link, number: u64) {
+async fn delay_handshake(link: &Link, connection_number: u64) {
     let mut fault_watch = link.watch_faults();
     let blocks_upstream = |fault: NetworkFault| fault.blocks(true);
-    fault_watch.borrow().only(blocks_upstream).count(number, 0);
+    // A blocked handshake counts as an affected connection, although it has no bytes yet.
+    fault_watch
+        .borrow()
+        .only(blocks_upstream)
+        .count(connection_number, 0);
     let faults = fault_watch
         .wait_for(|faults| !faults.any(blocks_upstream))
         .await
@@ -47,7 +50,7 @@ async fn delay_handshake(link: &Link, number: u64) {
     let [syn_nanos, syn_ack_nanos] = [true, false].map(|upstream| {
         let lane = Lane {
             upstream,
-            connection: number,
+            connection: connection_number,
         };
         faults
             .slowdown(upstream)
@@ -57,10 +60,10 @@ async fn delay_handshake(link: &Link, number: u64) {
     if handshake_nanos > 0 {
         faults
             .only(|fault| matches!(fault, NetworkFault::Slow(..)))
-            .count(number, 0);
+            .count(connection_number, 0);
         tokio::select! {
             () = link.clock.until(link.now().saturating_add(handshake_nanos)) => {}
-            _healed = fault_watch.changed() => {}
+            _faults_changed = fault_watch.changed() => {}
         }
     }
 }
@@ -75,15 +78,16 @@ async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
 /// the previous one is not answered soon: if a program accepts too slowly, the kernel drops some SYNs and retries
 /// them only a second later. A direct client would wait before it sends, but the proxy's client is connected already.
 async fn race_attempts(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
-    let mut tries = JoinSet::new();
+    let mut attempts = JoinSet::new();
     let mut pause = LOCAL_ACCEPT_TIME;
+    // Another network namespace is on this machine too.
     let is_local = address.ip().is_loopback() || link.route.connect_in.is_some();
     loop {
         let socket = std::net::TcpStream::from(socket(link.route.connect_in.as_deref(), address)?);
         socket.set_nonblocking(true)?;
-        tries.spawn(TcpSocket::from_std_stream(socket).connect(address));
+        attempts.spawn(TcpSocket::from_std_stream(socket).connect(address));
         tokio::select! {
-            Some(Ok(connected)) = tries.join_next() => return connected,
+            Some(Ok(connected)) = attempts.join_next() => return connected,
             () = tokio::time::sleep(pause), if is_local => pause *= 2,
         }
     }

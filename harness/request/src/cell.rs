@@ -40,10 +40,13 @@ impl Cell {
 
     /// A JSON value; null if there is none.
     pub(crate) fn of_json(json: Option<Json<'_>>) -> Self {
-        match json.map(|json| (json, json.kind())) {
-            None | Some((_, Kind::Null)) => Self::empty(CellType::Null),
-            Some((_, Kind::String(text))) => Self(text.into(), CellType::String),
-            Some((json, _)) => Self(json.text().into(), CellType::Json),
+        let Some(json) = json else {
+            return Self::empty(CellType::Null);
+        };
+        match json.kind() {
+            Kind::Null => Self::empty(CellType::Null),
+            Kind::String(text) => Self(text.into(), CellType::String),
+            _ => Self(json.text().into(), CellType::Json),
         }
     }
 
@@ -54,7 +57,7 @@ impl Cell {
 
     /// The bytes that it stands for; those of its text, unless it has the type [`CellType::Bytes`].
     pub(crate) fn bytes(&self) -> Cow<'_, [u8]> {
-        match self.1 {
+        match self.kind() {
             CellType::Bytes => hex::decode(self.text()).unwrap_or_default().into(),
             _ => self.text().as_bytes().into(),
         }
@@ -62,11 +65,12 @@ impl Cell {
 
     /// Its value as JSON.
     pub(crate) fn to_json(&self) -> String {
-        let is_word = |text| matches!(text, "true" | "false" | "null") || crate::number::is_number(text);
-        match self.1 {
+        let is_json_literal =
+            |text| matches!(text, "true" | "false" | "null") || crate::number::is_number(text);
+        match self.kind() {
             CellType::Null | CellType::Unset => "null".to_owned(),
             CellType::Json => self.text().to_owned(),
-            CellType::Untyped if is_word(self.text()) => self.text().to_owned(),
+            CellType::Untyped if is_json_literal(self.text()) => self.text().to_owned(),
             CellType::Untyped | CellType::String | CellType::Bytes => {
                 serde_json::Value::from(self.text()).to_string()
             }
@@ -75,16 +79,16 @@ impl Cell {
 
     /// Its elements, if it is a JSON array. An empty cell is an empty list.
     pub fn elements(&self) -> Option<Vec<Self>> {
-        if self.0.is_empty() {
+        if self.text().is_empty() {
             return Some(Vec::new());
         }
-        let list = Json::parse(&self.0).filter(|json| json.kind() == Kind::Array)?;
+        let list = Json::parse(self.text()).filter(|json| json.kind() == Kind::Array)?;
         Some(list.elements().into_iter().map(Some).map(Self::of_json).collect())
     }
 
     /// The integers that it names, if it is a range such as `1..10`.
     pub fn range(&self) -> Option<std::ops::RangeInclusive<i64>> {
-        let (first, last) = self.0.split_once("..")?;
+        let (first, last) = self.text().split_once("..")?;
         Some(first.trim().parse().ok()?..=last.trim().parse().ok()?)
     }
 

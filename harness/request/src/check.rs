@@ -124,10 +124,10 @@ impl Check {
         let root = parse::parse(text)?;
         // `statu == 200` is rejected for not depending on the response, but the misspelling is the more helpful error.
         let misspelled = || {
-            let others = [&parse::NAMES[..], &parse::FUNCTIONS].concat();
+            let known_names = [&parse::NAMES[..], &parse::FUNCTIONS].concat();
             root.names().into_iter().find_map(|(name, start)| match name {
-                Name::Variable(name) if similar_name(&name, &others).is_some() => {
-                    Some(unknown(&name, start, &others))
+                Name::Variable(name) if similar_name(&name, &known_names).is_some() => {
+                    Some(unknown(&name, start, &known_names))
                 }
                 _ => None,
             })
@@ -139,7 +139,7 @@ impl Check {
         })
     }
 
-    /// As written.
+    /// The condition as the user wrote it.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -181,11 +181,13 @@ impl Check {
 
     /// The variables that are certainly set if it holds.
     pub fn required_variables(&self) -> Vec<String> {
-        let (mut found, mut unvisited) = (Vec::new(), vec![&self.root]);
+        let mut found = Vec::new();
+        let mut unvisited = vec![&self.root];
         while let Some(node) = unvisited.pop() {
             match node {
                 Node::And(left, right) => unvisited.extend([&**left, right]),
                 Node::Compare { left, right, .. } => {
+                    // A nested condition may be false while the comparison holds, so it requires nothing.
                     unvisited.extend([&**left, right].into_iter().filter(|side| !side.is_condition()));
                 }
                 Node::Matches { left: inner, .. }
@@ -229,6 +231,7 @@ impl Check {
     /// # Errors
     /// If it contains an unknown name, or a string with a placeholder.
     pub fn bind(&self, scope: &Scope) -> Result<BoundCheck, ParseError> {
+        // Placeholders that name a variable are reported by `unknown_variables`.
         if let Some(error) = placeholders::find(&self.text, |name| !matches!(name, Name::Variable(_))) {
             return Err(error);
         }
@@ -241,7 +244,7 @@ impl Check {
 }
 
 impl BoundCheck {
-    /// As written.
+    /// The condition as the user wrote it.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -309,15 +312,16 @@ impl BoundCheck {
     }
 
     /// An error message if the condition reads a field that the response type of the gRPC `call` does not have.
+    #[deprecated = "unknown_field_error"]
     pub fn never(&self, call: &Call) -> Option<String> {
-        let mut why = None;
+        let mut message = None;
         self.root.any(&mut |node| {
             if let Node::Json(path) | Node::Count(path) = node {
-                why = call.lacks(path);
+                message = call.lacks(path);
             }
-            why.is_some()
+            message.is_some()
         });
-        why
+        message
     }
 
     /// Judges a response to the request that has these values.
@@ -376,6 +380,7 @@ impl BoundCheck {
     ///
     /// # Errors
     /// As for [`Self::extract`], and if the value is not a number.
+    #[deprecated = "extract_number"]
     pub fn count(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
         let Some(value) = evaluate::extract(&self.root, view, values)? else {
             return Ok(None);
@@ -449,6 +454,7 @@ enum Node<N> {
     Body,
     Size,
     /// The duration of the response, written `duration`.
+    #[deprecated = "ResponseTime"]
     Took,
     Header(String),
     /// The first group of a match in the body.
@@ -459,6 +465,7 @@ enum Node<N> {
     Apply(Function, Box<Self>),
     /// The URL after redirects.
     Url,
+    // Literals.
     Text(String),
     Number(Number),
     Duration(Duration),
@@ -466,6 +473,7 @@ enum Node<N> {
     Null,
     Name {
         name: N,
+        /// With `end`, the byte range of the name in the condition.
         start: usize,
         end: usize,
     },
@@ -496,6 +504,14 @@ impl<N> Node<N> {
         )
     }
 
+    /// Calls `visit` for this node and every node below it.
+    fn for_each(&self, visit: &mut dyn FnMut(&Self)) {
+        self.any(&mut |node| {
+            visit(node);
+            false
+        });
+    }
+
     /// Whether `predicate` is true for this node or any node below it.
     fn any(&self, predicate: &mut dyn FnMut(&Self) -> bool) -> bool {
         predicate(self)
@@ -516,19 +532,18 @@ impl Node<Name> {
     /// Its names, each with its position.
     fn names(&self) -> Vec<(Name, usize)> {
         let mut names = Vec::new();
-        self.any(&mut |node| {
+        self.for_each(&mut |node| {
             if let Self::Name { name, start, .. } = node {
                 names.push((name.clone(), *start));
             }
-            false
         });
         names
     }
 
     fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
-        let others = candidates(known, &[&parse::NAMES[..], &parse::FUNCTIONS].concat());
+        let known_names = candidates(known, &[&parse::NAMES[..], &parse::FUNCTIONS].concat());
         let errors = self.names().into_iter().filter_map(|(name, start)| match name {
-            Name::Variable(name) if !known.contains(&name) => Some(unknown(&name, start, &others)),
+            Name::Variable(name) if !known.contains(&name) => Some(unknown(&name, start, &known_names)),
             _ => None,
         });
         errors.collect()

@@ -35,12 +35,17 @@ impl Syntax {
             Self::Words => words::split(text)?,
             Self::Sql => sql::split(text)?,
         };
-        let problem = match self {
-            _ if commands.is_empty() => Some(("the request is empty".to_owned(), "write a command")),
-            Self::Sql => sql::unsupported(&commands),
-            Self::Words => None,
-        };
-        if let Some((message, help)) = problem {
+        if commands.is_empty() {
+            return Err(ParseError::new(
+                0,
+                text.len(),
+                "the request is empty",
+                "write a command",
+            ));
+        }
+        if self == Self::Sql
+            && let Some((message, help)) = sql::unsupported(&commands)
+        {
             return Err(ParseError::new(0, text.len(), message, help));
         }
         let parse = |command: &Vec<String>| command.iter().map(|word| Template::parse(word)).collect();
@@ -75,9 +80,9 @@ pub(crate) fn argument_format(argument: &Template) -> Within {
     }
     // With `1` in place of each placeholder, the text can be tested for being valid JSON.
     let (mut sample, mut at) = (String::new(), 0);
-    while let Some(next) = next_symbol(&text[at..]) {
-        sample.push_str(if next.starts_with("{{") { "1" } else { next });
-        at += next.len();
+    while let Some(symbol) = next_symbol(&text[at..]) {
+        sample.push_str(if symbol.starts_with("{{") { "1" } else { symbol });
+        at += symbol.len();
     }
     if sample.contains('"') && serde_json::from_str::<serde::de::IgnoredAny>(&sample).is_ok() {
         Within::Json
@@ -94,12 +99,13 @@ fn next_symbol(text: &str) -> Option<&str> {
     }
 }
 
-fn unclosed(start: usize, text: &str, end: &str) -> ParseError {
+/// The error for a quote or comment that opens at `start` and lacks its `terminator`.
+fn unclosed(start: usize, text: &str, terminator: &str) -> ParseError {
     ParseError::new(
         start,
         text.len(),
         "this is not closed",
-        format!("end it with `{end}`"),
+        format!("end it with `{terminator}`"),
     )
 }
 

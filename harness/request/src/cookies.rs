@@ -49,6 +49,7 @@ impl CookieJar {
         let Ok(cookie) = Cookie::parse(header, &url) else {
             return;
         };
+        // A response may set a cookie for any path, so the path must not make `matches` fail.
         url.set_path(&cookie.path);
         if header.len() > MAX_BYTES || header.contains(['\r', '\n', '\0']) || !cookie.matches(&url) {
             return;
@@ -119,12 +120,13 @@ impl CookieJar {
             return;
         }
         let mut head = head_of(request).to_owned();
-        let length = head.len();
+        let old_head_length = head.len();
         self.merge(&mut head, |name, value| {
             let is_from_jar = |cookie: &Stored| *cookie.name == *name && *cookie.value == *value;
-            !before.cookies.iter().any(is_from_jar) && self.get(name) == before.get(name)
+            let is_requests_own = !before.cookies.iter().any(is_from_jar);
+            is_requests_own && self.get(name) == before.get(name)
         });
-        request.splice(..length, head.bytes());
+        request.splice(..old_head_length, head.bytes());
     }
 
     /// Adds the cookies to the `head` of a request, except those that it sets itself.
@@ -137,8 +139,9 @@ impl CookieJar {
     /// Rewrites `head` to have at most one `Cookie` header. It lists the cookies already in `head` whose name and value `keeps`
     /// accepts, then the jar's cookies with other names.
     fn merge(&self, head: &mut String, keeps: impl Fn(&str, &str) -> bool) {
+        // The head begins with `GET /path?query HTTP/1.1`.
         let path = head.split([' ', '?']).nth(1).unwrap_or_default();
-        // RFC 6265, sections 5.1.4 and 5.4.
+        // A cookie applies at and below its path, and longer paths are sent first (RFC 6265, sections 5.1.4 and 5.4).
         let applies = |cookie: &&Stored| {
             let below = path.strip_prefix(&*cookie.path);
             below.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || cookie.path.ends_with('/'))
@@ -177,9 +180,9 @@ fn header<'a>(head: &'a str, name: &str) -> Option<(std::ops::Range<usize>, &'a 
     let mut end = 0;
     head.split_inclusive('\n').find_map(|line| {
         end += line.len();
-        let (start, rest) = line.split_at_checked(name.len())?;
+        let (line_name, rest) = line.split_at_checked(name.len())?;
         let value = rest.strip_prefix(':')?;
-        if !start.eq_ignore_ascii_case(name) {
+        if !line_name.eq_ignore_ascii_case(name) {
             return None;
         }
         Some((end - line.len()..end, value.trim()))
@@ -188,7 +191,9 @@ fn header<'a>(head: &'a str, name: &str) -> Option<(std::ops::Range<usize>, &'a 
 
 fn url_of(head: &str, is_secure: bool) -> Option<Url> {
     let scheme = if is_secure { "https://" } else { "http://" };
-    Url::parse(&[scheme, header(head, "host")?.1, head.split(' ').nth(1)?].concat()).ok()
+    let (_, host) = header(head, "host")?;
+    let target = head.split(' ').nth(1)?;
+    Url::parse(&[scheme, host, target].concat()).ok()
 }
 
 #[cfg(test)]

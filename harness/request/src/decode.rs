@@ -18,7 +18,7 @@ pub(crate) fn html_decode(text: &str) -> String {
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let reference = part.split_once(';');
-        let resolved = reference.and_then(|(name, rest)| Some((character(name)?, rest)));
+        let resolved = reference.and_then(|(name, rest)| Some((referenced_character(name)?, rest)));
         let (character, rest) = resolved.unwrap_or(('&', part));
         plain.push(character);
         plain.push_str(rest);
@@ -26,7 +26,8 @@ pub(crate) fn html_decode(text: &str) -> String {
     plain
 }
 
-fn character(name: &str) -> Option<char> {
+/// The character that `&name;` stands for: `lt`, `#60` and `#x3c` all give `<`.
+fn referenced_character(name: &str) -> Option<char> {
     match name {
         "amp" => Some('&'),
         "lt" => Some('<'),

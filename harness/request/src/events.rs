@@ -16,9 +16,10 @@ pub(crate) fn to_json(stream: &str) -> String {
         let (field, value) = line.split_once(':').unwrap_or((line, ""));
         let value = value.strip_prefix(' ').unwrap_or(value);
         match field {
+            // A blank line ends the event. Its id carries over to later events, as the standard requires.
             _ if line.is_empty() => {
                 if !data.is_empty() {
-                    events.push(event(name, id, data.join("\n")));
+                    events.push(event_json(name, id, data.join("\n")));
                 }
                 name = "";
                 data.clear();
@@ -42,13 +43,14 @@ pub(crate) fn lines_to_json(stream: &str) -> Option<String> {
         match Json::parse(line) {
             Some(document) => documents.push(document.text()),
             None if line.ends_with('\n') => return None,
+            // The last line is incomplete.
             None => {}
         }
     }
     Some(format!("[{}]", documents.join(",")))
 }
 
-fn event(name: &str, id: Option<&str>, data: String) -> String {
+fn event_json(name: &str, id: Option<&str>, data: String) -> String {
     let name = Value::from(if name.is_empty() { "message" } else { name });
     let data = if Json::parse(&data).is_some() {
         data

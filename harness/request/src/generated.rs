@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 /// The most characters of `text(...)`.
-const MAX_TEXT: i64 = 16 << 20;
+const MAX_TEXT_LENGTH: i64 = 16 << 20;
 /// How far a time may be from now: a hundred years.
 const MAX_TIME_OFFSET: SignedDuration = SignedDuration::from_hours(100 * 366 * 24);
 
@@ -22,6 +22,7 @@ impl Random {
     }
 
     /// Uniform over all of `u64`.
+    #[deprecated = "next_u64"]
     pub const fn word(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -31,6 +32,7 @@ impl Random {
 
     /// Uniform over `0..=highest`.
     pub const fn up_to(&mut self, highest: u64) -> u64 {
+        // Scales 64 random bits to the range by multiplying, which avoids a division.
         ((self.word() as u128 * (highest as u128 + 1)) >> 64) as u64
     }
 
@@ -130,8 +132,10 @@ impl Generator {
             ("text", _) if rest.contains(['\'', '"']) => {
                 text_generator(&arguments).ok_or("give a length and the characters: `text(6, '0123456789')`")
             }
-            ("text", Some(&[length @ 0..=MAX_TEXT])) => Ok(Self::Text(length, length)),
-            ("text", Some(&[lowest @ 0..=MAX_TEXT, highest @ 0..=MAX_TEXT])) if lowest <= highest => {
+            ("text", Some(&[length @ 0..=MAX_TEXT_LENGTH])) => Ok(Self::Text(length, length)),
+            ("text", Some(&[lowest @ 0..=MAX_TEXT_LENGTH, highest @ 0..=MAX_TEXT_LENGTH]))
+                if lowest <= highest =>
+            {
                 Ok(Self::Text(lowest, highest))
             }
             ("text", _) => Err("give a length of at most 16777216, or a range: `text(12)`, `text(5, 20)`"),
@@ -152,24 +156,28 @@ impl Generator {
         let _ = match self {
             Self::Uuid => {
                 // The version and variant bits are those of RFC 9562, section 5.4.
-                let (high, low) = (random.word(), random.word() >> 2 | 1 << 63);
-                let (a, b, c) = (high >> 32, high >> 16 & 0xffff, high & 0xfff);
+                let high = random.word();
+                let low = random.word() >> 2 | 1 << 63;
+                let first = high >> 32;
+                let second = high >> 16 & 0xffff;
+                let after_version = high & 0xfff;
+                let with_variant = low >> 48;
+                let last = low & 0xffff_ffff_ffff;
                 write!(
                     out,
-                    "{a:08x}-{b:04x}-4{c:03x}-{:04x}-{:012x}",
-                    low >> 48,
-                    low << 16 >> 16
+                    "{first:08x}-{second:04x}-4{after_version:03x}-{with_variant:04x}-{last:012x}"
                 )
             }
             Self::Integer(lowest, highest) => write!(out, "{}", random.between(*lowest, *highest)),
-            Self::Choice(all) => out.write_str(&all[random.up_to(all.len() as u64 - 1) as usize]),
+            Self::Choice(choices) => out.write_str(&choices[random.up_to(choices.len() as u64 - 1) as usize]),
             Self::Text(lowest, highest) => (0..random.between(*lowest, *highest))
                 .try_for_each(|_| out.write_char(char::from(b'a' + random.up_to(25) as u8))),
-            Self::Characters(length, all) => (0..*length)
-                .try_for_each(|_| out.write_char(all[random.up_to(all.len() as u64 - 1) as usize])),
+            Self::Characters(length, choices) => (0..*length)
+                .try_for_each(|_| out.write_char(choices[random.up_to(choices.len() as u64 - 1) as usize])),
             Self::Decimal(lowest, highest, places) => {
                 let number = random.between(*lowest, *highest);
-                let digits = format!("{:01$}", number.unsigned_abs(), places + 1);
+                // Padding leaves a digit before the point: 5 with two places is `005`, and then `0.05`.
+                let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
                 let (whole, fraction) = digits.split_at(digits.len() - places);
                 write!(out, "{}{whole}.{fraction}", if number < 0 { "-" } else { "" })
             }
@@ -224,22 +232,25 @@ fn decimal_generator(arguments: &[String]) -> Option<Generator> {
         return None;
     }
     let [lowest, highest] = ends.map(|(whole, fraction)| format!("{whole}{fraction:0<places$}").parse().ok());
-    (lowest <= highest).then_some(Generator::Decimal(lowest?, highest?, places))
+    let (lowest, highest): (i64, i64) = (lowest?, highest?);
+    (lowest <= highest).then_some(Generator::Decimal(lowest, highest, places))
 }
 
 /// `text(6, '0123456789')`.
 fn text_generator(arguments: &[String]) -> Option<Generator> {
-    let [length, all] = arguments else { return None };
+    let [length, alphabet] = arguments else {
+        return None;
+    };
     let length = length
         .parse()
         .ok()
-        .filter(|length| (0..=MAX_TEXT).contains(length))?;
-    (!all.is_empty()).then(|| Generator::Characters(length, all.chars().collect()))
+        .filter(|length| (0..=MAX_TEXT_LENGTH).contains(length))?;
+    (!alphabet.is_empty()).then(|| Generator::Characters(length, alphabet.chars().collect()))
 }
 
 /// Splits a list of numbers and quoted strings.
 fn split_arguments(mut list: &str) -> Option<Vec<String>> {
-    let mut all = Vec::new();
+    let mut arguments = Vec::new();
     loop {
         list = list.trim_start();
         let (argument, rest) = match list.chars().next()? {
@@ -249,9 +260,9 @@ fn split_arguments(mut list: &str) -> Option<Vec<String>> {
                 crate::number::is_number(number).then_some((number, rest))?
             }
         };
-        all.push(argument.to_owned());
+        arguments.push(argument.to_owned());
         list = match rest.trim_start() {
-            "" => return Some(all),
+            "" => return Some(arguments),
             rest => rest.strip_prefix(',')?,
         };
     }

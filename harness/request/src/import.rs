@@ -71,14 +71,17 @@ pub struct ConnectionOptions {
     /// Speak HTTP/2.
     pub http2: bool,
     /// Follow redirects.
+    #[deprecated = "follows_redirects"]
     pub location: bool,
     /// File of CA certificates.
+    #[deprecated = "ca_file"]
     pub authorities: Option<String>,
     /// File of the client's certificate.
     pub certificate: Option<String>,
-    /// File of its key.
+    /// File of the client's private key.
     pub key: Option<String>,
     /// The request timeout, from `--max-time`.
+    #[deprecated = "timeout"]
     pub patience: Option<Duration>,
     /// `HOST:PORT:HOST:PORT`: connect to the second address instead of the first.
     pub connect_to: Option<String>,
@@ -152,7 +155,7 @@ fn has_static_extension(target: &str) -> bool {
 
 /// Reduces `Accept-Encoding` to the codings that Tally can decode.
 fn decodable_codings(codings: &str) -> String {
-    let known = |coding: &&str| {
+    let is_decodable = |coding: &&str| {
         let name = coding
             .split(';')
             .next()
@@ -161,7 +164,7 @@ fn decodable_codings(codings: &str) -> String {
             .to_ascii_lowercase();
         matches!(name.as_str(), "gzip" | "deflate" | "br" | "zstd" | "identity")
     };
-    let codings: Vec<&str> = codings.split(',').map(str::trim).filter(known).collect();
+    let codings: Vec<&str> = codings.split(',').map(str::trim).filter(is_decodable).collect();
     codings.join(", ")
 }
 
@@ -185,14 +188,14 @@ fn is_connection_header(name: &str) -> bool {
 }
 
 /// Whether a text is a HAR file: JSON with a log of entries near its beginning.
-pub fn is_har(start: &str) -> bool {
-    let start = start.trim_start();
-    start.starts_with('{') && start[..start.floor_char_boundary(4096)].contains("\"log\"")
+pub fn is_har(text: &str) -> bool {
+    let text = text.trim_start();
+    text.starts_with('{') && text[..text.floor_char_boundary(4096)].contains("\"log\"")
 }
 
 /// Whether some line of the text begins with `curl`, possibly after a shell prompt.
-pub fn is_curl(start: &str) -> bool {
-    let mut lines = start
+pub fn is_curl(text: &str) -> bool {
+    let mut lines = text
         .lines()
         .map(|line| line.trim_start().trim_start_matches(['$', '>', '%', ' ']));
     lines.any(|line| line.split(char::is_whitespace).next().is_some_and(curl::is_curl))

@@ -70,9 +70,11 @@ impl JsonField {
         };
         let members = found.members();
         let keys: Vec<&str> = members.keys().map(AsRef::as_ref).collect();
-        let mut words = self.text()[parent.len()..].split(['.', '[', ']', '\'', '"']);
-        let missing_key = words.find(|word| !word.is_empty()).unwrap_or_default();
+        // For `$.user.nmae` below the parent `$.user`, the missing key is `nmae`.
+        let mut remaining_steps = self.text()[parent.len()..].split(['.', '[', ']', '\'', '"']);
+        let missing_key = remaining_steps.find(|word| !word.is_empty()).unwrap_or_default();
         let similar = closest(missing_key, keys.iter().copied());
+        // The similar key goes first, so that the limit cannot cut it off.
         let listed: Vec<&str> = similar.into_iter().chain(keys).take(MAX_LISTED_KEYS).collect();
         Presence::Other {
             hint: suggest(missing_key, &listed, &format!("the path ends at `{parent}`")),
@@ -94,11 +96,10 @@ impl BoundCheck {
     /// The fields that it reads.
     pub fn fields(&self) -> Vec<JsonField> {
         let mut fields = Vec::new();
-        self.root.any(&mut |node| {
+        self.root.for_each(&mut |node| {
             if let Node::Json(path) | Node::Count(path) = node {
                 fields.push(JsonField::new(path));
             }
-            false
         });
         fields
     }
@@ -106,11 +107,10 @@ impl BoundCheck {
     /// The names of the headers that it reads.
     pub fn headers(&self) -> Vec<String> {
         let mut names = Vec::new();
-        self.root.any(&mut |node| {
+        self.root.for_each(&mut |node| {
             if let Node::Header(name) = node {
                 names.push(name.clone());
             }
-            false
         });
         names
     }

@@ -37,20 +37,19 @@ fn clauses(node: &Node<Bound>, view: &ResponseView<'_>, values: &Values<'_>) -> 
 }
 
 fn operands(root: &Node<Bound>, view: &ResponseView<'_>) -> Vec<String> {
-    let mut all = Vec::new();
-    root.any(&mut |node| {
+    let mut operands = Vec::new();
+    root.for_each(&mut |node| {
         match node {
-            Node::Body | Node::Size | Node::Regex(_) => all.push(view.text().into_owned()),
-            Node::Header(name) => all.push(view.header(name).unwrap_or_default().to_owned()),
+            Node::Body | Node::Size | Node::Regex(_) => operands.push(view.text().into_owned()),
+            Node::Header(name) => operands.push(view.header(name).unwrap_or_default().to_owned()),
             Node::Json(path) | Node::Count(path) => {
                 let find = |view| path.find(view).ok().filter(|found| !found.is_empty());
+                // A database reply may hold its JSON inside a string.
                 let found = find(view).or_else(|| find(view.unquoted()?)).unwrap_or_default();
-                all.push(found.iter().map(|json| json.text()).collect::<Vec<_>>().join(","));
+                operands.push(found.iter().map(|json| json.text()).collect::<Vec<_>>().join(","));
             }
             _ => {}
         }
-        // Never a match, so that `any` visits every node.
-        false
     });
-    all
+    operands
 }

@@ -75,6 +75,7 @@ pub(super) fn capture(
     match context.extracted(root) {
         Ok(value) if value.is_absent() && !matches!(root, Node::Apply(Function::Optional, _)) => Ok(None),
         Ok(value) => Ok(Some(functions::cell(root, &value))),
+        // A body that is not JSON has nothing at any path, so the value is absent.
         Err(Unreadable::NotJson) if matches!(root, Node::Json(_) | Node::Apply(..)) => Ok(None),
         Err(unreadable) => Err(explain_unreadable(unreadable, view)),
     }
@@ -114,6 +115,7 @@ fn first_group<'t>(groups: &regex::Captures<'t>) -> Option<&'t str> {
     found.map(|found| found.as_str())
 }
 
+/// The value of an expression as text. Several matches become a JSON array.
 pub(super) fn extract_all(
     root: &Node<Bound>,
     response: &ResponseView<'_>,
@@ -143,6 +145,7 @@ struct Failure {
 /// True (`Ok(None)`), false with a reason, or unknown.
 type Truth = Result<Option<Failure>, Unreadable>;
 
+/// What a condition is evaluated against: a response, and the values of its request.
 struct Context<'a, 'b, 'c> {
     response: &'a ResponseView<'b>,
     values: &'a Values<'c>,
@@ -178,6 +181,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 })),
                 Err(unknown) => match self.find_failure(right) {
                     Ok(None) => Ok(None),
+                    // "Cannot tell" outranks "not JSON", which would blame the service.
                     Err(undecided @ Unreadable::Undecided(_)) => Err(undecided),
                     _ => Err(unknown),
                 },
@@ -206,18 +210,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             }
             _ if let Some(elements) = self.list(node)? => self.list_holds(node, &elements),
             _ => {
-                let value = match node {
-                    // A variable that holds `false`, 0 or an empty list is false, as it was in its response.
-                    Node::Name {
-                        name: name @ Bound::Variable(_),
-                        ..
-                    } if name.kind(self.values) != CellType::String => {
-                        self.variable_as_json(node).map(Value::of)
-                    }
-                    _ => None,
-                };
-
-                let value = value.map_or_else(|| self.value(node), Ok)?;
+                let value = self.value_as_condition(node)?;
                 if let Some(flags) = value.flags() {
                     return self.list_holds(node, &flags);
                 }
@@ -229,6 +222,19 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         }
     }
 
+    /// The value of a `node` that stands alone as a condition. A variable that holds `false`, 0 or an empty list is read
+    /// as JSON, so that it is false, as it was in its response.
+    fn value_as_condition(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
+        if let Node::Name { name, .. } = node
+            && matches!(name, Bound::Variable(_))
+            && name.kind(self.values) != CellType::String
+            && let Some(json) = self.variable_as_json(node)
+        {
+            return Ok(Value::of(json));
+        }
+        self.value(node)
+    }
+
     /// A body in a legacy charset can be compared with ASCII text only.
     fn require_utf8(&self, node: &Node<Bound>, compared: &str) -> Result<(), Unreadable> {
         if !matches!(node, Node::Body)
@@ -237,8 +243,8 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         {
             return Ok(());
         }
-        let kind = self.response.header("content-type").unwrap_or_default();
-        match kind.to_ascii_lowercase().split_once("charset=") {
+        let content_type = self.response.header("content-type").unwrap_or_default();
+        match content_type.to_ascii_lowercase().split_once("charset=") {
             Some((_, charset)) if !charset.contains("utf-8") => Err(Unreadable::Undecided(format!(
                 "the body is in the charset {}, and only UTF-8 is decoded",
                 charset.escape_debug()
@@ -256,6 +262,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
 
         let left_value = match operator {
             Operator::Contains => match self.variable_as_json(left) {
+                // In `ids contains 7`, the variable is searched as a list, not as text.
                 Some(list) if list.kind() == Kind::Array && is_known_before_response(right) => {
                     Value::Json(list)
                 }
@@ -289,20 +296,20 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         }
 
         // The message is about the side that comes from the response: `200 == status` reads like `status == 200`.
-        let (subject, value, operator, wanted) =
-            if is_known_before_response(left) && !is_known_before_response(right) {
-                (right, right_value, operator.flipped(), left_value)
-            } else {
-                (left, left_value, operator, right_value)
-            };
-        let word = match operator {
+        let is_swapped = is_known_before_response(left) && !is_known_before_response(right);
+        let (subject, value, operator, wanted) = if is_swapped {
+            (right, right_value, operator.flipped(), left_value)
+        } else {
+            (left, left_value, operator, right_value)
+        };
+        let relation = match operator {
             Operator::Equal => "not",
             Operator::Unequal => "as it must not be:",
             Operator::Less => "not below",
             Operator::AtMost => "not at most",
             Operator::More => "not above",
             Operator::AtLeast => "not at least",
-            Operator::Contains if !std::ptr::eq(subject, left) => "not part of",
+            Operator::Contains if is_swapped => "not part of",
             Operator::Contains if value.is_absent() => "and should contain",
             Operator::Contains => "without",
         };
@@ -311,12 +318,12 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         let is_zero_count = matches!(subject, Node::Count(_)) && !value.is_true();
         Ok(Some(Failure {
             text: format!(
-                "{} is {}, {word} {}",
+                "{} is {}, {relation} {}",
                 display_name(subject),
                 value.shown(),
                 wanted.shown()
             ),
-            gone: is_zero_count || value.is_absent() && !wanted.is_absent(),
+            gone: is_zero_count || (value.is_absent() && !wanted.is_absent()),
         }))
     }
 
@@ -369,6 +376,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             // The reply to a command is compared as a value, without the quotes of JSON.
             Node::Body if self.is_scalar_reply() => Value::of(self.response.raw_json()?),
             Node::Body => Value::Text(crate::decode::lossy(self.response.content()?)),
+            // The body was not kept, but its size was counted.
             Node::Size if let Some(size) = self.response.discarded => Value::integer(size),
             Node::Size => Value::integer(self.response.bytes()?.len()),
             Node::Took => Value::Time(self.response.took().as_secs_f64()),
@@ -390,13 +398,17 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             // Where one value is needed, the only match of a list stands for it. `list` serves the other uses.
             Node::Json(path) => match self.find(path)? {
                 all if all.len() > 1 => Value::Several(all),
-                one => one.first().map_or(Value::Missing, |json| Value::of(*json)),
+                at_most_one => at_most_one
+                    .first()
+                    .map_or(Value::Missing, |json| Value::of(*json)),
             },
             Node::Count(path) => Value::integer(match (path.form(), &self.find(path)?[..]) {
+                // `$.items` counts the elements of its one match; `$.items[*]` counts its matches.
                 (Form::Singular, [one]) if one.kind() == Kind::Array => one.elements().len(),
                 (Form::Singular, [one]) if one.kind() == Kind::Null => 0,
                 (_, matches) => matches.len(),
             }),
+            // The bytes are encoded directly, because converting them to text would damage a binary body.
             Node::Base64(inner) if matches!(**inner, Node::Body) && !self.is_scalar_reply() => {
                 Value::Text(STANDARD.encode(self.response.content()?).into())
             }

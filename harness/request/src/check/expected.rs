@@ -50,19 +50,26 @@ pub(super) fn names_as_excluded(node: &Node<Bound>, negated: bool, status: Statu
 
 /// What `node` says about `status`. `negated` is set below an odd number of `!`.
 fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Values<'_>>) -> Stance {
-    // Whether the node only rules statuses out, as `status != 500` does.
-    let is_exclusion = match node {
-        Node::Not(inner) => return stance(inner, !negated, status, values),
+    match node {
+        Node::Not(inner) => stance(inner, !negated, status, values),
         Node::And(left, right) | Node::Or(left, right) => {
-            let [a, b] = [left, right].map(|side| stance(side, negated, status, values));
+            let [left, right] = [left, right].map(|side| stance(side, negated, status, values));
             // Under a negation, `&&` and `||` swap roles (De Morgan's laws).
             let needs_both = matches!(node, Node::And(..)) != negated;
-            return if needs_both && a.min(b) == Stance::Excludes {
+            if needs_both && left.min(right) == Stance::Excludes {
                 Stance::Excludes
             } else {
-                a.max(b)
-            };
+                left.max(right)
+            }
         }
+        _ => leaf_stance(node, negated, status, values),
+    }
+}
+
+/// Like [`stance`], for a node other than `!`, `&&` and `||`. Only a test of the status can exclude or name one.
+fn leaf_stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Values<'_>>) -> Stance {
+    // Whether the node only rules statuses out, as `status != 500` does.
+    let is_exclusion = match node {
         Node::Matches { left, .. } if matches!(**left, Node::Status) => negated,
         Node::Compare {
             left,
@@ -79,13 +86,14 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
         _ => return Stance::Allows,
     };
 
+    // The node reads only the status, so it can be tried on a response that has nothing else.
     let holds = |status: Status| {
         let headers: &Headers<'_> = &|_| None;
         let view = ResponseView::undecodable(status, headers, String::new(), Duration::ZERO);
         (judge(node, &view, values.unwrap_or(&Values::NONE)) == CheckOutcome::Passed) != negated
     };
 
-    // `status >= 200` holds for every status, so it singles out none.
+    // `status >= 200` holds for every status, so it singles out none. These samples stand in for "every status".
     let sample_statuses = match status {
         Status::Http(_) => [200, 399, 400, 599].map(Status::Http),
         Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, Meaning::Done)),
@@ -103,7 +111,7 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
 
 /// Whether the value of `node` is known without a response.
 fn is_known(node: &Node<Bound>, values: Option<&Values<'_>>) -> bool {
-    let varies =
+    let varies_per_request =
         |node: &Node<Bound>| matches!(node, Node::Name { name, .. } if !matches!(name, Bound::Text(_)));
-    is_known_before_response(node) && (values.is_some() || !node.any(&mut |node| varies(node)))
+    is_known_before_response(node) && (values.is_some() || !node.any(&mut |node| varies_per_request(node)))
 }

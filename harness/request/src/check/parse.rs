@@ -10,7 +10,9 @@ use crate::number::Number;
 use crate::path::Path;
 use crate::scope::Name;
 
+/// Functions whose names cannot be used for variables.
 pub(super) const FUNCTIONS: [&str; 7] = ["header", "json", "jsonpath", "count", "base64", "cookie", "regex"];
+/// Other reserved words, which are also suggested for a misspelled name.
 pub(super) const NAMES: [&str; 10] = [
     "status", "body", "size", "duration", "id", "n", "row", "env", "contains", "matches",
 ];
@@ -31,7 +33,8 @@ fn invalid(span: Span, message: impl Into<String>, help: impl Into<String>) -> P
 }
 
 pub(super) fn parse(text: &str) -> Parsed {
-    let root = tally_condition::parse(text, "status == 200").map_err(|error| {
+    let example_for_errors = "status == 200";
+    let root = tally_condition::parse(text, example_for_errors).map_err(|error| {
         let span = error.span.unwrap_or(Span::new(0, text.len()));
         invalid(span, error.message, error.help.unwrap_or_default())
     })?;
@@ -84,9 +87,10 @@ const fn operator(comparator: Comparator) -> Operator {
     }
 }
 
+/// Joins `items`, of which there is at least one, from the left: `a && b && c` becomes `(a && b) && c`.
 fn join_all(items: &[Expr<'_>], join: fn(Box<Node<Name>>, Box<Node<Name>>) -> Node<Name>) -> Parsed {
-    let link = |left, right| Ok(join(Box::new(left), Box::new(parse_node(right)?)));
-    items[1..].iter().try_fold(parse_node(&items[0])?, link)
+    let append = |left, right| Ok(join(Box::new(left), Box::new(parse_node(right)?)));
+    items[1..].iter().try_fold(parse_node(&items[0])?, append)
 }
 
 fn parse_number(text: &str, span: Span) -> Parsed {
@@ -170,6 +174,7 @@ fn parse_call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
             Node::Header(string_argument(argument, "header", "header('content-type')")?.to_owned())
         }
         ("json" | "jsonpath", _) => Node::Json(parse_path(argument)?),
+        // `count(json('$.a'))` means the same as `count('$.a')`.
         ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(parse_path(inner)?),
         ("count", Kind::Call(..) | Kind::Name(_)) => {
             Node::Apply(Function::Count, Box::new(parse_node(argument)?))
@@ -220,7 +225,7 @@ fn string_argument<'a>(expr: &'a Expr<'_>, function: &str, example: &str) -> Res
     }
 }
 
-/// The error for a placeholder in `what`, which is compiled once.
+/// An error if `expr` has a placeholder. `what` is a path or a pattern: it is compiled once, so it cannot vary by request.
 fn placeholder_error(expr: &Expr<'_>, what: &str, example: &str) -> Option<ParseError> {
     let has_placeholder =
         matches!(&expr.kind, Kind::Text(text) if text.contains("{{") && text.contains("}}"));

@@ -12,12 +12,12 @@ const SIZE_CLASSES: [usize; 2] = [128 << 10, 1 << 20];
 const BUDGET_BYTES: usize = 256 << 20;
 
 /// The patterns above [`FREE_BYTES`].
-static LARGE_PATTERNS: Mutex<Compiled> = Mutex::new(Compiled {
+static LARGE_PATTERNS: Mutex<PatternCache> = Mutex::new(PatternCache {
     by_text: BTreeMap::new(),
     budget: BUDGET_BYTES,
 });
 
-struct Compiled {
+struct PatternCache {
     by_text: BTreeMap<String, Regex>,
     /// The bytes that are left of the budget.
     budget: usize,
@@ -31,7 +31,7 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
         .compile(pattern)
 }
 
-impl Compiled {
+impl PatternCache {
     fn compile(&mut self, pattern: &str) -> Result<Regex, String> {
         if let Some(known) = self.by_text.get(pattern) {
             return Ok(known.clone());
@@ -43,9 +43,9 @@ impl Compiled {
             if !matches!(built, Err(Error::CompiledTooBig(_))) {
                 break;
             }
-            let left = self.budget.checked_sub(limit);
-            self.budget =
-                left.ok_or("there are too many large patterns; `[a-z0-9_]` is much smaller than `\\w`")?;
+            let remaining = self.budget.checked_sub(limit);
+            self.budget = remaining
+                .ok_or("there are too many large patterns; `[a-z0-9_]` is much smaller than `\\w`")?;
             built = build(limit);
             if let Ok(regex) = &built {
                 self.by_text.insert(pattern.to_owned(), regex.clone());
@@ -53,6 +53,7 @@ impl Compiled {
         }
 
         built.map_err(|error| {
+            // The last line states the problem; those before it repeat the pattern and point into it.
             let why = error.to_string();
             why.lines()
                 .last()
@@ -69,7 +70,7 @@ mod tests {
 
     #[test]
     fn only_new_large_patterns_use_the_budget() {
-        let mut compiled = Compiled {
+        let mut compiled = PatternCache {
             by_text: BTreeMap::new(),
             budget: SIZE_CLASSES[0],
         };

@@ -20,6 +20,7 @@ pub(super) enum Statuses {
     Named(Syntax),
 }
 
+/// Rejects the condition `root` if its result is fixed, or it reads what the protocol lacks. Errors span all of `text`.
 pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result<(), ParseError> {
     let reject = |message: &str, help: &str| Err(ParseError::new(0, text.len(), message, help));
     if !depends_on_response(root) {
@@ -120,8 +121,8 @@ fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<Pro
 
 /// Rejects `status == 200 && status == 201`.
 fn conflicting_statuses(left: &Node<Name>, right: &Node<Name>) -> Option<Problem> {
-    let [one, other] = [left, right].map(required_status);
-    let (one, other) = (one?, other?);
+    let one = required_status(left)?;
+    let other = required_status(right)?;
     (one != other).then(|| {
         let message = format!("no response has the status {one} and the status {other}");
         (message, "join them with `||`".to_owned())
@@ -162,6 +163,7 @@ fn never_holds(operator: Operator, wanted: f64, lowest: f64, highest: f64) -> bo
 fn command_status_problem(wanted: &Node<Name>) -> Option<Problem> {
     match wanted {
         Node::Text(name) if !name.contains(char::is_lowercase) => None,
+        // The value of a name is not known yet.
         Node::Name { .. } => None,
         _ => Some((
             "in this protocol a status is a name in upper case".into(),
@@ -189,6 +191,7 @@ fn grpc_status_problem(wanted: &Node<Name>) -> Option<Problem> {
     }
 }
 
+/// Rejects a constant `right` that has the wrong type or range for `left`. The caller tries both orders of the operands.
 fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<Problem> {
     let is_equality = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {

@@ -47,6 +47,7 @@ impl<'a> Value<'a> {
         matches!(self, Self::Missing | Self::Null)
     }
 
+    /// Whether it holds as a condition on its own. An empty array is false, but every object is true.
     pub(super) fn is_true(&self) -> bool {
         match self {
             Self::Missing | Self::Null => false,
@@ -129,21 +130,22 @@ impl<'a> Value<'a> {
                 None => false,
             },
             (Self::Flag(a), b) | (b, Self::Flag(a)) => b.text() == a.to_string(),
-            (Self::Code(code), name) | (name, Self::Code(code)) if name.code().is_some() => {
-                name.code() == Some(*code)
+            (Self::Code(code), name) | (name, Self::Code(code)) if name.named_grpc_code().is_some() => {
+                name.named_grpc_code() == Some(*code)
             }
             _ => self.number().is_some_and(|number| Some(number) == other.number()),
         })
     }
 
-    fn code(&self) -> Option<Code> {
+    /// The gRPC status that this text names.
+    fn named_grpc_code(&self) -> Option<Code> {
         Code::named(self.as_str()?)
     }
 
     /// Numbers are ordered as numbers even if both are text, other texts by code point. A number and other text have no order.
     pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
         // A gRPC status name counts as its number only when it is compared with a gRPC status.
-        let number = |value: &Self, counterpart: &Self| match (value.code(), counterpart) {
+        let number = |value: &Self, counterpart: &Self| match (value.named_grpc_code(), counterpart) {
             (Some(code), Self::Code(_)) => Self::Code(code).number(),
             _ => value.number(),
         };
@@ -154,17 +156,18 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Whether `other` is an element of this array, a key of this object, or a part of this text.
     pub(super) fn contains(&self, other: &Self) -> Result<bool, Unreadable> {
-        let any = |all: &[Json<'a>]| {
-            let results = all.iter().map(|json| Value::of(*json).equals(other));
-            results
-                .into_iter()
-                .find(|result| *result != Ok(false))
-                .unwrap_or(Ok(false))
-        };
         match (self, other) {
             (Self::Missing | Self::Null, _) | (_, Self::Missing) => Ok(false),
-            (Self::Json(json), _) if json.kind() == Kind::Array => any(&json.elements()),
+            (Self::Json(json), _) if json.kind() == Kind::Array => {
+                for element in json.elements() {
+                    if Self::of(element).equals(other)? {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
             (Self::Json(json), _) => Ok(json.member(&other.text()).is_some()),
             _ => Ok(self.text().contains(other.text().as_ref())),
         }

@@ -24,10 +24,12 @@ static TYPE_NAME: LazyLock<Option<Regex>> = LazyLock::new(|| {
     Regex::new(pattern).ok()
 });
 
+/// Whether the space-separated `list` has `word`, ignoring case.
 fn is_among(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known.eq_ignore_ascii_case(word))
 }
 
+#[deprecated = "is_word_character"]
 pub(super) fn is_word(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
@@ -45,21 +47,23 @@ pub(super) fn are_allowed(sql: &str) -> bool {
 /// Removes the type of a constant such as `interval '1 day'` from the end of `sql`, and returns the type to cast to instead.
 pub(super) fn take_type(sql: &mut String) -> Option<String> {
     let text = sql.trim_end();
-    let from = text.ceil_char_boundary(text.len().saturating_sub(MAX_TYPE_BYTES));
-    let found = TYPE_NAME.as_ref()?.captures(&text[from..])?;
-    let (name, word) = (found.get(1)?, found.get(2)?.as_str());
+    let search_start = text.ceil_char_boundary(text.len().saturating_sub(MAX_TYPE_BYTES));
+    let found = TYPE_NAME.as_ref()?.captures(&text[search_start..])?;
+    let type_name = found.get(1)?;
+    let leading_word = found.get(2)?.as_str();
     // `E'...'`, `X'...'` and the like are other kinds of constant.
-    if is_among(BEFORE_EXPRESSION, word) || is_among("b e n x", word) {
+    if is_among(BEFORE_EXPRESSION, leading_word) || is_among("b e n x", leading_word) {
         return None;
     }
     // In a cast, `char` and `bit` have a length of one and would cut the value, so types of any length replace them.
-    let cast_type = match name.as_str() {
-        name if is_among("char character", name) => "bpchar",
-        name if is_among("bit", name) => "varbit",
-        name => name,
+    let cast_type = match type_name.as_str() {
+        type_name if is_among("char character", type_name) => "bpchar",
+        type_name if is_among("bit", type_name) => "varbit",
+        type_name => type_name,
     };
-    let (cast_type, length) = (cast_type.to_owned(), from + name.start());
-    sql.truncate(length);
+    let cast_type = cast_type.to_owned();
+    let type_start = search_start + type_name.start();
+    sql.truncate(type_start);
     Some(cast_type)
 }
 

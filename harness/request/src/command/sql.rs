@@ -36,9 +36,9 @@ impl Statement {
 
     /// Adds `template` as the next parameter, and writes its `$N` into the statement.
     fn bind(&mut self, template: String) -> Result<(), Problem> {
-        // A parameter cannot continue a word, or be in a statement such as `SET`. The latter is checked at the first
-        // parameter.
-        if self.is_in_word() || self.parameters.is_empty() && !parameter::are_allowed(&self.sql) {
+        // A statement such as `SET` takes no parameters. Checking that at the first one is enough.
+        let is_first = self.parameters.is_empty();
+        if self.is_in_word() || (is_first && !parameter::are_allowed(&self.sql)) {
             return Err(MISPLACED);
         }
         if self.parameters.len() == MAX_PARAMETERS {
@@ -68,7 +68,8 @@ impl Statement {
                 self.sql.extend([" AS ", &cast_type, ")"]);
             }
             None => {
-                // `LIKE'a'` needs no space, but `E'a'` is one token.
+                // `LIKE'a'` must become `LIKE $1`. A single letter, as in `E'a'`, is part of the constant: it gets no
+                // space, so `bind` rejects it.
                 let is_after_keyword = self.sql.chars().rev().take(2).all(is_word);
                 if is_after_keyword {
                     self.sql.push(' ');
@@ -95,7 +96,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
     let mut statements = Vec::new();
     let mut statement = Statement::default();
     let mut at = 0;
-    while let Some(next) = next_symbol(&text[at..]) {
+    while let Some(symbol) = next_symbol(&text[at..]) {
         let rest = &text[at..];
         if rest.starts_with("--") || rest.starts_with("/*") {
             at += comment_length(rest).ok_or_else(|| unclosed(at, text, "*/"))?;
@@ -103,15 +104,15 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
             continue;
         }
 
-        let quote = match next {
-            "'" | "\"" => Some(next),
+        let quote = match symbol {
+            "'" | "\"" => Some(symbol),
             "$" if !statement.is_in_word() => dollar_quote(rest),
             _ => None,
         };
-        let has_escapes = next == "'" && statement.expects_escapes();
+        let has_escapes = symbol == "'" && statement.expects_escapes();
         let (token, has_parameter) = match quote {
-            Some(quote) => quoted(rest, quote, has_escapes).ok_or_else(|| unclosed(at, text, quote))?,
-            None => (next, is_parameter(next)),
+            Some(quote) => quoted_token(rest, quote, has_escapes).ok_or_else(|| unclosed(at, text, quote))?,
+            None => (symbol, is_parameter(symbol)),
         };
 
         let end = at + token.len();
@@ -125,9 +126,10 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
                 statement.sql.push_str(token);
                 Ok(())
             }
-            // `{{ n }}0` would become `$10`.
+            // No word may follow directly: `{{ n }}0` would become `$10`.
             None if !after.starts_with(is_word) => statement.bind(token.to_owned()),
             Some("'") => statement.bind_string(token, after),
+            // The placeholder runs into a word, or is in a quoted name or a dollar-quoted string.
             _ => Err(MISPLACED),
         };
         result.map_err(|(message, help)| ParseError::new(at, end, message, help))?;
@@ -154,18 +156,18 @@ fn dollar_quote(text: &str) -> Option<&str> {
 }
 
 /// The quoted token that `text` begins with, and whether it has a parameter.
-fn quoted<'a>(text: &'a str, quote: &str, has_escapes: bool) -> Option<(&'a str, bool)> {
+fn quoted_token<'a>(text: &'a str, quote: &str, has_escapes: bool) -> Option<(&'a str, bool)> {
     let (mut at, mut has_parameter) = (quote.len(), false);
     loop {
-        let next = next_symbol(&text[at..])?;
+        let symbol = next_symbol(&text[at..])?;
         at += match text[at..].strip_prefix(quote) {
             // A doubled quote is an escaped quote.
             Some(after) if quote.len() == 1 && after.starts_with(quote) => 2,
             Some(_) => return Some((&text[..at + quote.len()], has_parameter)),
-            None if has_escapes && next == "\\" && text[at + 1..].starts_with(['\\', '\'']) => 2,
-            None => next.len(),
+            None if has_escapes && symbol == "\\" && text[at + 1..].starts_with(['\\', '\'']) => 2,
+            None => symbol.len(),
         };
-        has_parameter |= is_parameter(next);
+        has_parameter |= is_parameter(symbol);
     }
 }
 

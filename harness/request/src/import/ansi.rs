@@ -8,7 +8,7 @@ use std::str::CharIndices;
 struct Unescaped {
     text: String,
     /// Bytes above 127, which may be UTF-8.
-    bytes: Vec<u8>,
+    pending_bytes: Vec<u8>,
     /// A pending high surrogate.
     high_surrogate: Option<u16>,
 }
@@ -22,34 +22,38 @@ impl Unescaped {
     /// Decodes the pending bytes. `\xe9` is a byte to a shell, but Firefox means that code point; the bytes are then not valid
     /// UTF-8.
     fn flush_pending(&mut self) {
-        if !self.bytes.is_empty() {
-            match std::str::from_utf8(&self.bytes) {
+        if !self.pending_bytes.is_empty() {
+            match std::str::from_utf8(&self.pending_bytes) {
                 Ok(text) => self.text.push_str(text),
-                Err(_) => self.text.extend(self.bytes.iter().copied().map(char::from)),
+                Err(_) => self
+                    .text
+                    .extend(self.pending_bytes.iter().copied().map(char::from)),
             }
-            self.bytes.clear();
+            self.pending_bytes.clear();
         }
         if self.high_surrogate.take().is_some() {
             self.text.push(char::REPLACEMENT_CHARACTER);
         }
     }
 
-    fn byte(&mut self, byte: u8) {
+    fn push_byte(&mut self, byte: u8) {
         if byte.is_ascii() {
             self.push(byte.into());
         } else {
-            self.bytes.push(byte);
+            self.pending_bytes.push(byte);
         }
     }
 
     /// Adds the number after `\u`: a character or a surrogate.
     fn push_code_point(&mut self, number: u32) {
         match (number, self.high_surrogate) {
+            // A low surrogate completes the pair.
             (0xdc00..=0xdfff, Some(high)) => {
                 self.high_surrogate = None;
                 let both = char::decode_utf16([high, number as u16]).next();
                 self.push(both.and_then(Result::ok).unwrap_or(char::REPLACEMENT_CHARACTER));
             }
+            // A high surrogate waits for its partner.
             (0xd800..=0xdbff, _) => {
                 self.flush_pending();
                 self.high_surrogate = Some(number as u16);
@@ -77,8 +81,8 @@ pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String>
 /// What follows a backslash (Bash Reference Manual, section 3.1.2.4).
 fn read_escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) -> Option<()> {
     let (_, letter) = characters.next()?;
-    let mut read_digits = |radix: u32, max_digits: usize, start: u32| {
-        let (mut value, mut count) = (start, 0);
+    let mut read_digits = |radix: u32, max_digits: usize, initial_value: u32| {
+        let (mut value, mut count) = (initial_value, 0);
         while count < max_digits
             && let Some(digit) = characters.peek().and_then(|(_, next)| next.to_digit(radix))
         {
@@ -97,12 +101,12 @@ fn read_escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) 
         'e' | 'E' => out.push('\x1b'),
         'f' => out.push('\x0c'),
         'v' => out.push('\x0b'),
-        'x' => out.byte(read_digits(16, 2, 0) as u8),
+        'x' => out.push_byte(read_digits(16, 2, 0) as u8),
         'u' => out.push_code_point(read_digits(16, 4, 0)),
         'U' => out.push_code_point(read_digits(16, 8, 0)),
         '0'..='7' => {
             let first = letter.to_digit(8).unwrap_or_default();
-            out.byte(read_digits(8, 2, first) as u8);
+            out.push_byte(read_digits(8, 2, first) as u8);
         }
         '\\' | '\'' | '"' | '?' => out.push(letter),
         other => {

@@ -33,18 +33,18 @@ pub(super) struct Call {
     /// Dot segments in URLs are sent as they are.
     pub(super) path_as_is: bool,
     /// Headers that flags other than `-H` imply. `-H` overrides them, wherever it is on the command line.
-    implied: Vec<(String, Text)>,
+    implied_headers: Vec<(String, Text)>,
     /// Headers that are not to be sent.
     removed_headers: Vec<String>,
-    /// The bytes of `data` and `query`.
-    bytes: usize,
+    data_and_query_bytes: usize,
 }
 
 impl Call {
     /// Counts what `flag` adds to the body or the query, and fails at the size limit before further files are read.
     pub(super) fn count_bytes(&mut self, addition: &Text, flag: &Word) -> Result<(), ParseError> {
-        self.bytes += addition.len() + 1;
-        if self.bytes > MAX_REQUEST_BYTES {
+        // One more byte for the separator.
+        self.data_and_query_bytes += addition.len() + 1;
+        if self.data_and_query_bytes > MAX_REQUEST_BYTES {
             return Err(request_too_large(flag.start, flag.end));
         }
         Ok(())
@@ -68,8 +68,8 @@ impl Call {
 
     /// Sets a header that a flag implies; the last flag wins.
     pub(super) fn imply_header(&mut self, name: &str, value: impl Into<Text>) {
-        self.implied.retain(|(known, _)| known != name);
-        self.implied.push((name.to_owned(), value.into()));
+        self.implied_headers.retain(|(known, _)| known != name);
+        self.implied_headers.push((name.to_owned(), value.into()));
     }
 
     /// The headers to send: those of `-H`, then those that flags, the body and the URL's `login` imply.
@@ -81,17 +81,25 @@ impl Call {
                 .any(|known| known.eq_ignore_ascii_case(name))
         };
         // A removed header that Tally would add by default is kept with an empty value, which turns the default off.
-        let removed = Request::OPTIONAL_HEADERS
+        let disabled_defaults = Request::OPTIONAL_HEADERS
             .into_iter()
             .filter(|name| is_removed(name));
-        let removed = removed.map(|name| (name.to_owned(), Text::default()));
-        let form = self
+        let disabled_defaults = disabled_defaults.map(|name| (name.to_owned(), Text::default()));
+        let form_content_type = self
             .data
             .as_ref()
             .map(|_| ("Content-Type".to_owned(), FORM_MEDIA_TYPE.into()));
         let login = login.map(|login| ("Authorization".to_owned(), login));
-        let implied = self.implied.iter().cloned().chain(form).chain(login);
-        for (name, value) in implied.filter(|(name, _)| !is_removed(name)).chain(removed) {
+        let implied_headers = self
+            .implied_headers
+            .iter()
+            .cloned()
+            .chain(form_content_type)
+            .chain(login);
+        for (name, value) in implied_headers
+            .filter(|(name, _)| !is_removed(name))
+            .chain(disabled_defaults)
+        {
             if !headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(&name)) {
                 headers.push((name, value));
             }
@@ -128,6 +136,7 @@ impl Call {
         if value.is_empty() {
             self.removed_headers.push(name);
         } else if name.eq_ignore_ascii_case("host") || !is_connection_header(&name) {
+            // An explicit `Host` is kept, because it selects a virtual host.
             merge_header(&mut self.headers, &name, value);
         }
         Ok(())
@@ -163,8 +172,9 @@ impl Call {
             self.query.extend(self.data.take());
         }
         let urls = std::mem::take(&mut self.urls);
-        let headers = self.headers.iter().chain(&self.implied);
-        let shared_bytes = self.bytes
+        let headers = self.headers.iter().chain(&self.implied_headers);
+        // Every URL gets its own copy of the body and the headers, so each is charged for them.
+        let shared_bytes = self.data_and_query_bytes
             + self.removed_headers.len()
             + headers
                 .map(|(name, value)| name.len() + value.len())
@@ -219,13 +229,15 @@ impl Call {
 
 /// A URL with glob escapes removed. curl expands brackets and braces by default, so browsers put a backslash before each.
 fn unglobbed(word: &Word) -> Result<Text, ParseError> {
-    let start = word.text.start();
-    let host = start.find("://").map_or(0, |at| at + 3);
-    let path = start[host..].find('/').map_or(start.len(), |at| host + at);
+    let literal_prefix = word.text.start();
+    let host_start = literal_prefix.find("://").map_or(0, |at| at + "://".len());
+    let path_start = literal_prefix[host_start..]
+        .find('/')
+        .map_or(literal_prefix.len(), |at| host_start + at);
     let mut previous = ' ';
-    for (place, character) in start.char_indices() {
-        // An address of IPv6 has brackets of its own.
-        let starts_glob = character == '{' || (character == '[' && place > path);
+    for (offset, character) in literal_prefix.char_indices() {
+        // Brackets before the path enclose an IPv6 address.
+        let starts_glob = character == '{' || (character == '[' && offset > path_start);
         if starts_glob && previous != '\\' {
             return Err(word.error(
                 "curl would make several URLs of this one",
@@ -234,11 +246,11 @@ fn unglobbed(word: &Word) -> Result<Text, ParseError> {
         }
         previous = character;
     }
-    let plain = |text: &str| {
-        let signs = ["[", "]", "{", "}"].iter();
-        signs.fold(text.to_owned(), |text, sign| {
-            text.replace(&format!("\\{sign}"), sign)
+    let unescape = |text: &str| {
+        let brackets = ["[", "]", "{", "}"].iter();
+        brackets.fold(text.to_owned(), |text, bracket| {
+            text.replace(&format!("\\{bracket}"), bracket)
         })
     };
-    Ok(word.text.map(plain))
+    Ok(word.text.map(unescape))
 }

@@ -12,7 +12,9 @@ use crate::request::is_header_name;
 /// The longest name or JSON path of a value, in bytes.
 const MAX_NAME_BYTES: usize = 200;
 /// How many matches a pattern may skip, for a field that a page has several times.
-const MAX_SKIPPED: usize = 20;
+const MAX_SKIPPED_MATCHES: usize = 20;
+/// How many path segments of a `Location` are candidates, counted from its end.
+const MAX_PATH_SEGMENTS: usize = 20;
 
 type Pattern = LazyLock<Option<Regex>>;
 
@@ -74,9 +76,9 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
     };
     let (path, query) = value.split_at(value.find(['?', '#']).unwrap_or(value.len()));
     // A segment is identified by the number of segments after it.
-    for (after, segment) in path.rsplit('/').enumerate().take(MAX_SKIPPED) {
+    for (segments_after, segment) in path.rsplit('/').enumerate().take(MAX_PATH_SEGMENTS) {
         visit_part("location", segment, &|| {
-            format!("/([^/?#]+){}(?:[?#]|$)", "/[^/?#]*".repeat(after))
+            format!("/([^/?#]+){}(?:[?#]|$)", "/[^/?#]*".repeat(segments_after))
         });
     }
     let fields = query
@@ -101,6 +103,7 @@ pub(super) fn in_body(body: &str, visit: Visit<'_>) {
             continue;
         }
         let before = &whole[..whole.len() - raw.len()];
+        // An unquoted value directly after `=` is taken for a URL parameter, as in `?nonce=a%2Bb`.
         let is_encoded = before.ends_with('=');
         visit(Candidate {
             name,
@@ -150,52 +153,75 @@ fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
 
 /// Visits a hidden `<input>` or a `<meta>` tag, whatever the order and the quotes of its attributes.
 fn in_tag(tag: &str, body: &str, visit: Visit<'_>) {
-    // Finds an attribute, and returns the whole `name="value"` and the value with its quotes.
-    let attribute = |names: &[&str]| {
-        let mut all = ATTRIBUTE.iter().flat_map(|pattern| pattern.captures_iter(tag));
-        let found = all.find(|found| names.iter().any(|name| found[1].eq_ignore_ascii_case(name)))?;
-        Some((found.get(0)?, found.get(2)?.as_str()))
-    };
-    let (Some((name_attribute, name)), Some((value_attribute, value))) =
-        (attribute(&["name"]), attribute(&["value", "content"]))
-    else {
+    let Some(name) = Attribute::find(tag, &["name"]) else {
         return;
     };
-    let kind = attribute(&["type"]).map(|(_, kind)| unquoted(kind).1);
-    let (name, (quote, raw)) = (unquoted(name).1, unquoted(value));
-    if !is_quotable(name) || kind.is_some_and(|kind| !kind.eq_ignore_ascii_case("hidden")) {
+    let Some(value) = Attribute::find(tag, &["value", "content"]) else {
+        return;
+    };
+    let is_visible =
+        Attribute::find(tag, &["type"]).is_some_and(|kind| !kind.text.eq_ignore_ascii_case("hidden"));
+    if !is_quotable(name.text) || is_visible {
         return;
     }
     let capture = || {
-        let start = &value_attribute.as_str()[..value_attribute.len() - value.len() + quote.len()];
-        let (start, field) = (regex::escape(start), regex::escape(name_attribute.as_str()));
-        let text = if quote.is_empty() {
+        let name_pattern = regex::escape(name.whole.as_str());
+        let opening_pattern = regex::escape(value.opening());
+        let value_pattern = if value.quote.is_empty() {
             r#"[^\s"'>]+"#.to_owned()
         } else {
-            format!("[^{quote}]+")
+            format!("[^{}]+", value.quote)
         };
-        if name_attribute.start() < value_attribute.start() {
-            regex_capture(body, [&format!(r"{field}[^<>]*?\s{start}"), &text, ""], raw)
+        // Other attributes of the same tag may stand between the two.
+        let gap_pattern = r"[^<>]*?\s";
+        if name.whole.start() < value.whole.start() {
+            let before = format!("{name_pattern}{gap_pattern}{opening_pattern}");
+            regex_capture(body, [&before, &value_pattern, ""], value.text)
         } else {
-            regex_capture(body, [&start, &text, &format!(r"[^<>]*?\s{field}")], raw)
+            let after = format!("{gap_pattern}{name_pattern}");
+            regex_capture(body, [&opening_pattern, &value_pattern, &after], value.text)
         }
     };
     // Even a value without references needs the filter: the next token may have a `+`, which Go writes as `&#43;`.
     visit(Candidate {
-        name: &html_decode(name),
-        value: &html_decode(raw),
+        name: &html_decode(name.text),
+        value: &html_decode(value.text),
         is_hidden: true,
         filter: " | htmldecode",
         capture: &capture,
     });
 }
 
-/// The quote of an attribute's value, if it has one, and its text.
-fn unquoted(value: &str) -> (&str, &str) {
-    if value.starts_with(['"', '\'']) {
-        (&value[..1], &value[1..value.len() - 1])
-    } else {
-        ("", value)
+/// An attribute of an HTML tag, such as `value="abc"`.
+struct Attribute<'a> {
+    whole: regex::Match<'a>,
+    /// The quote around its value; empty if there is none.
+    quote: &'a str,
+    /// Its value without the quotes, not yet decoded.
+    text: &'a str,
+}
+
+impl<'a> Attribute<'a> {
+    /// The first attribute of `tag` that has one of `names`.
+    fn find(tag: &'a str, names: &[&str]) -> Option<Self> {
+        let mut attributes = ATTRIBUTE.as_ref()?.captures_iter(tag);
+        let found = attributes.find(|found| names.iter().any(|name| found[1].eq_ignore_ascii_case(name)))?;
+        let value = found.get(2)?.as_str();
+        let quote = if value.starts_with(['"', '\'']) {
+            &value[..1]
+        } else {
+            ""
+        };
+        Some(Self {
+            whole: found.get(0)?,
+            quote,
+            text: &value[quote.len()..value.len() - quote.len()],
+        })
+    }
+
+    /// Everything before its text: `value="` for `value="abc"`.
+    fn opening(&self) -> &'a str {
+        &self.whole.as_str()[..self.whole.len() - self.text.len() - self.quote.len()]
     }
 }
 
@@ -206,10 +232,11 @@ fn regex_capture(body: &str, [before, value, after]: [&str; 3], raw: &str) -> Op
     let regex = Regex::new(&pattern).ok()?;
     let skipped = regex
         .captures_iter(body)
-        .take(MAX_SKIPPED + 1)
+        .take(MAX_SKIPPED_MATCHES + 1)
         .position(|found| &found[1] == raw)?;
     let pattern = match skipped {
         0 => pattern,
+        // `regex(...)` yields the first match, so the pattern itself steps over the earlier ones.
         _ => format!("(?s)(?:{before}{value}{after}.*?){{{skipped}}}{pattern}"),
     };
     Some(format!("regex({})", quoted(&pattern)))

@@ -8,6 +8,7 @@ use crate::error::ParseError;
 
 /// Whether a text was written for `cmd.exe`: it quotes or continues lines with `^`, or doubles the quotes in JSON.
 pub(super) fn is_cmd(source: &str) -> bool {
+    // The ways in which a JSON argument such as `"{""a"":1}"` can begin.
     let doubled_quotes = [" \"{\"\"", " \"[\"\"", " \"[{\"\"", " \"{ \"\""];
     is_from_browser(source)
         || doubled_quotes.iter().any(|start| source.contains(start))
@@ -25,12 +26,12 @@ type LocatedChar = (usize, char);
 /// All commands of a text.
 pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
     let from_browser = is_from_browser(source);
-    let (mut commands, mut count) = (Vec::new(), 0);
+    let (mut commands, mut word_count) = (Vec::new(), 0);
     for line in unescaped_lines(source) {
         let words = words(&line, from_browser);
-        count += words.len();
+        word_count += words.len();
         if let Some(last) = words.last() {
-            if count > MAX_WORDS {
+            if word_count > MAX_WORDS {
                 return Err(too_many_words(last.start));
             }
             commands.push(words);
@@ -44,7 +45,7 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
     let mut characters = source.char_indices().filter(|(_, c)| *c != '\r').peekable();
     let mut lines = Vec::new();
     let mut line = Vec::new();
-    let mut quoted = false;
+    let mut is_in_quotes = false;
 
     while let Some((at, character)) = characters.next() {
         let previous = line.last().map_or(' ', |(_, previous): &LocatedChar| *previous);
@@ -52,19 +53,16 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
         match character {
             '^' => {
                 // Text copied from web pages may have blanks after the `^`; at the end of a line they are ignored.
-                let blank_bytes =
-                    source[at + 1..].len() - source[at + 1..].trim_start_matches([' ', '\t', '\r']).len();
-                if source[at + 1 + blank_bytes..].starts_with('\n') {
-                    while characters
-                        .next_if(|(offset, _)| *offset < at + 1 + blank_bytes)
-                        .is_some()
-                    {}
+                let after_blanks = source[at + 1..].trim_start_matches([' ', '\t', '\r']);
+                if after_blanks.starts_with('\n') {
+                    let line_end = source.len() - after_blanks.len();
+                    while characters.next_if(|(offset, _)| *offset < line_end).is_some() {}
                 }
 
                 let next = characters.peek().map_or('\n', |(_, next)| *next);
                 // In quotes `^` is literal to cmd.exe, but older browsers use it there too, to escape everything but letters and
                 // digits.
-                if quoted && next.is_ascii_alphanumeric() && previous != '%' {
+                if is_in_quotes && next.is_ascii_alphanumeric() && previous != '%' {
                     line.push((at, '^'));
                 } else if previous == '%' && next.is_ascii_alphanumeric() {
                     // This `^` only keeps `%20` from being read as a variable.
@@ -77,20 +75,20 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
                 }
             }
             // In the middle of a word, `&` or `|` is part of an unquoted URL.
-            '&' | '|' if !quoted && (previous.is_whitespace() || next.is_whitespace()) => {
+            '&' | '|' if !is_in_quotes && (previous.is_whitespace() || next.is_whitespace()) => {
                 if !line.is_empty() {
                     lines.push(std::mem::take(&mut line));
                 }
             }
             '\n' => {
                 // No quote lasts longer than its line.
-                quoted = false;
+                is_in_quotes = false;
                 if !line.is_empty() {
                     lines.push(std::mem::take(&mut line));
                 }
             }
             '"' => {
-                quoted = !quoted;
+                is_in_quotes = !is_in_quotes;
                 line.push((at, character));
             }
             _ => line.push((at, character)),
@@ -101,18 +99,19 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
     lines
 }
 
-/// The arguments of a command line (Microsoft, *Parsing C command-line arguments*), up to the first beyond the limit.
+/// The arguments of a command line (Microsoft, *Parsing C command-line arguments*), stopping once there are more than
+/// [`MAX_WORDS`].
 fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
     let mut words = Vec::new();
     let mut word: Option<Word> = None;
-    let mut quoted = false;
+    let mut is_in_quotes = false;
     let mut at = 0;
 
     while words.len() <= MAX_WORDS
         && let Some((offset, character)) = line.get(at).copied()
     {
         at += 1;
-        if !quoted && character.is_whitespace() {
+        if !is_in_quotes && character.is_whitespace() {
             words.extend(word.take().map(|word| Word { end: offset, ..word }));
             continue;
         }
@@ -129,22 +128,26 @@ fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
                 at += 1;
             }
             '\\' if !from_browser => {
-                let count = 1 + line[at..].iter().take_while(|(_, next)| *next == '\\').count();
-                at += count - 1;
+                let backslashes = 1 + line[at..].iter().take_while(|(_, next)| *next == '\\').count();
+                at += backslashes - 1;
                 let before_quote = line.get(at).is_some_and(|(_, next)| *next == '"');
                 // Before a quote, each pair of backslashes stands for one, and an odd one left over escapes the quote.
-                let kept = if before_quote { count / 2 } else { count };
+                let kept = if before_quote {
+                    backslashes / 2
+                } else {
+                    backslashes
+                };
                 current.text.push_str(&"\\".repeat(kept));
-                if before_quote && count % 2 == 1 {
+                if before_quote && backslashes % 2 == 1 {
                     current.text.push('"');
                     at += 1;
                 }
             }
-            '"' if quoted && next == Some('"') => {
+            '"' if is_in_quotes && next == Some('"') => {
                 current.text.push('"');
                 at += 1;
             }
-            '"' => quoted = !quoted,
+            '"' => is_in_quotes = !is_in_quotes,
             other => current.text.push(other),
         }
     }

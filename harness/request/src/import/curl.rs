@@ -20,14 +20,14 @@ pub(super) fn is_curl(word: &str) -> bool {
 }
 
 /// Whether `word` may come before `curl` in a command: a prompt, a wrapper such as `sudo`, or `NAME=value`.
-fn is_prefix(word: &Word) -> bool {
+fn may_precede_program(word: &Word) -> bool {
     let Some(text) = word.text.plain() else {
         return false;
     };
-    let assigns = text.split_once('=').is_some_and(|(name, _)| {
+    let is_assignment = text.split_once('=').is_some_and(|(name, _)| {
         !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     });
-    assigns || matches!(text, "$" | "%" | "time" | "sudo" | "exec" | "env" | "command")
+    is_assignment || matches!(text, "$" | "%" | "time" | "sudo" | "exec" | "env" | "command")
 }
 
 /// Overwrites Markdown code fences with spaces, so that error positions still match the source.
@@ -35,7 +35,7 @@ fn without_fences(source: &str) -> Cow<'_, str> {
     if !source.contains("```") {
         return source.into();
     }
-    let plain = |line: &str| {
+    let blank_if_fence = |line: &str| {
         let length = line.trim_end().len();
         if line.trim_start().starts_with("```") {
             " ".repeat(length) + &line[length..]
@@ -43,7 +43,7 @@ fn without_fences(source: &str) -> Cow<'_, str> {
             line.to_owned()
         }
     };
-    source.split_inclusive('\n').map(plain).collect()
+    source.split_inclusive('\n').map(blank_if_fence).collect()
 }
 
 /// Parses every curl command in a text; `read_file` returns the content of a file that a command sends. Other commands are ignored.
@@ -60,10 +60,10 @@ pub fn curl(
     } else if source.contains("Firefox/") {
         // Firefox puts `^` before `&` and `|` on every system (`devtools/client/shared/curl.js`), even where `^` is no escape
         // character.
-        let plain = |text: &str| text.replace("^&", "&").replace("^|", "|");
+        let without_carets = |text: &str| text.replace("^&", "&").replace("^|", "|");
         let mut commands = shell::commands(source)?;
         for word in commands.iter_mut().flatten() {
-            word.text = word.text.map(plain);
+            word.text = word.text.map(without_carets);
         }
         commands
     } else {
@@ -74,7 +74,7 @@ pub fn curl(
     let mut secrets = Secrets::default();
     let mut budget = Budget::default();
     for words in &commands {
-        let program = words.iter().position(|word| !is_prefix(word));
+        let program = words.iter().position(|word| !may_precede_program(word));
         let Some(program) = program.filter(|at| words[*at].text.plain().is_some_and(is_curl)) else {
             continue;
         };
@@ -115,12 +115,12 @@ impl CommandReader<'_> {
         let mut words = words.iter();
         let mut only_urls = false;
         while let Some(word) = words.next() {
-            let start = word.text.start();
-            if only_urls || !start.starts_with('-') || start == "-" {
+            let literal_prefix = word.text.start();
+            if only_urls || !literal_prefix.starts_with('-') || literal_prefix == "-" {
                 call.urls.push(word.clone());
-            } else if start == "--" {
+            } else if literal_prefix == "--" {
                 only_urls = true;
-            } else if let Some(name) = start.strip_prefix("--") {
+            } else if let Some(name) = literal_prefix.strip_prefix("--") {
                 let flag = flags::by_name(name).ok_or_else(|| unknown_flag(word, name))?;
                 let value = if flag.takes_value {
                     words.next().cloned()
@@ -144,19 +144,19 @@ impl CommandReader<'_> {
         words: &mut std::slice::Iter<'_, Word>,
         call: &mut Call,
     ) -> Result<(), ParseError> {
-        let start = word.text.start();
-        for (at, letter) in start.char_indices().skip(1) {
+        let letters = word.text.start();
+        for (at, letter) in letters.char_indices().skip(1) {
             let flag = flags::by_letter(letter).ok_or_else(|| unknown_flag(word, &format!("-{letter}")))?;
             if !flag.takes_value {
                 self.apply_flag(flag, word, None, call)?;
                 continue;
             }
-            let rest = word.text.without_start(at + letter.len_utf8());
-            let value = if rest.is_empty() {
+            let attached_value = word.text.without_start(at + letter.len_utf8());
+            let value = if attached_value.is_empty() {
                 words.next().cloned()
             } else {
                 Some(Word {
-                    text: rest,
+                    text: attached_value,
                     ..word.clone()
                 })
             };
@@ -242,12 +242,14 @@ impl CommandReader<'_> {
             }
             Meaning::Cookie => call.add_cookies(text),
             Meaning::SetHeader(name) => call.imply_header(name, text),
+            // The suffix `;auto` tells curl to update the header on redirects, and is not sent.
             Meaning::Referer => call.imply_header(
                 "Referer",
                 text.map(|text| text.trim_end_matches(";auto").to_owned()),
             ),
             Meaning::Range => {
                 let mut range = Text::from("bytes=");
+                // curl reads `-r 500` as `500-`.
                 let lacks_dash = text.plain().is_some_and(|text| !text.contains('-'));
                 range.append(text);
                 range.push_str(if lacks_dash { "-" } else { "" });
@@ -296,8 +298,10 @@ impl CommandReader<'_> {
         {
             let content =
                 (self.read_file)(file).map_err(|why| value.error(why, "after `@` stands a file of text"))?;
-            let joint = if name.is_empty() { "" } else { "=" };
-            return Ok(format!("{name}{joint}{}", encode_value(&content)).as_str().into());
+            let separator = if name.is_empty() { "" } else { "=" };
+            return Ok(format!("{name}{separator}{}", encode_value(&content))
+                .as_str()
+                .into());
         }
         let (mut name, content) = match text.split_once('=') {
             Some((name, content)) => (name, content),
@@ -328,17 +332,20 @@ impl ConnectionOptions {
             ConnectionOption::ConnectTo => self.connect_to = Some(text()?),
             ConnectionOption::Timeout => {
                 let seconds = text()?.parse().ok();
-                let patience = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+                let timeout = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
                 let invalid = || value.error("this is no time in seconds", "write `-m 5`");
-                self.patience = Some(patience.filter(|time| !time.is_zero()).ok_or_else(invalid)?);
+                self.patience = Some(timeout.filter(|time| !time.is_zero()).ok_or_else(invalid)?);
             }
         }
         Ok(())
     }
 }
 
+/// `name` is a long flag without its dashes, or a short flag with its dash.
 fn unknown_flag(word: &Word, name: &str) -> ParseError {
-    let (known, name) = (flags::names(), &excerpt(name, 60));
+    let max_shown_length = 60;
+    let name = &excerpt(name, max_shown_length);
+    let known = flags::names();
     let help = if let Some(similar) = closest(name, known.iter().copied()) {
         format!("did you mean `--{similar}`?")
     } else {

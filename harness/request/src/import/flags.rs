@@ -21,7 +21,9 @@ pub(super) enum Meaning {
     DataBinary,
     /// Adds a form field to the body, and percent-encodes its value.
     DataEncoded,
+    /// Adds to the body, and sets `Content-Type` and `Accept` to JSON.
     Json,
+    /// Adds a field to the query, and percent-encodes its value.
     Query,
     /// `name:password` for basic authentication.
     User,

@@ -1,4 +1,4 @@
-//! Evaluates the functions of a condition (`pick`, `all`, `count`, `optional`, `urldecode`, `htmldecode`), and field
+//! Evaluates the functions of a condition (`pick`, `elements`, `count`, `optional`, `urldecode`, `htmldecode`), and field
 //! access such as `item.id`.
 
 use super::{Context, first_group, first_match};
@@ -13,15 +13,15 @@ use crate::scope::Bound;
 
 impl<'a> Context<'a, '_, '_> {
     pub(super) fn apply(&self, function: &Function, inner: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
-        let decoded = |decode: fn(&str) -> String| {
+        let decode_with = |decode: fn(&str) -> String| {
             Ok(match self.extracted(inner)? {
                 value if value.is_absent() => value,
                 value => Value::Text(decode(&value.text()).into()),
             })
         };
         Ok(match function {
-            Function::UrlDecode => decoded(url_decode)?,
-            Function::HtmlDecode => decoded(html_decode)?,
+            Function::UrlDecode => decode_with(url_decode)?,
+            Function::HtmlDecode => decode_with(html_decode)?,
             Function::Optional => match self.extracted(inner) {
                 Ok(Value::Missing) | Err(Unreadable::NotJson) => Value::Null,
                 other => other?,
@@ -36,23 +36,27 @@ impl<'a> Context<'a, '_, '_> {
                 .pick(self.elements(inner)?)
                 .unwrap_or(Value::Missing),
             Function::All => {
-                let all: Vec<String> = self
+                let elements: Vec<String> = self
                     .elements(inner)?
                     .iter()
                     .map(|value| cell(inner, value).to_json())
                     .collect();
-                Value::Cell(format!("[{}]", all.join(",")).into())
+                Value::Cell(format!("[{}]", elements.join(",")).into())
             }
         })
     }
 
     /// Like [`Self::single_value`], but `TEXT matches PATTERN` is the pattern's first group.
+    #[deprecated = "value_or_first_group"]
     pub(super) fn extracted(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         let Node::Matches { left, pattern } = node else {
             return self.single_value(node);
         };
-        let value = Some(self.single_value(left)?).filter(|value| !value.is_absent());
-        let found = value.and_then(|value| first_match(pattern, &value.text()).map(str::to_owned));
+        let value = self.single_value(left)?;
+        if value.is_absent() {
+            return Ok(Value::Missing);
+        }
+        let found = first_match(pattern, &value.text()).map(str::to_owned);
         Ok(found.map_or(Value::Missing, |text| Value::Text(text.into())))
     }
 
@@ -95,17 +99,18 @@ impl<'a> Context<'a, '_, '_> {
             Some(json) => Value::of(json),
             None => self.value(node)?,
         };
-        let all = match value {
+        let elements = match value {
             Value::Json(list) if list.kind() == Kind::Array => list.elements(),
             Value::Missing | Value::Null => Vec::new(),
             Value::Cell(text) if text.is_empty() => Vec::new(),
             scalar => return Ok(vec![scalar]),
         };
-        Ok(all.into_iter().map(Value::of).collect())
+        Ok(elements.into_iter().map(Value::of).collect())
     }
 }
 
 /// Converts the `value` of `node` for storage in a variable. A value that comes from JSON keeps its type.
+#[deprecated = "to_cell"]
 pub(super) fn cell(node: &Node<Bound>, value: &Value<'_>) -> Cell {
     let kind = match (node, value) {
         (_, Value::Null) => return Cell::empty(CellType::Null),

@@ -30,8 +30,8 @@ impl<'a> Context<'a, '_, '_> {
         }
 
         // `json('$[*].ok')` means "each", but `!json('$[*].error')` means "none", so a mixed list has no answer that suits both.
-        let says_each = matches!(node, Node::Apply(Function::All, _));
-        if true_count > 0 && !says_each {
+        let is_explicit_all = matches!(node, Node::Apply(Function::All, _));
+        if true_count > 0 && !is_explicit_all {
             return Err(Unreadable::Undecided(format!(
                 "{true_count} of the {} values of {} are true; write `all(...)` to need each, or `count` with a filter",
                 elements.len(),
@@ -56,7 +56,7 @@ impl<'a> Context<'a, '_, '_> {
         for element in elements {
             let wanted = self.null_cell_as_null(wanted_node, wanted.clone(), element);
             let is_container = matches!(element, Value::Json(_));
-            if element.equals(&wanted)? || is_container && element.contains(&wanted)? {
+            if element.equals(&wanted)? || (is_container && element.contains(&wanted)?) {
                 return Ok(None);
             }
         }
@@ -74,16 +74,20 @@ impl<'a> Context<'a, '_, '_> {
             )));
         }
 
-        let is_empty = elements.iter().all(Value::is_absent);
+        let are_all_absent = elements.iter().all(Value::is_absent);
         Ok(Some(Failure {
             text: format!(
                 "{} is {}, {} {}",
                 display_name(list),
                 self.value(list)?.shown(),
-                if is_empty { "and should contain" } else { "without" },
+                if are_all_absent {
+                    "and should contain"
+                } else {
+                    "without"
+                },
                 wanted.shown()
             ),
-            gone: is_empty && !wanted.is_absent(),
+            gone: are_all_absent && !wanted.is_absent(),
         }))
     }
 }
