@@ -11,7 +11,7 @@ fn is_credential(name: &str) -> bool {
 /// `source` with an asterisk for each byte of its credentials, so that offsets stay valid.
 pub fn conceal_source(source: &str) -> String {
     let mut bytes = source.as_bytes().to_vec();
-    // A string may hold a whole configuration file, with escaped line breaks.
+    // A string may hold a whole configuration file, with escaped line breaks. The added space keeps the length.
     let unescaped = source.replace("\\n", " \n");
     for (_, range) in [source, &unescaped]
         .into_iter()
@@ -24,17 +24,17 @@ pub fn conceal_source(source: &str) -> String {
 
 /// `message` without the passwords of URLs, and without the credentials of the `input` that it is about.
 pub fn conceal(message: &str, input: &str) -> String {
-    let in_urls = url_passwords(message).map(|range| &message[range]);
-    let mut concealed = in_urls.fold(message.to_owned(), |text, password| {
-        text.replace(&format!(":{password}@"), ":***@")
-    });
+    let mut concealed = message.to_owned();
+    for range in url_passwords(message) {
+        let password = &message[range];
+        concealed = concealed.replace(&format!(":{password}@"), ":***@");
+    }
     for (_, range) in scan(input, is_credential) {
-        let value = after_scheme(&input[range.clone()]).unwrap_or(&input[range]);
+        let written = &input[range];
+        let value = after_scheme(written).unwrap_or(written);
         // A password such as `postgres` may also be the name of a program.
-        if is_distinctive(value)
-            && concealed.contains(value)
-            && !(is_word(value) && input.matches(value).count() > 1)
-        {
+        let is_also_ordinary_word = || is_word(value) && input.matches(value).count() > 1;
+        if is_distinctive(value) && concealed.contains(value) && !is_also_ordinary_word() {
             concealed = concealed.replace(value, "***");
         }
     }
@@ -50,6 +50,7 @@ pub fn redact(text: &str) -> String {
     ranges.sort_by_key(|range| range.start);
     let (mut redacted, mut copied_until) = (String::new(), 0);
     for range in ranges {
+        // Overlapping ranges share one `***`.
         if range.start >= copied_until {
             redacted.extend([&text[copied_until..range.start], "***"]);
         }

@@ -29,7 +29,7 @@ pub struct ContainerSecrets {
     /// The values of variables and flags that are named like credentials.
     named: Vec<(String, String)>,
     /// Credentials found within a longer text, such as the password of a URL.
-    credentials: Vec<(String, String)>,
+    embedded: Vec<(String, String)>,
     /// Values that are masked only because nothing shows that they are ordinary settings.
     doubtful: Vec<(String, String)>,
 }
@@ -43,21 +43,25 @@ impl std::fmt::Debug for ContainerSecrets {
 impl ContainerSecrets {
     /// Adds a variable of the environment, or an argument of a build.
     pub fn add_variable(&mut self, name: &str, value: &str) {
-        if !is_credential_variable(name) {
-            self.add_login(name, value);
+        if is_credential_variable(name) {
+            self.add_value(name, value);
+            return;
         }
+        self.add_login(name, value);
         let has_options = value.starts_with('-') || value.contains(" -") || value.contains('=');
-        if is_credential_variable(name) || !has_options {
-            return self.add_value(name, value);
+        if !has_options {
+            self.add_value(name, value);
+            return;
         }
-        // Such as `JAVA_OPTS`, or a connection string. The `=` may also be the padding of base64, or a part of a password.
+        // A list of options, such as `JAVA_OPTS` or a connection string, is read like a command.
         self.add_command([value]);
+        // A single word may still be one value: its `=` may be the padding of base64, or part of a password.
         if !value.contains(char::is_whitespace) {
             self.add_value(name, value);
         }
     }
 
-    /// Adds a value such as `USER:PASSWORD:ID` or `USER:PASSWORD@tcp(HOST)`, and its fields. In an address, a port follows a colon.
+    /// Adds a value such as `USER:PASSWORD:ID` or `USER:PASSWORD@tcp(HOST)`, and its fields.
     fn add_login(&mut self, name: &str, value: &str) {
         let is_name =
             |user: &str| !user.is_empty() && user.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
@@ -69,6 +73,7 @@ impl ContainerSecrets {
         }
         for field in rest.split(':') {
             let first_piece = field.split(|c: char| !c.is_alphanumeric()).next();
+            // A number after a colon is more likely a port, as in `db:5432`, than a password.
             if !first_piece.is_some_and(is_quantity) {
                 let password = field.rsplit_once('@').map_or(field, |(password, _)| password);
                 self.doubtful
@@ -94,7 +99,9 @@ impl ContainerSecrets {
         }
     }
 
+    /// Adds the value in one word of a command. The `previous` word may be the flag that names it.
     fn add_word(&mut self, previous: &str, word: &str) {
+        // `NAME=VALUE`, but not the `=` in a URL or at the end of base64.
         let assignment = word
             .split_once('=')
             .filter(|(name, value)| !name.contains(['/', ':', '+']) && !value.trim_matches('=').is_empty());
@@ -115,10 +122,11 @@ impl ContainerSecrets {
     }
 
     fn add_value(&mut self, name: &str, value: &str) {
-        // `TLS_KEY` and `PWD` often hold a path.
+        // `TLS_KEY` and `PWD` often hold a path. With an empty name, only the form of the value is judged.
         let is_path = value.starts_with('/') && value[1..].contains('/') && is_setting("", value);
         if (is_container_credential(name) || is_credential_flag(name)) && !is_path {
-            return self.named.push((name.to_owned(), value.to_owned()));
+            self.named.push((name.to_owned(), value.to_owned()));
+            return;
         }
         self.add_document(value);
         // The value may be a URL with a credential in its query.
@@ -134,8 +142,8 @@ impl ContainerSecrets {
 
         // A URL stays readable if its password is all that is secret in it.
         let mut remainder = value.to_owned();
-        for (_, place) in scan(value, is_credential_variable) {
-            remainder = remainder.replace(&value[place], "x");
+        for (_, range) in scan(value, is_credential_variable) {
+            remainder = remainder.replace(&value[range], "x");
         }
         if !is_setting(name, &remainder) {
             self.doubtful.push((name.to_owned(), value.to_owned()));
@@ -145,8 +153,8 @@ impl ContainerSecrets {
     /// Adds the credentials that are named as such in a text, such as a configuration file.
     pub fn add_document(&mut self, text: &str) {
         let found = scan(text, is_credential_variable).into_iter();
-        self.credentials
-            .extend(found.map(|(name, place)| (name.to_owned(), text[place].to_owned())));
+        self.embedded
+            .extend(found.map(|(name, range)| (name.to_owned(), text[range].to_owned())));
     }
 
     /// Like [`add_document`](Self::add_document), for all keys and strings of `settings`: labels, options of drivers and so on.
@@ -169,11 +177,11 @@ impl ContainerSecrets {
     /// Adds a text of which each line is a secret.
     pub fn add_secret(&mut self, text: &str) {
         self.add_document(text);
-        self.credentials.extend(
+        self.embedded.extend(
             text.lines()
                 .map(|line| ("secret".to_owned(), line.trim().to_owned())),
         );
-        // Of JSON or YAML, a server prints single values.
+        // If the text is JSON or YAML, a server may print a single value from it. The colon of a URL starts no value.
         for line in text.lines() {
             if let Some((_, values)) = line.split_once(':')
                 && !values.starts_with("//")
@@ -188,7 +196,7 @@ impl ContainerSecrets {
         let mut seen = BTreeSet::new();
         let mut secrets = Vec::new();
         let named_count = self.named.len();
-        let all = [self.named, self.credentials, self.doubtful].concat();
+        let all = [self.named, self.embedded, self.doubtful].concat();
         for (index, (name, written)) in all.into_iter().enumerate() {
             // A server prints the password of a URL as it has decoded it.
             let decoded = percent_encoding::percent_decode_str(&written).decode_utf8_lossy();
@@ -219,7 +227,8 @@ fn is_short_password(value: &str) -> bool {
 fn takes_value(word: &str) -> bool {
     let is_flag = word.starts_with('-') && !word.contains('=');
     let has_attached_password = word.starts_with("-p") && word.len() > 2;
-    is_flag && word != "-c" && !has_attached_password || word.strip_suffix('=').is_some_and(is_identifier)
+    let is_flag_with_value = is_flag && word != "-c" && !has_attached_password;
+    is_flag_with_value || word.strip_suffix('=').is_some_and(is_identifier)
 }
 
 fn is_identifier(word: &str) -> bool {
@@ -255,12 +264,12 @@ fn looks_random(piece: &str) -> bool {
     piece.contains(char::is_numeric) && (has_both_cases || piece.len() >= MIN_RANDOM_LENGTH)
 }
 
-/// Letters in lower case, in upper case, or with a capital.
+/// Whether `text` is short and spelled like `debug`, `Debug` or `DEBUG`.
 fn is_word(text: &str) -> bool {
-    let is_lower_case = text
+    let is_lower_case_or_capitalised = text
         .char_indices()
         .all(|(index, c)| c.is_lowercase() || index == 0 && c.is_uppercase());
-    text.len() <= MAX_WORD_LENGTH && (is_lower_case || text.chars().all(char::is_uppercase))
+    text.len() <= MAX_WORD_LENGTH && (is_lower_case_or_capitalised || text.chars().all(char::is_uppercase))
 }
 
 /// Strips a number of at most two digits from the end: `node12` becomes `node`.

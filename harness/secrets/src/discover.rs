@@ -30,13 +30,17 @@ pub fn discover(
     typed.extend(Sources::of(experiment, &texts, &typed).literals);
     let whole_values = typed.clone();
     typed.extend(texts.iter().flat_map(|text| credentials_in(text)));
+    // `{{ token }}` and `$TOKEN` only refer to a credential.
     typed.retain(|(_, value)| !value.contains("{{") && !value.starts_with('$'));
 
     // A file of requests may have a token for each of them, and every secret costs time on every record.
     let mut distinct = BTreeSet::new();
-    typed.retain(|(_, value)| {
-        distinct.contains(value) || (distinct.len() < MAX_TYPED && distinct.insert(*value))
-    });
+    for (_, value) in &typed {
+        if distinct.len() < MAX_TYPED {
+            distinct.insert(*value);
+        }
+    }
+    typed.retain(|(_, value)| distinct.contains(value));
 
     let mut secrets = environment_secrets(&texts, environment);
     for (name, written) in &typed {
@@ -83,20 +87,19 @@ fn environment_secrets(texts: &[&str], environment: &dyn Fn(&str) -> Option<Stri
         .collect::<BTreeSet<_>>()
     {
         let Some(value) = environment(name) else { continue };
-        let is_credential =
+        let has_credential_name =
             is_credential(name) || ["KEY", "PASS", "LOGIN"].iter().any(|end| name.ends_with(end));
         // A setting that the file also spells out is stored with the file.
-        let is_spelled_out = count_occurrences(texts, &value) > 0 && (!is_credential || is_word(&value));
+        let is_spelled_out =
+            count_occurrences(texts, &value) > 0 && (!has_credential_name || is_word(&value));
         // Masking the password of `postgres://postgres:postgres@db` would also mask the name of the protocol.
         let has_common_password = value.contains("://")
             && credentials_in(&value)
                 .into_iter()
                 .any(|(_, password)| is_word(password) && count_occurrences(texts, password) > 0);
 
-        if (is_distinctive(&value) || is_credential && value.len() >= 4)
-            && !is_spelled_out
-            && !has_common_password
-        {
+        let is_maskable = is_distinctive(&value) || (has_credential_name && value.len() >= 4);
+        if is_maskable && !is_spelled_out && !has_common_password {
             secrets.push(Secret {
                 variable: name.to_owned(),
                 value,
@@ -139,8 +142,9 @@ pub fn credential_sources(part: &Value) -> BTreeSet<&str> {
 }
 
 /// The credential in the argument that follows `flag`, with its name.
-fn after_flag<'a>(flag: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
+fn credential_after_flag<'a>(flag: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
     match (flag, value.split_once(':')) {
+        // The flags of curl: `-u USER:PASSWORD` (not `-u https://...`) and `-H "NAME: VALUE"`.
         ("-u" | "--user", Some((_, password))) if !password.starts_with("//") => Some(("password", password)),
         ("-H" | "--header", Some((name, value))) if is_credential(name) => Some((name, value.trim())),
         _ => (is_name(flag) && is_credential_flag(flag) && !value.starts_with('-')).then_some((flag, value)),
@@ -182,7 +186,7 @@ fn collect_strings<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut V
             }
             for pair in items.windows(2) {
                 if let [Value::String(flag), Value::String(value)] = pair {
-                    typed.extend(after_flag(flag, value));
+                    typed.extend(credential_after_flag(flag, value));
                 }
             }
             for item in items {

@@ -9,19 +9,20 @@ use crate::names::is_credential_field;
 use crate::scan::scan;
 
 /// Shorter parts and fragments of base64 would match by chance.
+#[deprecated = "MIN_PART_BYTES"]
 pub(crate) const MIN_PART: usize = 8;
-/// RFC 3986, section 2.3.
-const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
+/// Encodes everything but the unreserved characters of RFC 3986, section 2.3.
+const ALL_BUT_UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
-/// What encoders leave alone: strict ones, Python's `quote`, HTML forms, and JavaScript's `encodeURIComponent`.
+/// The characters that common encoders escape, in this order: strict ones, Python's `quote`, HTML forms, and JavaScript's `encodeURIComponent`.
 const PERCENT_SETS: [&AsciiSet; 4] = [
-    UNRESERVED,
-    &UNRESERVED.remove(b'/'),
-    &UNRESERVED.add(b'~').remove(b'*'),
-    &UNRESERVED
+    ALL_BUT_UNRESERVED,
+    &ALL_BUT_UNRESERVED.remove(b'/'),
+    &ALL_BUT_UNRESERVED.add(b'~').remove(b'*'),
+    &ALL_BUT_UNRESERVED
         .remove(b'!')
         .remove(b'*')
         .remove(b'\'')
@@ -45,15 +46,15 @@ pub(crate) fn forms(secret: &Secret) -> Vec<(String, String)> {
             } else {
                 " | part".to_owned()
             };
-            // The stored experiment must run again, and Tally applies these encodings itself.
+            // Tally applies these encodings itself when the stored experiment runs again, so the placeholder omits them.
             let is_implied = secret.typed && is_whole_value && matches!(encoding, "url" | "escaped");
             if !encoding.is_empty() && !is_implied {
                 label.push_str(&format!(" | {encoding}"));
             }
-            let earlier = labels.iter().filter(|known| **known == label).count();
+            let same_label_count = labels.iter().filter(|known| **known == label).count();
             labels.push(label.clone());
-            if earlier > 0 && !is_implied {
-                label.push_str(&format!(" {}", earlier + 1));
+            if same_label_count > 0 && !is_implied {
+                label.push_str(&format!(" {}", same_label_count + 1));
             }
             forms.push((text, format!("{{{{ env.{}{label} }}}}", secret.variable)));
         }
@@ -86,6 +87,7 @@ fn parts(value: &str) -> Vec<&str> {
 }
 
 /// The token of `Bearer TOKEN`, or of another scheme.
+#[deprecated = "token_after_scheme"]
 pub(crate) fn after_scheme(value: &str) -> Option<&str> {
     let (scheme, token) = value.split_once(' ')?;
     (scheme.chars().all(|c| c.is_ascii_alphabetic()) && !token.contains(' ')).then_some(token)
@@ -115,13 +117,17 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
 
     let json = json_escaped(text);
     // PHP escapes slashes, Python all but ASCII, and Go the characters of HTML.
-    let others = [
+    let other_escapes = [
         json.replace('/', "\\/"),
         unicode_escaped(&json, |c| !c.is_ascii()),
         unicode_escaped(&json, |c| matches!(c, '<' | '>' | '&')),
         text.escape_debug().to_string(),
     ];
-    all.extend(std::iter::once(json).chain(others).map(|form| ("escaped", form)));
+    all.extend(
+        std::iter::once(json)
+            .chain(other_escapes)
+            .map(|form| ("escaped", form)),
+    );
 
     let xml = text
         .replace('&', "&amp;")
@@ -150,10 +156,10 @@ pub(crate) fn json_escaped(text: &str) -> String {
     quoted[1..quoted.len() - 1].to_owned()
 }
 
-fn unicode_escaped(text: &str, escapes: impl Fn(char) -> bool) -> String {
+fn unicode_escaped(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
     let mut escaped = String::new();
     for c in text.chars() {
-        if escapes(c) {
+        if needs_escape(c) {
             for unit in c.encode_utf16(&mut [0; 2]) {
                 escaped.push_str(&format!("\\u{unit:04x}"));
             }

@@ -20,7 +20,7 @@ pub enum Content {
 }
 
 impl Content {
-    /// By the extension of a file that Tally has named itself.
+    /// The syntax of a file that Tally has named itself, judged by its extension.
     pub fn of_file(name: &str) -> Self {
         match name.rsplit('.').next() {
             Some("html" | "svg" | "xml") => Self::Markup,

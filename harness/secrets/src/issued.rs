@@ -16,18 +16,19 @@ pub fn with_issued<T>(mut values: Vec<String>, describe: impl FnOnce() -> T) -> 
     values.retain(|value| value.len() >= MIN_PART);
     // Longest first, because one value may contain another.
     values.sort_by_key(|value| std::cmp::Reverse(value.len()));
-    let outer = ISSUED.replace(values);
+    let previous_values = ISSUED.replace(values);
     let described = describe();
-    ISSUED.set(outer);
+    ISSUED.set(previous_values);
     described
 }
 
+/// Replaces every encoding of the values of the enclosing [`with_issued`] with `***`.
 pub(crate) fn mask(mut text: Cow<'_, str>) -> Cow<'_, str> {
     ISSUED.with_borrow(|values| {
-        let length = text.len();
+        let text_length = text.len();
         for (_, form) in values
             .iter()
-            .filter(|value| value.len() <= length)
+            .filter(|value| value.len() <= text_length)
             .flat_map(|value| encodings(value))
         {
             if text.contains(&form) {

@@ -35,7 +35,7 @@ pub use names::{is_credential_field, is_credential_header, is_credential_variabl
 /// A value that must not be recorded or shown.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// The environment variable that holds it, or for a typed one, that stands for it in the stored experiment.
+    /// The environment variable that holds it. For a `typed` secret, the name that replaces it in the stored experiment.
     pub variable: String,
     /// The value.
     pub value: String,
@@ -63,7 +63,7 @@ pub fn register(secrets: impl IntoIterator<Item = Secret>) {
     let mut all = masker
         .as_ref()
         .map_or_else(Vec::new, |masker| masker.secrets.clone());
-    let before = all.len();
+    let known_count = all.len();
     for mut secret in secrets {
         if all.iter().any(|known| known.value == secret.value) {
             continue;
@@ -75,7 +75,7 @@ pub fn register(secrets: impl IntoIterator<Item = Secret>) {
         }
         all.push(secret);
     }
-    if all.len() > before {
+    if all.len() > known_count {
         *masker = Some(Arc::new(Masker::new(all)));
     }
 }
@@ -92,7 +92,11 @@ pub fn any_registered() -> bool {
 
 /// `text` without secrets.
 pub fn mask(text: &str) -> Cow<'_, str> {
-    issued::mask(masker().map_or(Cow::Borrowed(text), |masker| masker.text(text, Words::Masked)))
+    let without_registered = match masker() {
+        Some(masker) => masker.text(text, Words::Masked),
+        None => Cow::Borrowed(text),
+    };
+    issued::mask(without_registered)
 }
 
 /// Masks a stream in which a secret may span two chunks.

@@ -57,29 +57,32 @@ impl Masker {
                 });
             }
         }
-        let masking = patterns
+        let secret_patterns = patterns
             .iter()
             .filter(|pattern| pattern.text != pattern.placeholder);
         Self {
             finder: automaton(patterns.iter().map(|pattern| pattern.text.clone())),
-            json_finder: automaton(masking.map(|pattern| json_escaped(&pattern.text))),
+            json_finder: automaton(secret_patterns.map(|pattern| json_escaped(&pattern.text))),
             patterns,
             secrets,
         }
     }
 
+    #[deprecated = "mask_bytes"]
     pub(crate) fn bytes<'a>(&self, bytes: &'a [u8], words: Words) -> Cow<'a, [u8]> {
         let mut masked = Replaced::of(bytes);
         for found in self.finder.find_iter(bytes) {
             let pattern = &self.patterns[found.pattern().as_usize()];
-            let stays = pattern.is_word && (words == Words::Kept || !stands_alone(bytes, found.range()));
-            if !stays && pattern.text != pattern.placeholder {
+            let is_kept_word =
+                pattern.is_word && (words == Words::Kept || !stands_alone(bytes, found.range()));
+            if !is_kept_word && pattern.text != pattern.placeholder {
                 masked.replace(found.range(), pattern.placeholder.as_bytes());
             }
         }
         masked.finish()
     }
 
+    #[deprecated = "mask_text"]
     pub(crate) fn text<'a>(&self, text: &'a str, words: Words) -> Cow<'a, str> {
         match self.bytes(text.as_bytes(), words) {
             Cow::Borrowed(_) => Cow::Borrowed(text),
@@ -89,24 +92,27 @@ impl Masker {
     }
 
     /// Masks the string values of serialised JSON, and leaves its keys and structure alone.
+    #[deprecated = "mask_json"]
     pub(crate) fn json<'a>(&self, json: &'a [u8]) -> Cow<'a, [u8]> {
         if !self.json_finder.is_match(json) {
             return Cow::Borrowed(json);
         }
         let mut masked = Replaced::of(json);
-        let (mut at, mut key) = (0, &[][..]);
+        let mut at = 0;
+        let mut last_key: &[u8] = &[];
         while let Some(string) = next_string(json, at) {
             at = string.end;
             let quoted = &json[string.clone()];
-            if json.get(at) == Some(&b':') {
-                key = quoted;
+            let is_key = json.get(at) == Some(&b':');
+            if is_key {
+                last_key = quoted;
             } else if self.json_finder.is_match(quoted)
                 && let Ok(text) = serde_json::from_slice::<String>(quoted)
             {
                 let is_array_item = !json[..string.start].trim_ascii_end().ends_with(b":");
                 // The arguments, variables and login of an experiment are items of arrays.
                 let is_credential = is_array_item && self.is_typed_secret(&text);
-                let words = if !is_credential && may_be_tally_name(key, &text) {
+                let words = if !is_credential && may_be_tally_name(last_key, &text) {
                     Words::Kept
                 } else {
                     Words::Masked
@@ -128,12 +134,14 @@ impl Masker {
 
     /// Appends `chunk` to `held`, and returns the masked bytes that can be written now. A tail that may be the
     /// beginning of a secret stays in `held` until the next chunk.
+    #[deprecated = "mask_stream"]
     pub(crate) fn stream(&self, held: &mut Vec<u8>, chunk: &[u8]) -> Vec<u8> {
         held.extend_from_slice(chunk);
         let partial_matches = self.patterns.iter().filter_map(|pattern| {
             let text = pattern.text.as_bytes();
-            (held.len().saturating_sub(text.len() - 1)..held.len())
-                .find(|start| text.starts_with(&held[*start..]))
+            // An incomplete match lacks at least one byte.
+            let earliest_start = held.len().saturating_sub(text.len() - 1);
+            (earliest_start..held.len()).find(|start| text.starts_with(&held[*start..]))
         });
         let tail_start = partial_matches.min().unwrap_or(held.len());
         // The cut must not split a complete secret either.
@@ -141,9 +149,10 @@ impl Masker {
             .finder
             .find_iter(held.as_slice())
             .find(|found| found.range().contains(&tail_start));
-        let rest = held.split_off(spanning.map_or(tail_start, |found| found.start()));
-        self.bytes(&std::mem::replace(held, rest), Words::Masked)
-            .into_owned()
+        let cut = spanning.map_or(tail_start, |found| found.start());
+        let tail = held.split_off(cut);
+        let ready = std::mem::replace(held, tail);
+        self.bytes(&ready, Words::Masked).into_owned()
     }
 }
 
@@ -162,11 +171,11 @@ fn may_be_tally_name(quoted_key: &[u8], text: &str) -> bool {
 
 /// Whether no letter or digit touches `range`, other than that of an escape such as `%20` or `\n` before it.
 fn stands_alone(bytes: &[u8], range: Range<usize>) -> bool {
-    let starts = match bytes[..range.start] {
+    let has_boundary_before = match bytes[..range.start] {
         [.., b'%', _, _] | [.., b'\\', _] | [] => true,
         [.., last] => !last.is_ascii_alphanumeric(),
     };
-    starts && !bytes.get(range.end).is_some_and(u8::is_ascii_alphanumeric)
+    has_boundary_before && !bytes.get(range.end).is_some_and(u8::is_ascii_alphanumeric)
 }
 
 /// The next string of `json` from `from` on, with its quotes.
@@ -186,7 +195,7 @@ fn next_string(json: &[u8], from: usize) -> Option<Range<usize>> {
 struct Replaced<'a> {
     original: &'a [u8],
     result: Vec<u8>,
-    copied: usize,
+    copied_until: usize,
 }
 
 impl<'a> Replaced<'a> {
@@ -194,22 +203,22 @@ impl<'a> Replaced<'a> {
         Self {
             original,
             result: Vec::new(),
-            copied: 0,
+            copied_until: 0,
         }
     }
 
     fn replace(&mut self, range: Range<usize>, with: &[u8]) {
         self.result
-            .extend_from_slice(&self.original[self.copied..range.start]);
+            .extend_from_slice(&self.original[self.copied_until..range.start]);
         self.result.extend_from_slice(with);
-        self.copied = range.end;
+        self.copied_until = range.end;
     }
 
     fn finish(mut self) -> Cow<'a, [u8]> {
-        if self.copied == 0 {
+        if self.copied_until == 0 {
             return Cow::Borrowed(self.original);
         }
-        self.result.extend_from_slice(&self.original[self.copied..]);
+        self.result.extend_from_slice(&self.original[self.copied_until..]);
         Cow::Owned(self.result)
     }
 }

@@ -67,10 +67,10 @@ pub fn is_credential_variable(name: &str) -> bool {
     if ends_like_credential(name) || ["pass", "pwd"].contains(&last_word(name).as_str()) {
         return true;
     }
-    // Only in the environment: `Idempotency-Key` and `sort_key` are data.
-    let is_of_environment = name.contains('_') && !name.contains(char::is_lowercase);
+    // The remaining rules apply only to names in `UPPER_SNAKE_CASE`, because `Idempotency-Key` and `sort_key` are data.
+    let is_environment_style = name.contains('_') && !name.contains(char::is_lowercase);
     let has_credential_word = name.split('_').any(|word| ["SECRET", "PASSWORD"].contains(&word));
-    is_of_environment
+    is_environment_style
         && (has_credential_word && !names_setting(name) || name.ends_with("_KEY") || name.ends_with("_SALT"))
 }
 
@@ -89,6 +89,7 @@ pub(crate) fn is_container_credential(name: &str) -> bool {
 }
 
 /// Whether a name ends like that of a setting, even if it is about a credential: `PASSWORD_FILE`, `--token-ttl`.
+#[deprecated = "is_setting_name"]
 pub(crate) fn names_setting(name: &str) -> bool {
     let last = last_word(name);
     // In `PASSWORD_OF_DB`, the last word says whose credential it is.
@@ -105,14 +106,14 @@ fn last_word(name: &str) -> String {
 
 /// Whether a recorded header may hold a credential, such as `x-token-id`. `auth` counts only at the end, because of `:authority`.
 pub fn is_credential_header(name: &str) -> bool {
-    let plain = normalized_name(name);
+    let normalized = normalized_name(name);
     ends_like_credential(name)
         || CREDENTIAL_SUFFIXES
             .iter()
-            .any(|part| *part != "auth" && plain.contains(part))
+            .any(|part| *part != "auth" && normalized.contains(part))
 }
 
-/// Letters of a name in lower case.
+/// The letters and digits of a name, in lower case: `X-Api-Key` becomes `xapikey`.
 fn normalized_name(name: &str) -> String {
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.map(|c| c.to_ascii_lowercase()).collect()

@@ -7,7 +7,8 @@ use crate::tokens::{is_token, private_keys};
 
 /// Words of Redis that a password follows.
 const REDIS_PASSWORD_DIRECTIVES: [&str; 3] = ["requirepass", "masterauth", "AUTH"];
-/// How flags that a credential follows end. `--initial-cluster-token` and `--sort-key` are none.
+/// The endings of flags that take a credential. Plain `-token` and `-key` would also match `--initial-cluster-token` and
+/// `--sort-key`.
 const FLAG_ENDINGS: [&str; 9] = [
     "-secret",
     "-pass",
@@ -25,7 +26,7 @@ const QUOTES: [char; 2] = ['"', '\''];
 
 /// The name and the place of each credential in `text`. `is_credential` says which names have one as their value.
 pub(crate) fn scan(text: &str, is_credential: fn(&str) -> bool) -> Vec<(&str, Range<usize>)> {
-    let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let mut found: Vec<_> = url_passwords(text).map(|range| ("password", range)).collect();
     for key in private_keys(text).filter(|key| is_literal(key)) {
         let from = offset_in(text, key);
@@ -33,9 +34,9 @@ pub(crate) fn scan(text: &str, is_credential: fn(&str) -> bool) -> Vec<(&str, Ra
     }
 
     let mut at = 0;
-    while let Some(start) = text[at..].find(is_name).map(|offset| at + offset) {
+    while let Some(start) = text[at..].find(is_name_char).map(|offset| at + offset) {
         at = text[start..]
-            .find(|c| !is_name(c))
+            .find(|c| !is_name_char(c))
             .map_or(text.len(), |length| start + length);
         let (before, name) = (&text[..start], &text[start..at]);
         if let Some(value) = value_of(before, name, &text[at..], is_credential)
@@ -66,8 +67,8 @@ fn is_literal(value: &str) -> bool {
 /// The place of the password in each `scheme://user:password@host`, even if it lacks the escapes that it needs.
 pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
     text.match_indices("://").filter_map(|(start, _)| {
-        let from = start + 3;
-        let url = &text[from..text.floor_char_boundary(from + MAX_URL_BYTES)];
+        let user_start = start + "://".len();
+        let url = &text[user_start..text.floor_char_boundary(user_start + MAX_URL_BYTES)];
         let url = url
             .split(|c: char| c.is_whitespace() || "\"`".contains(c))
             .next()?;
@@ -77,13 +78,16 @@ pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
             .trim_start_matches(|c: char| c.is_ascii_digit())
             .starts_with(['/', '?']);
         let first_at_sign = rest.find('@')?;
-        let end = rest[first_at_sign..]
+        let host_end = rest[first_at_sign..]
             .find(['/', '?', ','])
             .map_or(rest.len(), |length| first_at_sign + length);
-        let password = &rest[..rest[..end].rfind('@')?];
-        let from = from + user.len() + 1;
-        (!user.contains(['/', '?', '[']) && !is_port && is_literal(password))
-            .then(|| from..from + password.len())
+        // The password may itself contain an `@`, so it runs up to the last one before the host.
+        let password = &rest[..rest[..host_end].rfind('@')?];
+        let password_start = user_start + user.len() + ":".len();
+        // Otherwise the colon was in a path, a query or an IPv6 address.
+        let is_user_name = !user.contains(['/', '?', '[']);
+        (is_user_name && !is_port && is_literal(password))
+            .then(|| password_start..password_start + password.len())
     })
 }
 
@@ -93,7 +97,7 @@ pub(crate) fn is_credential_flag(name: &str) -> bool {
     let is_known = is_credential_field(flag)
         || REDIS_PASSWORD_DIRECTIVES.contains(&flag)
         || FLAG_ENDINGS.iter().any(|ending| name.ends_with(ending));
-    flag != name && is_known && !flag.starts_with("no-")
+    name.starts_with('-') && is_known && !flag.starts_with("no-")
 }
 
 /// The credential that follows `name`, as in `password=x`, `"token": "x"` or `--password x`. `before` and `rest` are
@@ -103,15 +107,16 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
     let after_blanks = after_name.trim_start_matches([' ', '\t']);
     let is_name_quoted = after_name.len() < rest.len();
 
-    if let Some(after) = after_blanks.strip_prefix(['=', ':']) {
+    if let Some(after_separator) = after_blanks.strip_prefix(['=', ':']) {
         // `==` is a comparison, not an assignment.
-        if after.starts_with('=') || !(is_credential(name) || is_credential_flag(name)) {
+        if after_separator.starts_with('=') || !(is_credential(name) || is_credential_flag(name)) {
             return None;
         }
-        let value = after.trim_start_matches([' ', '\t']);
+        let value = after_separator.trim_start_matches([' ', '\t']);
+        let has_space_before_value = value.len() < after_separator.len();
         // `NAME=VALUE` without spaces, as in a query or an environment.
-        if value.len() == after.len() && after_name.starts_with('=') {
-            return Some(quoted_text(value).unwrap_or_else(|| first_word(value)));
+        if !has_space_before_value && after_name.starts_with('=') {
+            return Some(quoted_text_or_word(value));
         }
 
         // An unquoted value counts only on a line of its own. Elsewhere it is more likely part of a sentence, an
@@ -121,7 +126,7 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
             .chars()
             .next_back()
             .is_none_or(|c| "\n\"'".contains(c));
-        let is_setting = starts_line && !is_name_quoted && value.len() < after.len();
+        let is_setting = starts_line && !is_name_quoted && has_space_before_value;
         return match quoted_text(value) {
             None if is_setting => unquoted_setting(name, value),
             quoted => quoted,
@@ -131,16 +136,15 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
     if matches!(name, "-u" | "--user") {
         // As for curl: `USER:PASSWORD`.
         let value = after_name.trim_start_matches([' ', '\t', ',', '\n']);
-        let (_, password) = quoted_text(value)
-            .unwrap_or_else(|| first_word(value))
-            .split_once(':')?;
+        let (_, password) = quoted_text_or_word(value).split_once(':')?;
         return (!password.starts_with("//")).then_some(password);
     }
 
     if REDIS_PASSWORD_DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
         let value = after_name.trim_start_matches([' ', '\t', ',', '\n']);
-        let has_value = value.len() < after_name.len() && !value.starts_with(['-', '{']);
-        return has_value.then(|| quoted_text(value).unwrap_or_else(|| first_word(value)));
+        let is_separated = value.len() < after_name.len();
+        let has_value = is_separated && !value.starts_with(['-', '{']);
+        return has_value.then(|| quoted_text_or_word(value));
     }
 
     if name == "Bearer" {
@@ -191,12 +195,11 @@ fn value_in_file<'a>(
     if name == "user" {
         return arguments.find_map(|rule| rule.strip_prefix('>'));
     }
-    arguments
-        .next()
-        .map(|value| quoted_text(value).unwrap_or_else(|| first_word(value)))
+    arguments.next().map(quoted_text_or_word)
 }
 
-/// What is between the quotes at the start of `text`, which may themselves be escaped. A missing quote is at the end of the line.
+/// What is between the quotes at the start of `text`, which may themselves be escaped. Without a closing quote,
+/// it runs to the end of the line.
 fn quoted_text(text: &str) -> Option<&str> {
     let quote = ["\\\"", "\"", "'"]
         .into_iter()
@@ -205,10 +208,15 @@ fn quoted_text(text: &str) -> Option<&str> {
     let mut is_escaped = false;
     let end = inside.char_indices().find(|(index, c)| {
         let ends = *c == '\n' || !is_escaped && inside[*index..].starts_with(quote);
+        // Within single quotes, a backslash escapes nothing.
         is_escaped = !is_escaped && *c == '\\' && quote != "'";
         ends
     });
     Some(&inside[..end.map_or(inside.len(), |(index, _)| index)])
+}
+
+fn quoted_text_or_word(text: &str) -> &str {
+    quoted_text(text).unwrap_or_else(|| first_word(text))
 }
 
 fn first_word(text: &str) -> &str {

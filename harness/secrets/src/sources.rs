@@ -25,18 +25,22 @@ impl<'a> Sources<'a> {
         let mut found = Self::default();
         // Pairs of name and text that are part of a credential, and whose placeholders have not been followed yet.
         let mut pending = named.to_vec();
-        let mut assigned = Vec::new();
-        collect_assignments(experiment, false, &mut assigned);
+        let mut assignments = Vec::new();
+        collect_assignments(experiment, false, &mut assignments);
         for text in texts.iter().filter(|text| text.contains("{{")) {
+            // `scan` skips placeholders, so it reads a copy without them, in which all offsets are the same.
             let filled = with_placeholders_filled(text);
-            let places = scan(&filled, is_credential_field).into_iter();
-            let values = places
-                .map(|(_, place)| &text[place])
+            let credentials = scan(&filled, is_credential_field).into_iter();
+            let values = credentials
+                .map(|(_, range)| &text[range])
                 .filter(|value| value.contains("{{"));
             pending.extend(values.map(|value| ("password", value)));
 
-            for name in signing_keys(text).filter(|name| found.names.insert(*name)) {
-                pending.extend(values_of(name, &assigned));
+            for name in signing_keys(text) {
+                let is_new = found.names.insert(name);
+                if is_new {
+                    pending.extend(values_of(name, &assignments));
+                }
             }
         }
         while let Some((owner, text)) = pending.pop() {
@@ -44,8 +48,11 @@ impl<'a> Sources<'a> {
                 if !part.contains("{{") && !named.contains(&(owner, part)) {
                     found.literals.push((owner, part));
                 }
-                for name in placeholders(part).filter(|name| found.names.insert(*name)) {
-                    pending.extend(values_of(name, &assigned));
+                for name in placeholders(part) {
+                    let is_new = found.names.insert(name);
+                    if is_new {
+                        pending.extend(values_of(name, &assignments));
+                    }
                 }
             }
         }
@@ -61,7 +68,7 @@ fn with_placeholders_filled(text: &str) -> String {
     while let Some((before, after)) = rest.split_once("{{")
         && let Some((inside, after)) = after.split_once("}}")
     {
-        filled.extend([before, &"x".repeat(inside.len() + 4)]);
+        filled.extend([before, &"x".repeat(inside.len() + "{{}}".len())]);
         rest = after;
     }
     filled + rest
@@ -125,7 +132,7 @@ fn collect_assignments<'a>(value: &'a Value, is_in_assignments: bool, all: &mut 
 }
 
 /// The templates that `name` may stand for. A field such as `account.pw` may have been picked from any list.
-fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str, &'a str)> {
+fn values_of<'a>(name: &'a str, assignments: &[(&str, &'a Value)]) -> Vec<(&'a str, &'a str)> {
     // These values come from outside the experiment.
     if ["env.", "row.", "cookie."]
         .iter()
@@ -140,7 +147,7 @@ fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str,
         .find(|key| key.parse::<usize>().is_err())
         .unwrap_or(name);
     let mut values = Vec::new();
-    for (variable, value) in assigned {
+    for (variable, value) in assignments {
         if *variable == name
             && let Some(text) = value.as_str()
         {
@@ -166,6 +173,7 @@ fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str,
                     );
                 }
                 Value::String(text) if is_under_key => {
+                    // The result must borrow from the experiment, so find the string again in the JSON text.
                     let escaped = crate::forms::json_escaped(&text);
                     if let Some(written) = json.matches(&escaped).next() {
                         values.push((key, written));

@@ -23,7 +23,7 @@ const ISSUER_PREFIXES: [&str; 20] = [
     "hvs.",
     "SG.",
 ];
-/// The fewest characters after a prefix. Names such as `npm_config_cache` are shorter, or all in lower case.
+/// A token has at least this many characters after its prefix, which rules out names such as `npm_config_cache`.
 const MIN_RANDOM_LENGTH: usize = 16;
 
 /// Whether `word` is a JSON Web Token, or a token of a well-known issuer.

@@ -7,7 +7,7 @@ use csv::ByteRecord;
 use crate::error::TableError;
 use crate::number::reading;
 
-/// In lower case. `-` stands for no unit.
+/// Common units, in lower case and separated by spaces. `-` stands for no unit.
 const UNITS: &str = "- % $ \u{20ac} \u{a3} \u{a5} usd eur gbp jpy cny chf ns us \u{b5}s ms s sec seconds min minutes h hours days \
     mg g kg t lb mm cm m km ml l hz v w kw kwh \u{b0}c \u{b0}f b bytes kb mb gb kib mib gib pcs 1/s";
 
@@ -68,6 +68,7 @@ impl Annotations {
         }
     }
 
+    /// Checks whether `record` is a row of totals, and then adds it to the sums of the columns.
     pub(crate) fn observe(&mut self, line: u64, record: &ByteRecord) {
         self.sums.resize(self.sums.len().max(record.len()), Some(0.0));
         self.look_for_totals(line, record);
@@ -120,18 +121,12 @@ impl Annotations {
             totals_line,
             ..
         } = std::mem::take(self);
-        let (line, message, help) = match units_line {
-            Some(line) => (
-                line,
-                "this row seems to give the units of the columns",
-                "remove it; if it is data, move it further down",
-            ),
-            None => (
-                totals_line?,
-                "the last row seems to give the totals of the columns",
-                "remove it; if it is data, move it further up",
-            ),
-        };
-        Some(TableError::new(message, help).at(line))
+        if let Some(line) = units_line {
+            let message = "this row seems to give the units of the columns";
+            return Some(TableError::new(message, "remove it; if it is data, move it further down").at(line));
+        }
+        let line = totals_line?;
+        let message = "the last row seems to give the totals of the columns";
+        Some(TableError::new(message, "remove it; if it is data, move it further up").at(line))
     }
 }

@@ -23,26 +23,26 @@ pub(crate) fn decoded(
         .read_to_end(&mut start)
         .map_err(unreadable)?;
     let coding = detect(&start)?;
-    let skip_bom = |start: Vec<u8>, bom_length: usize| {
+    let reader_after_bom = |start: Vec<u8>, bom_length: usize| {
         let mut start = Cursor::new(start);
         start.set_position(bom_length as u64);
         BufReader::with_capacity(CHUNK_BYTES, start.chain(file))
     };
     Ok(match coding {
-        Coding::Bytes { bom_length, declared } => (Box::new(skip_bom(start, bom_length)), declared),
+        Coding::Bytes { bom_length, declared } => (Box::new(reader_after_bom(start, bom_length)), declared),
         Coding::Utf16 { bom_length, encoding } => {
-            let utf_8 = Utf8Transcoder {
-                source: skip_bom(start, bom_length),
+            let transcoder = Utf8Transcoder {
+                source: reader_after_bom(start, bom_length),
                 decoder: encoding.new_decoder_without_bom_handling(),
                 line: 1,
                 ended: false,
             };
-            (Box::new(BufReader::with_capacity(CHUNK_BYTES, utf_8)), None)
+            (Box::new(BufReader::with_capacity(CHUNK_BYTES, transcoder)), None)
         }
     })
 }
 
-/// Converts an I/O error, or an error found while decoding, into a problem.
+/// Converts an I/O error, or an error found while decoding, into a [`TableError`].
 pub(crate) fn unreadable(error: io::Error) -> TableError {
     match error.downcast::<TableError>() {
         Ok(problem) => problem,
@@ -54,6 +54,7 @@ pub(crate) fn unreadable(error: io::Error) -> TableError {
 struct Utf8Transcoder<R> {
     source: R,
     decoder: Decoder,
+    /// The line that is being decoded, for errors.
     line: u64,
     ended: bool,
 }
@@ -62,8 +63,10 @@ impl<R: BufRead> Read for Utf8Transcoder<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while !self.ended {
             let input = self.source.fill_buf()?;
-            let last = input.is_empty();
-            let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, out, last);
+            let is_end_of_file = input.is_empty();
+            let (result, read, written) =
+                self.decoder
+                    .decode_to_utf8_without_replacement(input, out, is_end_of_file);
             self.source.consume(read);
             self.line += count_newlines(&out[..written]);
             match result {
@@ -71,7 +74,7 @@ impl<R: BufRead> Read for Utf8Transcoder<R> {
                     self.ended = true;
                     return Err(io::Error::other(malformed(self.decoder.encoding()).at(self.line)));
                 }
-                DecoderResult::InputEmpty => self.ended = last,
+                DecoderResult::InputEmpty => self.ended = is_end_of_file,
                 DecoderResult::OutputFull => {}
             }
             if written > 0 {

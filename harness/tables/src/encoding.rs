@@ -71,13 +71,20 @@ pub(crate) fn into_text(bytes: Vec<u8>) -> Result<String, TableError> {
     if !matches!(detect(&bytes)?, Coding::Bytes { bom_length: 0, .. }) {
         return text(&bytes);
     }
-    String::from_utf8(bytes).map_or_else(|error| text(error.as_bytes()), |text| Ok(with_line_feeds(text)))
+    match String::from_utf8(bytes) {
+        Ok(utf_8) => Ok(with_line_feeds(utf_8)),
+        Err(error) => text(error.as_bytes()),
+    }
 }
 
 /// Replaces classic Mac line endings (CR alone), which current text formats do not support.
 fn with_line_feeds(text: String) -> String {
-    let is_old = text.contains('\r') && !text.contains('\n');
-    if is_old { text.replace('\r', "\n") } else { text }
+    let has_mac_line_endings = text.contains('\r') && !text.contains('\n');
+    if has_mac_line_endings {
+        text.replace('\r', "\n")
+    } else {
+        text
+    }
 }
 
 /// The text that a file begins with, as far as it can be decoded from its first bytes; what cannot be read is replaced.
@@ -143,20 +150,20 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
     })
 }
 
-/// UTF-16 without a mark: at least a quarter of all bytes are 0, and all of them in the same half of their pairs. No other
+/// UTF-16 without a mark: at least a quarter of all bytes are 0, and all of those at even or all at odd offsets. No other
 /// text has a byte of 0.
 fn detect_utf16_without_bom(start: &[u8]) -> Option<&'static Encoding> {
-    let zeros = |half: usize| {
+    let count_alternate_zeros = |first_offset: usize| {
         start
             .iter()
-            .skip(half)
+            .skip(first_offset)
             .step_by(2)
             .filter(|byte| **byte == 0)
             .count()
     };
-    match (zeros(0), zeros(1)) {
-        (0, low) if low * 4 >= start.len().max(4) => Some(UTF_16LE),
-        (high, 0) if high * 4 >= start.len().max(4) => Some(UTF_16BE),
+    match (count_alternate_zeros(0), count_alternate_zeros(1)) {
+        (0, odd_zeros) if odd_zeros * 4 >= start.len().max(4) => Some(UTF_16LE),
+        (even_zeros, 0) if even_zeros * 4 >= start.len().max(4) => Some(UTF_16BE),
         _ => None,
     }
 }
@@ -169,11 +176,15 @@ fn declared_code_page(start: &[u8]) -> Result<Option<&'static Encoding>, TableEr
         let Some((_, after)) = line.split_once("coding:").or_else(|| line.split_once("coding=")) else {
             continue;
         };
-        let is_label = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let label: String = after.trim_start().chars().take_while(|c| is_label(*c)).collect();
+        let is_label_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        let label: String = after
+            .trim_start()
+            .chars()
+            .take_while(|c| is_label_char(*c))
+            .collect();
         // Python and editors write `latin-1` and `utf_8`; the standard's labels use other punctuation.
-        let plain = label.replace('_', "-").replace("latin-", "latin");
-        return match Encoding::for_label(plain.as_bytes()) {
+        let standard_label = label.replace('_', "-").replace("latin-", "latin");
+        return match Encoding::for_label(standard_label.as_bytes()) {
             Some(encoding) => Ok(Some(encoding)),
             None => Err(
                 TableError::new(format!("no encoding is called {}", quoted(&label)), SAVE_AS_UTF_8)
@@ -210,7 +221,7 @@ pub(crate) fn decode_utf8_or_code_page<'b>(
     if let Ok(text) = str::from_utf8(bytes) {
         return Ok(Cow::Borrowed(text));
     }
-    let read = |encoding: &'static Encoding| {
+    let decode_as = |encoding: &'static Encoding| {
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes)?;
         // A control character stands for a byte that the code page does not have.
         let is_unmapped = |c: char| c.is_control() && !c.is_ascii();
@@ -228,9 +239,9 @@ pub(crate) fn decode_utf8_or_code_page<'b>(
             );
             TableError::new(message, SAVE_AS_UTF_8)
         };
-        return read(encoding).ok_or_else(unreadable);
+        return decode_as(encoding).ok_or_else(unreadable);
     }
-    let mut readings = CODE_PAGES.into_iter().filter_map(read);
+    let mut readings = CODE_PAGES.into_iter().filter_map(decode_as);
     match readings.next() {
         Some(first) if readings.all(|text| text == first) => Ok(first),
         _ => Err(ambiguous_encoding_error(first_invalid_word(bytes))),
@@ -242,8 +253,11 @@ fn ambiguous_encoding_error(word: &[u8]) -> TableError {
     let mut readings: Vec<(&str, Cow<'_, str>)> = Vec::new();
     for encoding in CODE_PAGES {
         let text = encoding.decode_without_bom_handling_and_without_replacement(word);
-        let new = text.filter(|text| readings.iter().all(|(_, known)| known != text));
-        readings.extend(new.map(|text| (encoding.name(), text)));
+        if let Some(text) = text
+            && readings.iter().all(|(_, known)| *known != text)
+        {
+            readings.push((encoding.name(), text));
+        }
     }
     let shown = readings.iter().take(2);
     let shown: Vec<String> = shown
@@ -283,10 +297,8 @@ fn decode_utf16(bytes: &[u8], encoding: &'static Encoding) -> Result<String, Tab
     let mut decoder = encoding.new_decoder_without_bom_handling();
     let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
     let mut text = String::with_capacity(room.unwrap_or(bytes.len()));
-    match decoder
-        .decode_to_string_without_replacement(bytes, &mut text, true)
-        .0
-    {
+    let (result, _bytes_read) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
+    match result {
         DecoderResult::InputEmpty => Ok(text),
         _ => Err(malformed(encoding).at(count_newlines(text.as_bytes()) + 1)),
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A place of a file that cannot be read, or only in more than one way.
+/// A place in a file that is unreadable or ambiguous.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableError {
     /// The file, as it was named when it was opened.
@@ -18,7 +18,7 @@ pub struct TableError {
 }
 
 impl TableError {
-    /// A problem and what helps against it.
+    /// An error with advice on how to fix it; `help` may be empty.
     pub fn new(message: impl Into<String>, help: impl Into<String>) -> Self {
         Self {
             message: message.into(),
@@ -28,18 +28,21 @@ impl TableError {
     }
 
     /// With its line.
+    #[deprecated = "at_line"]
     pub fn at(mut self, line: u64) -> Self {
         self.line = Some(line);
         self
     }
 
     /// With the name of its column.
+    #[deprecated = "in_column"]
     pub fn column(mut self, name: &str) -> Self {
         self.column = Some(name.to_owned());
         self
     }
 
     /// With its file.
+    #[deprecated = "in_file"]
     pub fn of(mut self, file: Option<&str>) -> Self {
         self.file = file.map(str::to_owned);
         self
@@ -68,11 +71,11 @@ impl fmt::Display for TableError {
 impl std::error::Error for TableError {}
 
 /// The longest piece of a file that a message repeats, in characters.
-const MAX_SHOWN: usize = 60;
+const MAX_QUOTED_CHARS: usize = 60;
 
-/// A text of the file in a message: escaped, and cut where it is long.
+/// Quotes text from the file for a message: escaped, and shortened if it is long.
 pub(crate) fn quoted(text: &str) -> String {
-    let shown: String = text.chars().take(MAX_SHOWN).collect();
-    let rest = if shown.len() < text.len() { "..." } else { "" };
+    let shown: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+    let ellipsis = if shown.len() < text.len() { "..." } else { "" };
     format!("`{}{rest}`", shown.escape_debug())
 }

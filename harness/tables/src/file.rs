@@ -30,17 +30,23 @@ pub fn too_large(limit: u64) -> TableError {
 pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Result<(), TableError> {
     while (bytes.len() as u64) < limit {
         let length = bytes.len() as u64;
+        // Doubles the buffer, but not beyond the limit.
         let chunk_bytes = length.max(FIRST_READ_BYTES).min(limit - length);
         if bytes.try_reserve_exact(chunk_bytes as usize).is_err() {
             let message = format!("does not fit into memory after {} MiB", length >> 20);
             return Err(TableError::new(message, ""));
         }
-        let read = source.by_ref().take(chunk_bytes).read_to_end(bytes);
-        if (read.map_err(unreadable)? as u64) < chunk_bytes {
+        let bytes_read = source
+            .by_ref()
+            .take(chunk_bytes)
+            .read_to_end(bytes)
+            .map_err(unreadable)?;
+        if (bytes_read as u64) < chunk_bytes {
             bytes.shrink_to_fit();
             return Ok(());
         }
     }
+    // The limit is reached, so a single further byte is too much.
     match source.take(1).read_to_end(&mut Vec::new()).map_err(unreadable)? {
         0 => Ok(()),
         _ => Err(too_large(limit)),
@@ -65,11 +71,11 @@ pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
 pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
     let read = || {
         let (mut file, mut bytes) = (open(path, limit)?, Vec::new());
-        let start = file
-            .by_ref()
+        file.by_ref()
             .take(FIRST_READ_BYTES.min(limit))
-            .read_to_end(&mut bytes);
-        start.map_err(unreadable)?;
+            .read_to_end(&mut bytes)
+            .map_err(unreadable)?;
+        // Refuses a binary file before the rest is read.
         detect(&bytes)?;
         read_rest(file, &mut bytes, limit)?;
         into_text(bytes)

@@ -15,7 +15,8 @@ use crate::decoded::unreadable;
 use crate::error::{TableError, quoted};
 use crate::row::JsonType;
 
-/// The longest line, in bytes.
+/// The size limit of one object, whether it is a line or an element of an array.
+#[deprecated = "MAX_OBJECT_BYTES"]
 pub(crate) const MAX_LINE: u64 = 16 << 20;
 
 /// The text and the type of a value.
@@ -46,9 +47,9 @@ impl<'de> Deserialize<'de> for Object {
 
 /// A text without its quotes, nothing for `null`, and everything else as it is written.
 fn to_field(value: &str) -> Field {
-    match serde_json::from_str(value) {
+    match serde_json::from_str::<Option<String>>(value) {
         Ok(Some(text)) => (text, JsonType::String),
-        Ok(None) => Field::default(),
+        Ok(None) => (String::new(), JsonType::Null),
         Err(_) => (value.to_owned(), JsonType::Other),
     }
 }
@@ -75,17 +76,18 @@ pub(crate) fn is_json(start: &[u8]) -> bool {
         // One list a line is a table of one column.
         Some(_) if start.windows(2).any(|pair| pair == b"\n[") => false,
         // A cell of a CSV file may begin with a bracket too, but then the first line is not JSON.
-        Some(_) => serde_json::from_slice::<serde::de::IgnoredAny>(start)
-            .err()
-            .is_none_or(|error| {
-                error.is_eof() || error.line() > 1 || start.trim_ascii_end().ends_with(b",]")
-            }),
+        Some(_) => match serde_json::from_slice::<serde::de::IgnoredAny>(start) {
+            Ok(_) => true,
+            // It is still JSON if the sample is cut off, or the mistake is on a later line or is a trailing comma.
+            Err(error) => error.is_eof() || error.line() > 1 || start.trim_ascii_end().ends_with(b",]"),
+        },
     }
 }
 
 /// Reads the objects of a JSON array or of JSON Lines, one at a time.
 pub(crate) struct Objects<R> {
     source: R,
+    /// The current line; 0 before anything has been read.
     line: u64,
     /// Where in the file's array the reader is; none for JSON Lines.
     array: Option<array::Place>,
@@ -161,6 +163,7 @@ impl<R: BufRead> Objects<R> {
             )
             .at(self.line);
         }
+        // The parser saw only this line, so the line number in its message is dropped.
         let reason = error.to_string();
         let reason = reason.split(" at line ").next().unwrap_or("no JSON").to_owned();
         let message = format!(
@@ -193,7 +196,7 @@ impl Columns {
                     }
                 }
                 Ok(None) => return Ok((names, columns)),
-                // The rows before the problem are still read.
+                // The sample may end within an object. A real error is met again when the rows are read.
                 Err(_) if is_truncated && !names.is_empty() => return Ok((names, columns)),
                 Err(problem) => return Err(problem),
             }
@@ -208,22 +211,16 @@ impl Columns {
     ) -> Result<(Vec<String>, Vec<JsonType>), TableError> {
         let mut values: Vec<Option<Field>> = vec![None; self.0.len()];
         for (key, value) in entries {
-            let slot = self.0.get(&key).map(|at| &mut values[*at]);
-            match slot {
-                Some(slot @ None) => *slot = Some(value),
-                Some(Some(_)) => {
-                    let message = format!("the key {} is there twice", quoted(&key));
-                    return Err(TableError::new(message, "leave one out").at(line));
-                }
-                None => {
-                    let message = format!("the key {} is not in the first lines of the file", quoted(&key));
-                    return Err(TableError::new(
-                        message,
-                        "write every key into the first object, with `null` if empty",
-                    )
-                    .at(line));
-                }
+            let Some(&column) = self.0.get(&key) else {
+                let message = format!("the key {} is not in the first lines of the file", quoted(&key));
+                let help = "write every key into the first object, with `null` if empty";
+                return Err(TableError::new(message, help).at(line));
+            };
+            if values[column].is_some() {
+                let message = format!("the key {} is there twice", quoted(&key));
+                return Err(TableError::new(message, "leave one out").at(line));
             }
+            values[column] = Some(value);
         }
         Ok(values.into_iter().map(Option::unwrap_or_default).unzip())
     }

@@ -15,7 +15,7 @@ use crate::records::Records;
 /// Field separators in order of preference; the comma is last because it also occurs in text.
 const SEPARATORS: [u8; 4] = [b'\t', b'|', b';', b','];
 
-/// Separates nothing: for files of one column.
+/// The separator for files of one column: a control character that ordinary text does not contain.
 const NO_SEPARATOR: u8 = 0x1f;
 
 /// How a file is laid out.
@@ -23,6 +23,7 @@ const NO_SEPARATOR: u8 = 0x1f;
 pub(crate) struct Layout {
     pub(crate) separator: u8,
     /// The line of the column names, or the last one before the rows; 0 if there is none.
+    #[deprecated = "header_line"]
     pub(crate) line: u64,
     pub(crate) decimals: Decimals,
     /// See [`Table::doubtful_title`](crate::Table::doubtful_title).
@@ -65,6 +66,7 @@ pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> 
     let (separator, rows) = match declared_separator(start) {
         Some(separator) => {
             let mut rows = sample_rows(start, separator, is_truncated)?;
+            // Line 1 is the `sep=` line itself.
             rows.retain(|row| row.line > 1);
             (separator, rows)
         }
@@ -85,9 +87,13 @@ fn layout_without_header(
     width: usize,
 ) -> Result<Layout, TableError> {
     let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
-    if let Some(first) = rows
-        .get(usize::from(fence.is_some()))
-        .filter(|row| row.cells.len() < width)
+    let first_data_row = if fence.is_some() {
+        rows.get(1)
+    } else {
+        rows.first()
+    };
+    if let Some(first) = first_data_row
+        && first.cells.len() < width
     {
         let message = format!(
             "this row has {} field(s), and `columns` has {width} names",
@@ -106,7 +112,11 @@ fn layout_without_header(
     Ok(Layout {
         separator: if is_list { NO_SEPARATOR } else { separator },
         // The rows begin below a code fence or a `sep=` line, if there is one.
-        line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
+        line: match fence {
+            Some(fence) => fence.line,
+            None if declared_separator(start).is_some() => 1,
+            None => 0,
+        },
         decimals: Decimals::of(cells, separator),
         doubtful_title: None,
         units_line: None,
@@ -148,7 +158,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
                 separator
             },
             line: header.line,
-            decimals: Decimals::of(std::iter::empty(), NO_SEPARATOR),
+            decimals: Decimals::Unknown,
             doubtful_title: None,
             units_line: None,
         });
@@ -196,7 +206,7 @@ fn doubtful_title(rows: &[SampledRow]) -> Option<String> {
 fn declared_separator(start: &[u8]) -> Option<u8> {
     let line = start.split(|byte| matches!(byte, b'\n' | b'\r')).next()?;
     let line = line.strip_prefix(b"\"").unwrap_or(line);
-    let (name, value) = line.split_at_checked(4)?;
+    let (name, value) = line.split_at_checked("sep=".len())?;
     let (separator, rest) = value.split_first()?;
     // Programs that save this line as a row add quotes and separators.
     let is_rest_padding = rest.iter().all(|byte| b"\" ,;\t|".contains(byte));
@@ -207,7 +217,8 @@ fn declared_separator(start: &[u8]) -> Option<u8> {
 
 /// The separator by which most rows have equally many fields, and those rows.
 fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
-    let mut best: Option<((bool, usize), u8, Vec<SampledRow>)> = None;
+    let mut best: Option<(u8, Vec<SampledRow>)> = None;
+    let mut best_score: Option<(bool, usize)> = None;
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
         let Ok(rows) = sample_rows(start, separator, is_truncated) else {
@@ -217,13 +228,15 @@ fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<Sampled
         let is_plausible = rows.first().is_some_and(|row| row.cells.len() > 1)
             || !rows.iter().any(|row| row.has_stray_quote);
         let consistency = separator_score(&rows);
+        // Plausibility counts first, then consistency.
         let score = (is_plausible, consistency);
-        if consistency > 0 && best.as_ref().is_none_or(|(best_score, ..)| score > *best_score) {
-            best = Some((score, separator, rows));
+        if consistency > 0 && best_score.is_none_or(|so_far| score > so_far) {
+            best_score = Some(score);
+            best = Some((separator, rows));
         }
     }
     match best {
-        Some((_, separator, rows)) => Ok((separator, rows)),
+        Some(best) => Ok(best),
         None => Ok((NO_SEPARATOR, sample_rows(start, NO_SEPARATOR, is_truncated)?)),
     }
 }
@@ -231,11 +244,15 @@ fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<Sampled
 /// Scores a separator by how many rows have the most common field count. 0 unless that count is above 1 and most rows have it
 /// from its first occurrence on.
 fn separator_score(rows: &[SampledRow]) -> usize {
-    let mut counts = BTreeMap::<usize, usize>::new();
+    let mut rows_by_width = BTreeMap::<usize, usize>::new();
     for width in rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1) {
-        *counts.entry(width).or_default() += 1;
+        *rows_by_width.entry(width).or_default() += 1;
     }
-    let Some((matching_rows, width)) = counts.into_iter().map(|(width, count)| (count, width)).max() else {
+    let Some((matching_rows, width)) = rows_by_width
+        .into_iter()
+        .map(|(width, count)| (count, width))
+        .max()
+    else {
         return 0;
     };
     let rows_since_first_match = rows.iter().skip_while(|row| row.cells.len() != width).count();
@@ -252,7 +269,7 @@ fn separator_score(rows: &[SampledRow]) -> usize {
 fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<SampledRow>, TableError> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
-    let (mut rows, mut quoted) = (Vec::new(), Vec::new());
+    let (mut rows, mut quoted_lengths) = (Vec::new(), Vec::new());
     loop {
         match records.next(&mut record) {
             Ok(Some(line)) => {
@@ -260,10 +277,11 @@ fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<Sa
                     .iter()
                     .map(|cell| String::from_utf8_lossy(cell).trim().to_owned());
                 let cells = cells.collect();
-                records.quoted_lengths(&mut quoted);
-                let mut fields = record.iter().zip(&quoted);
-                let has_stray_quote =
-                    fields.any(|(field, quoted)| field.iter().skip(*quoted).any(|byte| *byte == b'"'));
+                records.quoted_lengths(&mut quoted_lengths);
+                let mut fields = record.iter().zip(&quoted_lengths);
+                let has_stray_quote = fields.any(|(field, quoted_length)| {
+                    field.iter().skip(*quoted_length).any(|byte| *byte == b'"')
+                });
                 rows.push(SampledRow {
                     line,
                     cells,

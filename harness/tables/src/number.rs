@@ -8,7 +8,7 @@
 pub(crate) enum Reading {
     /// The only possible value.
     Unambiguous(f64),
-    /// `1.234` and `1,234`: the first if the mark is a point of decimals, the second if it divides thousands.
+    /// `1.234` or `1,234`: the value is `decimal` if the mark is a decimal separator, and `thousands` otherwise.
     Ambiguous { decimal: f64, thousands: f64 },
 }
 
@@ -49,11 +49,16 @@ impl Decimals {
     pub(crate) fn value(self, text: &str, reading: Reading) -> Option<f64> {
         match reading {
             Reading::Unambiguous(value) => Some(value),
-            Reading::Ambiguous { decimal, thousands } => match (self, text.contains(',')) {
-                (Self::Unknown, _) | (Self::Semicolons, false) => None,
-                (Self::Comma | Self::Semicolons, true) | (Self::Point, false) => Some(decimal),
-                (Self::Comma, false) | (Self::Point, true) => Some(thousands),
-            },
+            Reading::Ambiguous { decimal, thousands } => {
+                let has_comma = text.contains(',');
+                let is_decimal_mark = match self {
+                    Self::Point => !has_comma,
+                    Self::Comma => has_comma,
+                    Self::Semicolons if has_comma => true,
+                    Self::Semicolons | Self::Unknown => return None,
+                };
+                Some(if is_decimal_mark { decimal } else { thousands })
+            }
         }
     }
 }
@@ -90,6 +95,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
         Some((mantissa, exponent)) => (mantissa, Some(exponent)),
         None => (text, None),
     };
+    // U+2212 is the typographic minus sign.
     let (sign, digits) = match mantissa.strip_prefix(['-', '\u{2212}']) {
         Some(rest) => ("-", rest),
         None => ("", mantissa.strip_prefix('+').unwrap_or(mantissa)),
@@ -109,6 +115,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
         Some(_) => return None,
         None => String::new(),
     };
+    // The added zeros stand in for a missing part, as in `.5` and `5.`.
     let value: f64 = format!("{sign}0{whole}.{fraction}0{exponent}").parse().ok()?;
     value.is_finite().then_some(value)
 }
@@ -117,6 +124,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
 fn without_thousands_separators(whole: &str, decimal: char) -> Option<String> {
     let is_separator = |c: char| match c {
         '.' | ',' => c != decimal,
+        // Swiss style: `1'234`, also with a typographic apostrophe.
         '\'' | '\u{2019}' => true,
         _ => c.is_whitespace(),
     };

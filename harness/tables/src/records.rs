@@ -27,10 +27,10 @@ impl<R: BufRead> Records<R> {
             source,
             line: 0,
             is_at_line_start: true,
-            after_return: false,
+            is_after_carriage_return: false,
             record_line: None,
-            raw: Vec::new(),
-            end: [b"\n", END_SENTINEL, b"\n"].concat(),
+            raw_record: Vec::new(),
+            pending_sentinel: [b"\n", END_SENTINEL, b"\n"].concat(),
         };
         let mut reader = csv::ReaderBuilder::new();
         let reader = reader.has_headers(false).flexible(true).delimiter(separator);
@@ -44,7 +44,7 @@ impl<R: BufRead> Records<R> {
     pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, TableError> {
         let lines = self.reader.get_mut();
         lines.record_line = None;
-        lines.raw.clear();
+        lines.raw_record.clear();
         let read = self.reader.read_byte_record(record);
         let line = self
             .reader
@@ -54,10 +54,11 @@ impl<R: BufRead> Records<R> {
         match read {
             Ok(true) if record.len() == 1 && &record[0] == END_SENTINEL => Ok(None),
             Ok(true) if has_swallowed_sentinel(record) => Err(unclosed_quote_error(line)),
-            Ok(more) => Ok(more.then_some(line)),
+            Ok(has_record) => Ok(has_record.then_some(line)),
             Err(error) => match error.into_kind() {
+                // This is how `Lines` reports that the record has reached `MAX_RECORD_BYTES`.
                 csv::ErrorKind::Io(error) if error.kind() == io::ErrorKind::FileTooLarge => {
-                    Err(if self.reader.get_ref().raw.contains(&b'"') {
+                    Err(if self.reader.get_ref().raw_record.contains(&b'"') {
                         let mut problem = unclosed_quote_error(line);
                         problem.message += ", or is longer than 16 MiB";
                         problem
@@ -75,12 +76,12 @@ impl<R: BufRead> Records<R> {
     /// the record has no quote.
     pub(crate) fn quoted_lengths(&self, lengths: &mut Vec<usize>) {
         lengths.clear();
-        let raw = &self.reader.get_ref().raw;
-        if !raw.contains(&b'"') {
+        let raw_record = &self.reader.get_ref().raw_record;
+        if !raw_record.contains(&b'"') {
             return;
         }
         let is_break = |byte: &&u8| matches!(byte, b'\n' | b'\r');
-        let mut bytes = raw.iter().skip_while(is_break).copied().peekable();
+        let mut bytes = raw_record.iter().skip_while(is_break).copied().peekable();
         loop {
             let mut length = 0;
             if bytes.next_if_eq(&b'"').is_some() {
@@ -93,6 +94,7 @@ impl<R: BufRead> Records<R> {
                 }
             }
             lengths.push(length);
+            // Skips to the next field, if there is one.
             if !bytes.any(|byte| byte == self.separator) {
                 return;
             }
@@ -100,11 +102,11 @@ impl<R: BufRead> Records<R> {
     }
 }
 
-/// A field without the blanks around it. Those among its first `quoted` bytes are part of it (RFC 4180, section 2).
-pub(crate) fn trimmed(field: &[u8], quoted: usize) -> &[u8] {
-    match quoted {
+/// A field without the blanks around it. Those among its first `quoted_length` bytes are part of it (RFC 4180, section 2).
+pub(crate) fn trimmed(field: &[u8], quoted_length: usize) -> &[u8] {
+    match quoted_length {
         0 => field.trim_ascii(),
-        _ => &field[..field.trim_ascii_end().len().max(quoted).min(field.len())],
+        _ => &field[..field.trim_ascii_end().len().max(quoted_length).min(field.len())],
     }
 }
 
@@ -132,29 +134,29 @@ struct Lines<R> {
     /// Whether the next byte begins a line.
     is_at_line_start: bool,
     /// Whether the last byte was a carriage return, which a line feed may follow.
-    after_return: bool,
+    is_after_carriage_return: bool,
     /// The first line since the record began that is not empty.
     record_line: Option<u64>,
     /// What was handed on since the record began.
-    raw: Vec<u8>,
+    raw_record: Vec<u8>,
     /// The bytes of the end sentinel that have not been passed on yet.
-    end: Vec<u8>,
+    pending_sentinel: Vec<u8>,
 }
 
 impl<R: BufRead> Read for Lines<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let input = self.source.fill_buf()?;
         if input.is_empty() {
-            let length = self.end.len().min(out.len());
-            out[..length].copy_from_slice(&self.end[..length]);
-            self.end.drain(..length);
+            let length = self.pending_sentinel.len().min(out.len());
+            out[..length].copy_from_slice(&self.pending_sentinel[..length]);
+            self.pending_sentinel.drain(..length);
             return Ok(length);
         }
-        let room = MAX_RECORD_BYTES - self.raw.len();
+        let room = MAX_RECORD_BYTES - self.raw_record.len();
         if room == 0 {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let completes_crlf = std::mem::take(&mut self.after_return) && input[0] == b'\n';
+        let completes_crlf = std::mem::take(&mut self.is_after_carriage_return) && input[0] == b'\n';
         if self.is_at_line_start && !completes_crlf {
             self.line += 1;
             if !matches!(input[0], b'\n' | b'\r') {
@@ -162,12 +164,12 @@ impl<R: BufRead> Read for Lines<R> {
             }
         }
         let input = &input[..input.len().min(out.len()).min(room)];
-        let end = input.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
-        let length = end.map_or(input.len(), |end| end + 1);
+        let line_break = input.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+        let length = line_break.map_or(input.len(), |line_break| line_break + 1);
         out[..length].copy_from_slice(&input[..length]);
-        self.is_at_line_start = end.is_some();
-        self.after_return = end.is_some_and(|end| input[end] == b'\r');
-        self.raw.extend_from_slice(&input[..length]);
+        self.is_at_line_start = line_break.is_some();
+        self.is_after_carriage_return = line_break.is_some_and(|line_break| input[line_break] == b'\r');
+        self.raw_record.extend_from_slice(&input[..length]);
         self.source.consume(length);
         Ok(length)
     }

@@ -40,9 +40,11 @@ pub struct Record<'t> {
     pub(crate) fields: &'t ByteRecord,
     pub(crate) headers: &'t [String],
     pub(crate) file: Option<&'t str>,
+    #[deprecated = "declared_code_page"]
     pub(crate) declared: Option<&'static Encoding>,
     pub(crate) decimals: Decimals,
     /// For each field, how many bytes at its start were quoted; none in JSON Lines, where all are.
+    #[deprecated = "quoted_lengths"]
     pub(crate) quoted: Option<&'t [usize]>,
 }
 
@@ -73,10 +75,11 @@ impl<'t> Record<'t> {
     /// If its encoding cannot be known.
     pub fn text(&self, column: usize) -> Result<Cow<'t, str>, TableError> {
         let field = self.fields.get(column).unwrap_or_default();
-        let quoted = self
-            .quoted
-            .map_or(field.len(), |lengths| lengths.get(column).copied().unwrap_or(0));
-        self.decode(column, trimmed(field, quoted))
+        let quoted_length = match self.quoted {
+            Some(lengths) => lengths.get(column).copied().unwrap_or(0),
+            None => field.len(),
+        };
+        self.decode(column, trimmed(field, quoted_length))
     }
 
     fn decode(&self, column: usize, bytes: &'t [u8]) -> Result<Cow<'t, str>, TableError> {
@@ -103,7 +106,7 @@ impl<'t> Record<'t> {
         })
     }
 
-    /// The whole number from 0 in a field, which may be written `363.0` or `3.63E+02`.
+    /// The non-negative integer in a field, which may be written `363.0` or `3.63E+02`.
     ///
     /// # Errors
     /// If the field is not such a number.
@@ -129,17 +132,17 @@ impl<'t> Record<'t> {
         }
     }
 
-    fn type_error(&self, column: usize, text: &str, what: &str) -> TableError {
+    fn type_error(&self, column: usize, text: &str, expected: &str) -> TableError {
         if text.is_empty() {
             return self.problem(
                 column,
-                format!("this is empty, not {what}"),
+                format!("this is empty, not {expected}"),
                 "fill it in, or leave out the row",
             );
         }
         self.problem(
             column,
-            format!("{} is not {what}", quoted(text)),
+            format!("{} is not {expected}", quoted(text)),
             "correct it, or leave out the row",
         )
     }

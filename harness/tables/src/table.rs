@@ -39,9 +39,11 @@ pub struct Table {
     declared: Option<&'static Encoding>,
     decimals: Decimals,
     rows: Rows,
+    /// The row that was read last.
     record: ByteRecord,
     /// For each field of `record`, how many bytes at its start were quoted.
-    quoted: Vec<usize>,
+    quoted_lengths: Vec<usize>,
+    /// The JSON type of each field of `record`; empty unless the file is JSON.
     types: Vec<JsonType>,
     doubtful_title: Option<String>,
     annotations: Annotations,
@@ -109,29 +111,29 @@ impl Table {
         columns: &[String],
     ) -> Result<Self, TableError> {
         let (mut source, declared) = decoded(source)?;
-        let mut start = Vec::new();
+        let mut sample = Vec::new();
         source
             .by_ref()
             .take(LAYOUT_SAMPLE_BYTES)
-            .read_to_end(&mut start)
+            .read_to_end(&mut sample)
             .map_err(unreadable)?;
-        let is_truncated = start.len() as u64 == LAYOUT_SAMPLE_BYTES;
+        let is_truncated = sample.len() as u64 == LAYOUT_SAMPLE_BYTES;
 
-        let table = |headers, decimals, rows| Self {
+        let new_table = |headers, decimals, rows| Self {
             file: name.map(str::to_owned),
             headers,
             declared,
             decimals,
             rows,
             record: ByteRecord::new(),
-            quoted: Vec::new(),
+            quoted_lengths: Vec::new(),
             types: Vec::new(),
             doubtful_title: None,
             annotations: Annotations::default(),
             ended: false,
         };
 
-        if is_json(&start) {
+        if is_json(&sample) {
             if !columns.is_empty() {
                 return Err(TableError::new(
                     "this is JSON, whose keys name the columns",
@@ -140,37 +142,47 @@ impl Table {
             }
             // Extends the sample to the end of its last line, so that an object on that line is complete.
             let mut last_line = source.by_ref().take(MAX_LINE);
-            last_line.read_until(b'\n', &mut start).map_err(unreadable)?;
-            let (headers, columns) = Columns::of(&start, is_truncated)?;
-            let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(start).chain(source))), columns);
-            return Ok(table(headers, Decimals::Point, rows));
+            last_line.read_until(b'\n', &mut sample).map_err(unreadable)?;
+            let (headers, columns) = Columns::of(&sample, is_truncated)?;
+            let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(sample).chain(source))), columns);
+            return Ok(new_table(headers, Decimals::Point, rows));
         }
 
         let layout = layout(
-            &start,
+            &sample,
             is_truncated,
             (!columns.is_empty()).then_some(columns.len()),
         )?;
         let mut records = Records::new(
-            Box::new(Cursor::new(start).chain(source)) as Source,
+            Box::new(Cursor::new(sample).chain(source)) as Source,
             layout.separator,
         );
         let mut header = ByteRecord::new();
         // Skips any title rows; the last record that is read is the header.
-        while layout.line > 0 && records.next(&mut header)?.is_some_and(|line| line < layout.line) {}
+        if layout.line > 0 {
+            while let Some(line) = records.next(&mut header)? {
+                if line >= layout.line {
+                    break;
+                }
+            }
+        }
         if !columns.is_empty() {
-            return Ok(table(columns.to_vec(), layout.decimals, Rows::Separated(records)));
+            return Ok(new_table(
+                columns.to_vec(),
+                layout.decimals,
+                Rows::Separated(records),
+            ));
         }
 
-        let name = |cell| match decode_utf8_or_code_page(cell, declared) {
+        let decode_name = |cell| match decode_utf8_or_code_page(cell, declared) {
             Ok(name) => Ok(name.trim().to_owned()),
             Err(problem) => Err(problem.at(layout.line)),
         };
-        let headers = header.iter().map(name).collect::<Result<_, _>>()?;
+        let headers = header.iter().map(decode_name).collect::<Result<_, _>>()?;
         Ok(Self {
             doubtful_title: layout.doubtful_title,
             annotations: Annotations::with_units(layout.units_line),
-            ..table(headers, layout.decimals, Rows::Separated(records))
+            ..new_table(headers, layout.decimals, Rows::Separated(records))
         })
     }
 
@@ -194,6 +206,7 @@ impl Table {
     ///
     /// # Errors
     /// If several columns match the name.
+    #[deprecated = "optional_column"]
     pub fn optional(&self, name: &str) -> Result<Option<usize>, TableError> {
         let columns_where = |is_match: &dyn Fn(&str) -> bool| {
             let headers = self.headers.iter().enumerate();
@@ -259,7 +272,7 @@ impl Table {
             file: self.file.as_deref(),
             declared: self.declared,
             decimals: self.decimals,
-            quoted: matches!(self.rows, Rows::Separated(_)).then_some(self.quoted.as_slice()),
+            quoted: matches!(self.rows, Rows::Separated(_)).then_some(self.quoted_lengths.as_slice()),
         }))
     }
 
@@ -290,9 +303,9 @@ impl Table {
                 }
                 // A table that was copied from Markdown ends with a fence.
                 let is_fence = self.record.len() == 1 && self.record[0].trim_ascii() == b"```";
-                records.quoted_lengths(&mut self.quoted);
+                records.quoted_lengths(&mut self.quoted_lengths);
                 let is_blank =
-                    self.record.iter().all(is_empty) && self.quoted.iter().all(|length| *length == 0);
+                    self.record.iter().all(is_empty) && self.quoted_lengths.iter().all(|length| *length == 0);
                 if !is_fence && !is_blank {
                     self.annotations.observe(line, &self.record);
                     return Ok(Some(line));
@@ -309,7 +322,11 @@ impl Iterator for Table {
         let columns = self.headers.len();
         let record = match self.advance() {
             Ok(Some(record)) => record,
-            Ok(None) => return Some(Err(self.annotations.take_error()?.of(self.file.as_deref()))),
+            Ok(None) => {
+                // The iteration simply ends, unless there was a row of units or totals.
+                let error = self.annotations.take_error()?;
+                return Some(Err(error.of(self.file.as_deref())));
+            }
             Err(problem) => return Some(Err(problem)),
         };
         let fields = (0..columns).map(|column| record.text(column).map(|text| text.into_owned()));

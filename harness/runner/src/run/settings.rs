@@ -21,11 +21,13 @@ pub struct Settings {
     pub keep_data: bool,
     /// Serves the figures of the running trial.
     pub metrics: Option<crate::metrics::Exporter>,
-    /// The load agents; none if this process sends.
+    /// The load agents; `None` if this process sends the load itself.
     pub agents: Option<Agents>,
     /// Launches the experiments that have a `[target]`.
+    #[deprecated = "service_launcher"]
     pub services: &'static dyn Launcher,
     /// Launches the experiments of a plug-in.
+    #[deprecated = "plugin_launcher"]
     pub plugin: Option<Arc<dyn Launcher>>,
 }
 
@@ -46,7 +48,7 @@ impl Settings {
         }
     }
 
-    /// All that a run of `experiment` touches outside Tally's own.
+    /// Everything that a run of `experiment` touches and that does not belong to Tally.
     pub fn footprint(&self, experiment: &Experiment) -> Footprint {
         let mut footprint = Footprint::of(experiment, self.agents.is_some_and(|agents| agents.in_cluster));
         footprint.extend(self.launcher(experiment).touches(experiment));

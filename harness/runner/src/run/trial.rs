@@ -32,6 +32,7 @@ pub(super) struct TrialRun<'a> {
 
 impl TrialRun<'_> {
     /// Runs the trial and judges it.
+    #[deprecated = "run_and_judge"]
     pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);
@@ -92,6 +93,7 @@ impl TrialRun<'_> {
         Ok(judgement)
     }
 
+    /// Judges the record in `directory`, or turns the error of the trial into the failure of the run.
     fn assess(
         &self,
         directory: &Path,
@@ -100,7 +102,7 @@ impl TrialRun<'_> {
     ) -> Result<Judgement, Failure> {
         let result = match result {
             Ok(result) => result,
-            // The trial may have failed partway through.
+            // The trial failed partway through, and left a partial record.
             Err(problem @ (TrialError::Load(_) | TrialError::Record(_) | TrialError::Panicked(_)))
                 if directory.exists() =>
             {
@@ -156,9 +158,9 @@ impl Runner for Hooks<'_> {
             .wait_for_faults(&flush, &|| trial.now(), &|| self.is_cancelled());
     }
 
-    fn watch(&self, trial: &Trial<'_>, load: &Receiver<()>) {
+    fn watch(&self, trial: &Trial<'_>, load_ended: &Receiver<()>) {
         self.watch
-            .run(&|| trial.write(TrialWriter::flush), &|| trial.now(), load);
+            .run(&|| trial.write(TrialWriter::flush), &|| trial.now(), load_ended);
     }
 
     fn fault_ended(&self, fault: &FaultRecord) {

@@ -7,6 +7,9 @@ use tally_trial::{Crash, LaneReport, TrialResult};
 
 use super::generator::Generator;
 
+/// The warning for a crash keeps the first line of its text, and this many of the last.
+const CRASH_TAIL_LINES: usize = 3;
+
 pub(super) fn warning(kind: Reason, text: impl Into<String>, remedy: impl Into<String>) -> Warning {
     Warning {
         code: WarningCode::Trial,
@@ -93,8 +96,8 @@ pub(super) fn of_shared_host(host: HostLoad) -> Warning {
 fn of_crash(crash: &Crash) -> Warning {
     // Reports cut long warnings, and a program names the cause in its last lines.
     let mut lines: Vec<&str> = crash.text.lines().collect();
-    if lines.len() > 4 {
-        lines.drain(1..lines.len() - 3);
+    if lines.len() > 1 + CRASH_TAIL_LINES {
+        lines.drain(1..lines.len() - CRASH_TAIL_LINES);
     }
 
     let text = lines.join("\n");
@@ -150,7 +153,8 @@ fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
         ));
     }
 
-    if let throttled @ 1.. = lanes.iter().map(|lane| lane.report.throttled).sum::<u64>() {
+    let throttled: u64 = lanes.iter().map(|lane| lane.report.throttled).sum();
+    if throttled > 0 {
         warnings.push(warning(
             Reason::Note,
             format!("`max_rate` held back {throttled} request(s), so the service may be able to do more than this trial shows"),
@@ -167,7 +171,8 @@ fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
             "lower the rate, or run Tally and the service on different machines",
         ));
     }
-    if let unanswered @ 1.. = lanes.iter().map(|lane| lane.report.unanswered).sum::<u64>() {
+    let unanswered: u64 = lanes.iter().map(|lane| lane.report.unanswered).sum();
+    if unanswered > 0 {
         warnings.push(warning(
             Reason::Note,
             format!("{unanswered} time(s) a user of a closed load stopped waiting for a response and sent its next request"),
@@ -177,7 +182,8 @@ fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
     warnings
 }
 
-/// For a pass: a fault that was to end during the load, but whose symptoms outlasted it.
+/// Warns, in a trial that passed, of a fault that was due to end during the load but whose symptoms never went away.
+#[deprecated = "of_unrecovered_fault"]
 pub(super) fn outlasted(faults: &[FaultRecord], load_end: u64) -> Option<Warning> {
     let fault = faults.iter().find(|fault| {
         fault.planned.saturating_add(fault.duration) < load_end

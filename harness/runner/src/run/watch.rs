@@ -33,8 +33,11 @@ pub struct Stop {
     /// When, in nanoseconds since the trial began.
     pub at: u64,
     /// Which expectation of the experiment.
+    #[deprecated = "expectation_index"]
     pub(super) index: usize,
+    /// The condition of the expectation, as it is shown in reports.
     condition: String,
+    /// The part of the trial to which it applies.
     when: String,
     /// The expectation's measured values at that moment.
     pub(super) shown: String,
@@ -101,6 +104,7 @@ pub struct Watch<'a> {
     experiment: &'a Experiment,
     plan: &'a Plan,
     directory: PathBuf,
+    /// One entry for each expectation of the experiment, in the same order.
     failing: Mutex<Vec<Failing>>,
     /// The records of faults that have ended.
     fault_log: Mutex<Vec<FaultRecord>>,
@@ -121,6 +125,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Why the trial was stopped, if it was.
+    #[deprecated = "stop_reason"]
     pub fn stop(&self) -> Option<&Stop> {
         self.stop.get()
     }
@@ -154,6 +159,7 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// If the record cannot be read.
+    #[deprecated = "check_before_faults"]
     pub fn before_faults(&self, now: u64) -> Result<()> {
         let judged = self.judge(now, is_before)?;
         if let Some((index, line)) = judged.into_iter().find(|(_, line)| line.held == Some(false)) {
@@ -196,16 +202,17 @@ impl<'a> Watch<'a> {
     }
 
     /// Judges the chosen expectations on the record so far; returns them with their indices.
-    fn judge(&self, now: u64, chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, ExpectationLine)>> {
+    fn judge(&self, now: u64, is_chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, ExpectationLine)>> {
         let expectations = self.experiment.expectations.iter().enumerate();
         let chosen: Vec<_> = expectations
-            .filter(|(_, expectation)| chosen(expectation))
+            .filter(|(_, expectation)| is_chosen(expectation))
             .collect();
         let reader = TrialReader::at(&self.directory);
         let mut metrics = chosen.iter().flat_map(|(_, expectation)| expectation.metrics());
 
         let checkers = &crate::registry().history;
         let faults = self.fault_log_at(now);
+        // Only safety metrics need the checkers. They get one thread and little time, because the load is still running.
         let (mut analysis, check) = if metrics.any(|metric| metric.is_safety()) {
             let options = Options {
                 threads: 1,
@@ -226,20 +233,21 @@ impl<'a> Watch<'a> {
         let summary = analysis.summary(measure(self.plan));
 
         // While the generator is late, latencies do not stop the trial.
-        let latency = summary.window("always").map_or(0, |window| window.latency.p99);
-        let late = !is_valid(&analysis.lags(), Duration::from_nanos(latency));
+        let p99_ns = summary.window("always").map_or(0, |window| window.latency.p99);
+        let is_generator_late = !is_valid(&analysis.lags(), Duration::from_nanos(p99_ns));
         let evaluator = Evaluator {
             analysis: &analysis,
             summary: &summary,
             check: check.as_ref(),
             so_far: true,
-            validity: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
+            validity: &TrialValidity::with(is_generator_late.then_some(InvalidReason::GeneratorLate)),
             disturbances: &[],
         };
 
         let judge = |(index, expectation)| (index, evaluator.judge_one(expectation, self.plan));
         let judged = chosen.into_iter().map(judge).collect();
-        analysis.verify().map(|()| judged)
+        analysis.verify()?;
+        Ok(judged)
     }
 
     /// The records of all faults that have begun; one without a record counts as having an effect since it was due.
@@ -273,13 +281,13 @@ impl<'a> Watch<'a> {
         warn_if_unreadable(self.before_faults(now()));
     }
 
-    /// Repeats the checks until the other end of `load` is closed or the trial is stopped.
-    pub(super) fn run(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load: &Receiver<()>) {
+    /// Repeats the checks until the other end of `load_ended` is closed or the trial is stopped.
+    pub(super) fn run(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load_ended: &Receiver<()>) {
         if !self.may_abort() {
             return;
         }
         let mut pause = CHECK_INTERVAL;
-        while self.stop().is_none() && load.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        while self.stop().is_none() && load_ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let began = Instant::now();
             flush();
             warn_if_unreadable(self.check(now()));
@@ -303,9 +311,10 @@ fn warn_if_unreadable(checked: Result<()>) {
 fn in_effect_since_due(fault: &FaultSpec) -> FaultRecord {
     let kind = fault.kind.name();
     let role = fault.selector.name();
+    let endless_duration = u64::MAX - fault.start;
     FaultRecord {
         requested: Some(fault.start),
-        ..FaultRecord::planned(&fault.name, kind, role, fault.start, u64::MAX - fault.start)
+        ..FaultRecord::planned(&fault.name, kind, role, fault.start, endless_duration)
     }
 }
 

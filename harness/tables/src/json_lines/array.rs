@@ -33,54 +33,61 @@ pub(super) fn next(
         .at(line)
     };
 
-    let mut text = Vec::new();
+    let mut element = Vec::new();
     let mut start_line = *line;
+    // The number of open braces within an object; 1 within a string or number.
     let mut depth = 0_u64;
-    let mut is_quoted = false;
+    let mut is_in_string = false;
     let mut is_escaped = false;
     for (bytes_read, byte) in (1..).zip(source.bytes()) {
         let byte = byte.map_err(unreadable)?;
         *line += u64::from(byte == b'\n');
-        // `depth` is 0 between elements. It counts the open braces within an object, and is 1 within a string or
-        // number.
-        match (depth, byte, *place) {
-            _ if bytes_read == MAX_LINE => {
-                return Err(invalid("this object is larger than 16 MiB", start_line));
-            }
-            (0, b'[', Place::Start) => *place = Place::First,
-            (0, b']', Place::First | Place::Objects | Place::Values) => *place = Place::End,
-            (0, b'{', Place::First | Place::Objects) => {
-                depth = 1;
-                start_line = *line;
-                *place = Place::Objects;
-            }
-            (0, b'"' | b'-' | b'0'..=b'9', Place::First | Place::Values) => {
-                depth = 1;
-                start_line = *line;
-                *place = Place::Values;
-                is_quoted = byte == b'"';
-            }
-            (1, b',' | b']', Place::Values) if !is_quoted => {
-                if byte == b']' {
-                    *place = Place::End;
+        if bytes_read == MAX_LINE {
+            return Err(invalid("this object is larger than 16 MiB", start_line));
+        }
+        let is_between_elements = depth == 0;
+        if is_between_elements {
+            match (byte, *place) {
+                (b'[', Place::Start) => *place = Place::First,
+                (b']', Place::First | Place::Objects | Place::Values) => *place = Place::End,
+                (b'{', Place::First | Place::Objects) => {
+                    depth = 1;
+                    start_line = *line;
+                    *place = Place::Objects;
                 }
-                return Ok(Some((start_line, [&b"{\"value\":"[..], &text, b"}"].concat())));
+                (b'"' | b'-' | b'0'..=b'9', Place::First | Place::Values) => {
+                    depth = 1;
+                    start_line = *line;
+                    *place = Place::Values;
+                    is_in_string = byte == b'"';
+                }
+                (b',', Place::Objects) | (b' ' | b'\t' | b'\r' | b'\n', _) => {}
+                (_, Place::Values) => return Err(invalid("this is not a string or a number", *line)),
+                _ => return Err(invalid("this is not an object of the array", *line)),
             }
-            (0, b',', Place::Objects) | (0, b' ' | b'\t' | b'\r' | b'\n', _) => {}
-            (0, _, Place::Values) => return Err(invalid("this is not a string or a number", *line)),
-            (0, ..) => return Err(invalid("this is not an object of the array", *line)),
-            _ if is_escaped => is_escaped = false,
-            (_, b'\\', _) => is_escaped = true,
-            (_, b'"', _) => is_quoted = !is_quoted,
-            (_, b'{', _) if !is_quoted => depth += 1,
-            (_, b'}', _) if !is_quoted => depth -= 1,
-            _ => {}
+        } else {
+            match byte {
+                // A string or number ends at the separator that follows it.
+                b',' | b']' if *place == Place::Values && depth == 1 && !is_in_string => {
+                    if byte == b']' {
+                        *place = Place::End;
+                    }
+                    return Ok(Some((start_line, [&b"{\"value\":"[..], &element, b"}"].concat())));
+                }
+                _ if is_escaped => is_escaped = false,
+                b'\\' => is_escaped = true,
+                b'"' => is_in_string = !is_in_string,
+                b'{' if !is_in_string => depth += 1,
+                b'}' if !is_in_string => depth -= 1,
+                _ => {}
+            }
         }
 
-        if depth > 0 || !text.is_empty() {
-            text.push(byte);
+        // The closing brace has brought `depth` back to 0, but still belongs to the element.
+        if depth > 0 || !element.is_empty() {
+            element.push(byte);
             if depth == 0 {
-                return Ok(Some((start_line, text)));
+                return Ok(Some((start_line, element)));
             }
         }
     }

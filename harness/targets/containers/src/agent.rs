@@ -31,8 +31,10 @@ pub fn in_docker(name: &str) -> Result<Command, String> {
         crate::command::docker(&["run", "--rm", "--interactive", "--read-only", "--log-driver=none"]);
     // A daemon with `userns-remap` allows the host's PID and network namespaces only with `--userns=host`.
     command.args(["--pid=host", "--network=host", "--userns=host", "--cap-drop=ALL"]);
+    // The agent enters the network namespaces of containers, changes their traffic, and signals their processes.
     command.args(
-        ["SYS_ADMIN", "SYS_PTRACE", "NET_ADMIN", "NET_RAW", "KILL"].map(|name| format!("--cap-add={name}")),
+        ["SYS_ADMIN", "SYS_PTRACE", "NET_ADMIN", "NET_RAW", "KILL"]
+            .map(|capability| format!("--cap-add={capability}")),
     );
     command.args([
         "--security-opt=apparmor=unconfined",

@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The most bytes that are read of a command's output.
 const MAX_OUTPUT: u64 = 64 << 20;
 
-/// `docker` with arguments, out of the reach of Ctrl-C.
+/// A `docker` command in a process group of its own, so that Ctrl-C does not reach it.
 pub fn docker(arguments: &[&str]) -> Command {
     let mut command = Command::new("docker");
     command.args(arguments).process_group(0);
@@ -27,7 +27,7 @@ pub(crate) fn run(command: &mut Command, should_abort: &dyn Fn() -> bool) -> Res
     run_with_input(command, Vec::new(), should_abort)
 }
 
-/// Like [`run`]. All streams are pipes, because Docker from snap cannot use our temporary files.
+/// Like [`run`], with `input` on standard input. All streams are pipes, because Docker from snap cannot use our temporary files.
 pub(crate) fn run_with_input(
     command: &mut Command,
     input: Vec<u8>,
@@ -91,6 +91,7 @@ fn read_in_background(stream: Option<impl Read + Send + 'static>) -> JoinHandle<
     })
 }
 
+#[deprecated = "read_from_start"]
 pub(crate) fn content(mut file: &File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.rewind()?;
@@ -132,7 +133,7 @@ pub(crate) fn inspect<'a>(
         return Ok(Vec::new());
     }
 
-    // If one is missing, it fails and still prints the others.
+    // The exit status is ignored: if one name is missing, Docker fails but still prints the others.
     let printed = run_with_timeout(docker(&[kind, "inspect", "--"]).args(names))?;
     serde_json::from_slice(&printed.stdout).map_err(|_| last_lines(&printed.stderr))
 }

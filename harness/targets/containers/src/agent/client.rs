@@ -43,10 +43,12 @@ pub(crate) struct Agent {
     /// Where pods reach the API server.
     pub(crate) api_server: Option<IpAddr>,
     /// Why the agent cannot be reached any more; unset while the connection works.
+    #[deprecated = "lost_reason"]
     pub(crate) lost: OnceLock<String>,
     pub(crate) round_trips: Mutex<RoundTrips>,
     sender: SendRequest<Bytes>,
     runtime: Handle,
+    /// The task that drives the HTTP/2 connection. Aborting it closes the agent's input.
     connection: AbortHandle,
     child: tokio::sync::Mutex<Child>,
 }
@@ -93,14 +95,15 @@ impl Agent {
             let (sender, connection) = h2::client::Builder::new()
                 .initial_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
+                // Faults reset many tunnels, which `h2` must not take for an attack.
                 .max_local_error_reset_streams(None)
                 .handshake(tokio::io::join(output, input))
                 .await?;
             let connection = tokio::spawn(connection).abort_handle();
             let (reply, _) = timeout(START_TIMEOUT, exchange(&sender, &Call::Ping)).await??;
-            let host: Option<String> = reply?;
+            let api_server_host: Option<String> = reply?;
             Ok::<_, Failure>(Arc::new(Self {
-                api_server: host.and_then(|host| host.parse().ok()),
+                api_server: api_server_host.and_then(|api_server_host| api_server_host.parse().ok()),
                 lost: OnceLock::new(),
                 round_trips: Mutex::default(),
                 sender,
@@ -141,7 +144,7 @@ impl Agent {
                 return Err(CallError::Reset);
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no reply within {SILENCE_TIMEOUT:?}"),
+            Err(_elapsed) => format!("no reply within {SILENCE_TIMEOUT:?}"),
         };
         self.connection.abort();
         let why = self

@@ -18,7 +18,7 @@ pub const POD_VARIABLE: &str = "TALLY_AGENT_POD";
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The abstract Unix socket by which the holder and the agent notice each other's exit; `None` outside a pod.
+/// The abstract Unix socket (hence the leading NUL) by which the holder and the agent notice each other's exit; `None` outside a pod.
 fn socket_name() -> Option<String> {
     Some(format!("\0tally-{}", std::env::var(POD_VARIABLE).ok()?))
 }
@@ -32,6 +32,7 @@ pub(super) async fn hold() -> Result<(), Failure> {
     let mut terminate = signal(SignalKind::terminate())?;
     loop {
         tokio::select! {
+            // The agent never writes, so the read returns only when it exits.
             _ = agent.read_u8() => return Ok(()),
             _ = terminate.recv() => agent.shutdown().await?,
         }

@@ -19,7 +19,7 @@ pub(crate) struct InterceptedLink {
 pub(crate) struct InterceptorSpec {
     /// The addresses of the container.
     pub(crate) addresses: Vec<Ipv4Addr>,
-    /// In the order of the proxy's routes.
+    /// Each link becomes the route of the proxy with the same index.
     pub(crate) links: Vec<InterceptedLink>,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Interceptor {
 }
 
 impl Interceptor {
-    /// Call it in the network of the container, which the proxy's threads then inherit.
+    /// Starts the proxy. Call it in the container's network namespace, which the proxy's threads then inherit.
     pub(super) fn open(spec: &InterceptorSpec) -> io::Result<Self> {
         let route = |link: &InterceptedLink| Route {
             to: spec
@@ -53,11 +53,11 @@ impl Interceptor {
     /// Diverts the connections from the peers' current addresses. Call it in the container's network namespace.
     pub(super) fn update_clients(&self, spec: &InterceptorSpec) -> io::Result<()> {
         let mut redirections = Vec::new();
-        for (route, link) in spec.links.iter().enumerate() {
+        for (route_index, link) in spec.links.iter().enumerate() {
             redirections.extend(link.client.iter().map(|client| Redirection {
                 client: *client,
                 port: link.port,
-                to_port: self.proxy.port(route),
+                to_port: self.proxy.port(route_index),
             }));
         }
         self.redirect.set(&redirections)

@@ -73,16 +73,15 @@ impl<'a> Container<'a> {
     }
 
     /// The id of its first process.
+    #[deprecated = "first_process_id"]
     pub fn first(self) -> io::Result<u32> {
         Ok(processes_of(self.id).first().ok_or_else(no_process_error)?.id)
     }
 
     /// Signals one of its processes, unless that is gone.
     pub fn signal(self, process: u32, signal_kind: Signal) -> io::Result<()> {
-        match kill_process(
-            Pid::from_raw(process.cast_signed()).ok_or_else(no_process_error)?,
-            signal_kind,
-        ) {
+        let pid = Pid::from_raw(process.cast_signed()).ok_or_else(no_process_error)?;
+        match kill_process(pid, signal_kind) {
             Ok(()) | Err(Errno::SRCH) => Ok(()),
             Err(Errno::PERM) if self.kind_node.is_some() => {
                 output(Command::new("sh").args(["-c", &self.signal_script(process, signal_kind)]))
@@ -116,6 +115,7 @@ impl<'a> Container<'a> {
     }
 
     /// Sends SIGTERM, SIGINT or SIGQUIT to the first process. Any other `name` kills all processes.
+    #[deprecated = "signal_by_name"]
     pub(super) fn send(self, name: &str) -> io::Result<()> {
         let signal_kind = match name {
             "SIGTERM" => Signal::TERM,
@@ -127,7 +127,7 @@ impl<'a> Container<'a> {
     }
 
     /// Signals each process until `is_done` holds for all, also for those that were forked meanwhile. Returns their number.
-    fn send_until(self, signal_kind: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
+    fn signal_until(self, signal_kind: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
         let (begun, mut all) = (Instant::now(), processes_of(self.id));
         while begun.elapsed() < SIGNAL_TIMEOUT {
             for process in &all {
@@ -146,7 +146,7 @@ impl<'a> Container<'a> {
     /// Stops all processes, and returns their number. A process in uninterruptible sleep (state `D`) counts as stopped,
     /// because it stops before it runs again.
     pub fn pause(self) -> io::Result<usize> {
-        let count = self.send_until(Signal::STOP, |process| {
+        let count = self.signal_until(Signal::STOP, |process| {
             process.is_stopped() || process.state == 'D'
         })?;
         (count > 0).then_some(count).ok_or_else(no_process_error)
@@ -154,7 +154,7 @@ impl<'a> Container<'a> {
 
     /// Returns the number of its processes once none is stopped.
     pub fn resume(self) -> io::Result<usize> {
-        self.send_until(Signal::CONT, |process| !process.is_stopped())
+        self.signal_until(Signal::CONT, |process| !process.is_stopped())
     }
 }
 
@@ -174,6 +174,7 @@ pub(super) struct Networks(Mutex<BTreeMap<String, u32>>);
 
 impl Networks {
     /// Whether `sandbox` lives, and all its processes use the agent's network.
+    #[deprecated = "uses_host_network"]
     pub(super) fn is_on_machine(sandbox: &str) -> io::Result<bool> {
         let agent_namespace = std::fs::metadata("/proc/self/ns/net")?.ino();
         let networks: Vec<_> = processes_of(sandbox)
@@ -192,25 +193,27 @@ impl Networks {
     ) -> io::Result<Option<T>> {
         let agent_namespace = std::fs::metadata("/proc/self/ns/net")?.ino();
         let open_namespace = |process: u32| {
-            let file = File::open(format!("/proc/{process}/ns/net")).ok()?;
-            (belongs_to(process, sandbox) && file.metadata().ok()?.ino() != agent_namespace)
-                .then_some((process, file))
+            let namespace = File::open(format!("/proc/{process}/ns/net")).ok()?;
+            // The id may have been reused by another process since it was found.
+            (belongs_to(process, sandbox) && namespace.metadata().ok()?.ino() != agent_namespace)
+                .then_some((process, namespace))
         };
         let cached_process = lock(&self.0).get(sandbox).copied();
-        let Some((process, file)) = cached_process.and_then(open_namespace).or_else(|| {
+        let opened = cached_process.and_then(open_namespace).or_else(|| {
             processes_of(sandbox)
                 .iter()
                 .find_map(|process| open_namespace(process.id))
-        }) else {
+        });
+        let Some((process, namespace)) = opened else {
             return Ok(None);
         };
         lock(&self.0).insert(sandbox.to_owned(), process);
         // Joining a namespace changes the calling thread, so the work gets a thread of its own.
-        let inside = || {
-            move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        let work_in_namespace = || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
             work().map(Some)
         };
-        std::thread::scope(|scope| scope.spawn(inside).join())
+        std::thread::scope(|scope| scope.spawn(work_in_namespace).join())
             .map_err(|_| io::Error::other("a thread panicked"))?
     }
 }

@@ -78,6 +78,7 @@ pub(crate) enum Call {
     Close { id: u64, stale: Vec<IpAddr> },
 }
 
+/// Parses the JSON of a call or reply from its [`HEADER`].
 pub(super) fn decode<T: DeserializeOwned>(headers: &http::HeaderMap) -> Result<T, Failure> {
     Ok(serde_json::from_slice(
         headers
@@ -93,10 +94,11 @@ pub(crate) struct Tunnel(pub(super) SendStream<Bytes>, pub(super) RecvStream);
 
 impl Tunnel {
     /// Copies bytes between the tunnel and `socket` in both directions, and passes on a close or a reset.
+    #[deprecated = "relay"]
     pub(crate) async fn join(self, mut socket: TcpStream) {
         let Self(mut sender, mut receiver) = self;
         let (mut reader, mut writer) = socket.split();
-        let outward = async {
+        let socket_to_tunnel = async {
             let mut buffer = vec![0; 16 << 10];
             loop {
                 let length = tokio::select! {
@@ -104,27 +106,29 @@ impl Tunnel {
                     // The other direction still delivers what came before the reset.
                     _ = poll_fn(|cx| sender.poll_reset(cx)) => return Ok(()),
                 };
+                let is_end = length == 0;
                 sender.reserve_capacity(length);
-                while length > 0 && sender.capacity() == 0 {
+                while !is_end && sender.capacity() == 0 {
                     poll_fn(|cx| sender.poll_capacity(cx)).await.ok_or("closed")??;
                 }
-                sender.send_data(Bytes::copy_from_slice(&buffer[..length]), length == 0)?;
-                if length == 0 {
+                sender.send_data(Bytes::copy_from_slice(&buffer[..length]), is_end)?;
+                if is_end {
                     return Ok::<_, Failure>(());
                 }
             }
         };
-        let inward = async {
+        let tunnel_to_socket = async {
             while let Some(bytes) = receiver.data().await.transpose()? {
                 writer.write_all(&bytes).await?;
                 receiver.flow_control().release_capacity(bytes.len())?;
             }
             Ok(writer.shutdown().await?)
         };
-        if tokio::try_join!(outward, inward).is_err() {
-            // A reset discards the bytes that the connection has not sent yet.
+        if tokio::try_join!(socket_to_tunnel, tunnel_to_socket).is_err() {
+            // A reset discards the bytes that the connection has not sent yet, so let it send them first.
             tokio::task::yield_now().await;
             sender.send_reset(Reason::CONNECT_ERROR);
+            // With zero linger, dropping the socket sends a TCP reset.
             let _closes_anyway = socket.set_zero_linger();
         }
     }

@@ -37,6 +37,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CONNECTIONS: usize = 1 << 15;
 
 enum ActiveFault {
+    /// Holds the id of the paused container.
     Pause(String),
     Tap(Tap),
     Interceptor(Interceptor),
@@ -58,6 +59,7 @@ impl ActiveFault {
 #[derive(Default)]
 struct Server {
     networks: Networks,
+    /// The faults in effect, by the id that Tally gave them.
     faults: Mutex<BTreeMap<u64, ActiveFault>>,
 }
 
@@ -92,6 +94,7 @@ async fn accept(server: &Arc<Server>) -> Result<(), Failure> {
     let handshake = h2::server::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        // Faults reset many tunnels, which `h2` must not take for an attack.
         .max_pending_accept_reset_streams(MAX_CONNECTIONS)
         .max_local_error_reset_streams(None)
         .handshake(tokio::io::join(input, output));
@@ -123,18 +126,23 @@ impl Server {
                     // Tally has learnt that the node lost the address.
                     _ = poll_fn(|cx| respond.poll_reset(cx)) => return Ok(()),
                 };
-                dialled.map(|dialled| {
-                    socket = dialled;
-                    json!(socket.is_some())
-                })
+                match dialled {
+                    Ok(connected) => {
+                        socket = connected;
+                        Ok(json!(socket.is_some()))
+                    }
+                    Err(error) => Err(error),
+                }
             }
             Ok(call) => spawn_blocking(move || self.carry_out(call)).await?,
             Err(error) => Err(error),
         };
         let reply = serde_json::to_vec(&reply.map_err(|error| error.to_string()))?;
+        // Only an accepted `Dial` keeps its stream open, as the tunnel.
+        let ends_stream = socket.is_none();
         let sender = respond.send_response(
             http::Response::builder().header(HEADER, reply).body(())?,
-            socket.is_none(),
+            ends_stream,
         )?;
         if let Some(socket) = socket {
             Tunnel(sender, request.into_body()).join(socket).await;
@@ -152,9 +160,9 @@ impl Server {
             return open(to).map(Some);
         };
 
-        match self.networks.enter(sandbox, || open_if_held(to))? {
+        match self.networks.enter(sandbox, || open_if_local(to))? {
             Some(socket) => Ok(socket),
-            None if Networks::is_on_machine(sandbox)? => open_if_held(to),
+            None if Networks::is_on_machine(sandbox)? => open_if_local(to),
             None => Ok(None),
         }
     }
@@ -177,11 +185,13 @@ impl Server {
 
     fn carry_out(self: Arc<Self>, call: Call) -> Result<Value, Failure> {
         Ok(match call {
+            // A `Dial` never gets here, because `respond` handles it.
             Call::Ping | Call::Dial { .. } => json!(std::env::var("KUBERNETES_SERVICE_HOST").ok()),
             Call::Signal { container, signal } => {
                 Container::new(&container).send(&signal).map(|()| Value::Null)?
             }
             Call::Pause { id, container, limit } => {
+                // Registered first, so that the processes are resumed even if pausing fails halfway.
                 lock(&self.faults).insert(id, ActiveFault::Pause(container.clone()));
                 tokio::spawn(async move {
                     sleep(limit).await;
@@ -283,7 +293,7 @@ fn open(to: IpAddr) -> io::Result<TcpSocket> {
 }
 
 /// A new socket, but only if `address` is local to this thread's network namespace, so that no packet leaves it.
-fn open_if_held(address: IpAddr) -> io::Result<Option<TcpSocket>> {
+fn open_if_local(address: IpAddr) -> io::Result<Option<TcpSocket>> {
     match UdpSocket::bind((address, 0)) {
         Ok(_) => open(address).map(Some),
         Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => Ok(None),
@@ -314,8 +324,8 @@ mod tests {
 
     #[test]
     fn a_sandbox_dials_only_its_own_addresses() {
-        assert!(open_if_held(LOOPBACK).unwrap().is_some());
-        assert!(open_if_held(ELSEWHERE).unwrap().is_none());
+        assert!(open_if_local(LOOPBACK).unwrap().is_some());
+        assert!(open_if_local(ELSEWHERE).unwrap().is_none());
     }
 
     #[test]
