@@ -193,13 +193,13 @@ impl ProxiedRoutes {
         }
     }
 
-    #[deprecated = "host_names"]
     pub(crate) fn namespace(&self, name: &str) -> Option<&Namespace> {
         let (network, node) = find_node(self.network.as_ref(), name)?;
         Some(network.namespace(node))
     }
 
     /// The host names that a node sees, unless they are those of the host.
+    #[deprecated = "host_names"]
     pub(crate) fn names(&self, name: &str) -> Option<Names> {
         let (network, node) = find_node(self.network.as_ref(), name)?;
         let layout = network.layout();
