@@ -38,17 +38,18 @@ use neighbours::Neighbours;
 pub use overrides::compose_overrides;
 use survey::Survey;
 
-fn read(service: &Service, compose: &Compose) -> Result<ComposeFile, TrialError> {
+fn read_compose_file(service: &Service, compose: &Compose) -> Result<ComposeFile, TrialError> {
     ComposeFile::read(&service.folder.join(&compose.file))
         .map_err(|(what, help)| TrialError::input(what, help))
 }
 
-/// Registers the secrets of the experiment's Compose file, if it has one. Its runs go to `runs`. Docker need not run.
+/// Registers the secrets of the experiment's Compose file, if it has one. `runs` is the folder that its runs
+/// are stored in. Docker need not run.
 pub fn register_compose_secrets(experiment: &Experiment, runs: &Path) {
     // A file that cannot be read starts nothing, and is reported where it is needed.
     if let Some(service) = experiment.service()
         && let Some(compose) = &service.compose
-        && let Ok(file) = read(service, compose)
+        && let Ok(file) = read_compose_file(service, compose)
     {
         register_compose(&file.0, experiment, runs);
     }
@@ -61,8 +62,8 @@ pub fn register_compose_secrets(experiment: &Experiment, runs: &Path) {
 pub fn compose_footprint(experiment: &Experiment, service: &Service) -> Result<Vec<Touch>, TrialError> {
     match &service.compose {
         Some(compose) if compose.project.is_none() => {
-            let mut file = read(service, compose)?;
-            // For Docker too, 0 stands for a free port.
+            let mut file = read_compose_file(service, compose)?;
+            // No port is reserved for the load yet. 0 stands for any free one, as it does in Docker.
             let ports = ports::release(&mut file, &ports::Clients::of(experiment, service), &[], 0)?;
             let mut touches = Survey::of(&file, &compose.shared, &service.folder)?.touches;
             let name = compose.file.display().to_string();
@@ -101,15 +102,12 @@ fn check_victims(
     containers: &[Value],
     trial: &Trial<'_>,
 ) -> Result<(), TrialError> {
-    let faults = || {
-        trial
-            .experiment
-            .faults
-            .iter()
-            .filter(|fault| ends_its_victims(fault))
+    let is_ended_by_a_fault = |node_name: &String| {
+        let mut faults = trial.experiment.faults.iter();
+        faults.any(|fault| ends_its_victims(fault) && fault.selector.among.contains(node_name))
     };
     for (node, name) in service.running.iter().zip(&compose.services) {
-        if !faults().any(|fault| fault.selector.among.contains(&node.name)) {
+        if !is_ended_by_a_fault(&node.name) {
             continue;
         }
         for container in containers {
@@ -131,7 +129,7 @@ pub(crate) fn start(
     output(&mut docker(&["version"])).map_err(no_docker)?;
 
     let path = service.folder.join(&compose.file);
-    let mut file = read(service, compose)?;
+    let mut file = read_compose_file(service, compose)?;
     // The file is read for each trial, and may have been edited since the run began.
     register_compose(&file.0, trial.experiment, &trial.directory());
 
@@ -144,7 +142,7 @@ pub(crate) fn start(
                 "`docker compose ls` lists the projects that run",
             )
         })?;
-        // They may have been started from another version of the file, or with other variables.
+        // The containers may have been started from another version of the file, or with other variables.
         let containers = project.inspect_containers().map_err(no_docker)?;
         register_inspected(&containers, trial.experiment, &trial.directory());
         check_victims(service, compose, &containers, trial)?;
@@ -180,7 +178,7 @@ pub(crate) fn start(
         &neighbours::is_internal,
     );
     rewrite::label(&mut trial_file, &OWNER);
-    up(&project, &trial_file, &path, service.ready_timeout, trial)?;
+    compose_up(&project, &trial_file, &path, service.ready_timeout, trial)?;
     // This must come after `up`: Compose would give up on an exited dependency that Tally is about to restart.
     if let Err(why) = project.take_over_restarts() {
         trial.event(&format!(
@@ -213,7 +211,7 @@ fn release_ports(
     Ok(released.notices)
 }
 
-fn up(
+fn compose_up(
     project: &Docker,
     file: &ComposeFile,
     path: &Path,
@@ -243,7 +241,8 @@ fn up(
             .filter(|container| container.instance.state != State::Waiting)
             .count();
         trial.status(&format!("starting {name}: {started} container(s) so far"));
-        trial.is_cancelled() || started > 0 && first_start.get_or_init(Instant::now).elapsed() > timeout
+        let has_timed_out = || started > 0 && first_start.get_or_init(Instant::now).elapsed() > timeout;
+        trial.is_cancelled() || has_timed_out()
     });
     project.watch.refresh().map_err(TrialError::Environment)?;
 
@@ -254,7 +253,8 @@ fn up(
         }
         Ok(output) => {
             let mut lines = output.stderr.trim_ascii().rsplit(|byte| *byte == b'\n');
-            last_lines(lines.next().unwrap_or_default())
+            let last_line = lines.next().unwrap_or_default();
+            last_lines(last_line)
         }
         Err(why) => why,
     };
@@ -269,6 +269,7 @@ fn describe_failures(project: &Docker) -> String {
     let containers = project.watch.containers().clone();
     let mut lines = String::new();
     for container in containers {
+        // A container that passes its health check is `Healthy`, not `Running`.
         if matches!(container.instance.state, State::Running | State::Exited(1..)) {
             let log = run_with_timeout(&mut docker(&[
                 "logs",

@@ -112,15 +112,16 @@ pub(crate) fn require_restartable(container: &Value, project: &[Value]) -> Resul
         }
     }
 
-    let its_network = format!("container:{}", text(&container["Id"]));
-    if let Some(guest) = project
+    // The `NetworkMode` of any container that uses this one's network.
+    let joining_mode = format!("container:{}", text(&container["Id"]));
+    if let Some(dependent) = project
         .iter()
-        .find(|other| other["HostConfig"]["NetworkMode"] == its_network)
+        .find(|other| other["HostConfig"]["NetworkMode"] == joining_mode)
     {
         return Err(TrialError::input(
             format!(
                 "`{}` would be left without a network when `{name}` starts again",
-                name_of(guest)
+                name_of(dependent)
             ),
             "remove `project`, so that the fault hits a copy of the stack",
         ));
@@ -137,21 +138,21 @@ pub(crate) fn is_running(container: &Value) -> bool {
 }
 
 /// Each TCP port inside a container with each of its bindings on this machine.
-fn bindings(ports: &Value) -> impl Iterator<Item = (&str, &Value)> {
+fn tcp_bindings(ports: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let ports = ports.as_object().into_iter().flatten();
     ports
         .filter_map(|(port, bindings)| Some((port.strip_suffix("/tcp")?, bindings.as_array()?)))
         .flat_map(|(port, bindings)| bindings.iter().map(move |binding| (port, binding)))
 }
 
-/// The address at which the container publishes `wanted`, or its only port.
-fn published_url(name: &str, inspected: &Value, wanted: Option<&String>) -> Result<Url, TrialError> {
-    let mut published: Vec<_> = bindings(&inspected["NetworkSettings"]["Ports"]).collect();
+/// The address at which the container publishes `container_port`, or its only port.
+fn published_url(name: &str, inspected: &Value, container_port: Option<&String>) -> Result<Url, TrialError> {
+    let mut published: Vec<_> = tcp_bindings(&inspected["NetworkSettings"]["Ports"]).collect();
     // A port has a binding for each version of IP.
     published.dedup_by_key(|(port, _)| *port);
     let matching: Vec<_> = published
         .iter()
-        .filter(|(port, _)| wanted.is_none_or(|wanted| wanted == port))
+        .filter(|(port, _)| container_port.is_none_or(|container_port| container_port == port))
         .collect();
     let [(_, binding)] = matching[..] else {
         let ports: Vec<&str> = published.iter().map(|(port, _)| *port).collect();
@@ -167,6 +168,7 @@ fn published_url(name: &str, inspected: &Value, wanted: Option<&String>) -> Resu
             )
         });
     };
+    // A port that is published on every address is dialled over the loopback.
     let host = match binding["HostIp"].as_str().unwrap_or_default() {
         "" | "0.0.0.0" => "127.0.0.1",
         "::" => "::1",

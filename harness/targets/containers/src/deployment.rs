@@ -40,6 +40,7 @@ const SLOW_TUNNEL_ROUND_TRIP: Duration = Duration::from_millis(5);
 const TUNNEL_STALL_LIMIT: Duration = Duration::from_secs(1);
 
 struct Containers<'a> {
+    /// Records the nodes' roles. It is set when the load begins.
     observer: OnceLock<Observer>,
     roles: Arc<Roles>,
     service: LocalService<'a>,
@@ -47,8 +48,9 @@ struct Containers<'a> {
     interceptors: Interceptors,
     /// The index of the first node that receives the load. All later nodes receive it too.
     first_target: usize,
-    /// Whether faults need agents.
+    /// Whether a fault of the plan needs a node agent to enter a container.
     faults_need_agents: bool,
+    /// Keeps the relays running.
     _runtime: tokio::runtime::Runtime,
 }
 
@@ -65,23 +67,22 @@ pub fn deploy<'a>(
     service: &Service,
     engine: Box<dyn Engine>,
 ) -> Result<Box<dyn Deployment + 'a>, TrialError> {
-    let failed =
+    let relay_error =
         |error: std::io::Error| TrialError::Environment(format!("cannot relay to the containers: {error}"));
 
     // `fleet` is declared first so that it outlives the runtime: an engine blocks when it is dropped, which it must not do in
     // a task.
-    let (fleet, scope);
+    #[allow(clippy::needless_late_init, reason = "it sets the drop order")]
+    let fleet;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
-        .map_err(failed)?;
+        .map_err(relay_error)?;
 
     let names = service.nodes().map(|node| node.name.clone()).collect();
-    (fleet, scope) = (
-        Arc::new(Fleet::new(engine, names, runtime.handle().clone())),
-        scope::of_trial(service)?,
-    );
+    fleet = Arc::new(Fleet::new(engine, names, runtime.handle().clone()));
+    let scope = scope::of_trial(service)?;
 
     // A connection has a socket in the client, two in the proxy and two in the relay.
     tally_clients::reserve_files(scope.ports.len() + 5 * service.connection.max_connections as usize);
@@ -96,7 +97,7 @@ pub fn deploy<'a>(
             .iter()
             .filter_map(|port| scope::port(&scope, &port.key).zip(port.fixed))
         {
-            relay::open(&fleet, local_port, Destination::Node(index, container_port)).map_err(failed)?;
+            relay::open(&fleet, local_port, Destination::Node(index, container_port)).map_err(relay_error)?;
             ports.push(container_port);
         }
     }
@@ -106,8 +107,8 @@ pub fn deploy<'a>(
         .clone()
         .map_or_else(|| scope::own_url(service, &scope), Ok)?;
     if let Some(balancer) = fleet.engine.balancer() {
-        url.port = tally_programs::reserve_port().map_err(failed)?;
-        relay::open(&fleet, url.port, Destination::Balancer(balancer)).map_err(failed)?;
+        url.port = tally_programs::reserve_port().map_err(relay_error)?;
+        relay::open(&fleet, url.port, Destination::Balancer(balancer)).map_err(relay_error)?;
     }
 
     let addresses = address::addresses(service, &url)?;
@@ -156,13 +157,14 @@ impl FaultSubject for Containers<'_> {
     /// Checks that a node is ready. Docker's health check may run only twice a minute, so once the load has begun,
     /// Tally's own probe replaces it for the nodes that can be probed.
     fn serves(&self, node: usize) -> Result<(), String> {
-        let (instance, client) = (self.fleet().engine.instance(node), &self.service.client);
-        let is_probed = node >= self.first_target && client.service.url.is_none();
+        let instance = self.fleet().engine.instance(node);
+        let client = &self.service.client;
+        let is_probed = self.receives_load(node) && client.service.url.is_none();
         let has_load_begun = self.observer.get().is_some();
         let is_on_docker = client.service.workload.is_none();
         match instance.state {
             // A node that receives no load may be a job that has finished.
-            State::Exited(0) if node < self.first_target => return Ok(()),
+            State::Exited(0) if !self.receives_load(node) => return Ok(()),
             State::Running if is_probed && has_load_begun && is_on_docker => {}
             State::Healthy => {}
             _ if instance.name.is_empty() => return Err("it has no container".to_owned()),
@@ -215,19 +217,28 @@ impl Containers<'_> {
             .map_or(0, |workload| workload.min_ready as usize)
     }
 
+    const fn receives_load(&self, node: usize) -> bool {
+        node >= self.first_target
+    }
+
+    /// Whether the target is one running container, as opposed to a Compose project or a workload.
+    fn is_single_container(&self) -> bool {
+        self.service.client.service.managed.is_some()
+    }
+
     fn is_tunnelled(&self, node: usize, instance: &Instance) -> bool {
-        node >= self.first_target && instance.machine.is_some() && instance.direct.is_none()
+        self.receives_load(node) && instance.machine.is_some() && instance.direct.is_none()
     }
 
     /// Starts the agents that will be needed, so that no fault or request waits for one.
     fn start_agents(&self) -> Result<(), String> {
         for (node, instance) in self.fleet().instances().iter().enumerate() {
-            // Its machine may have been killed.
+            // Skip a container that a fault has ended: its machine may have been killed with it.
             if self.fleet().notes()[node].ended.as_ref() == Some(&instance.incarnation) {
                 continue;
             }
-            // An agent is needed to inject faults into a container, or to relay connections to it.
-            if self.faults_need_agents && instance.machine.is_some() || self.is_tunnelled(node, instance) {
+            let is_needed_for_faults = self.faults_need_agents && instance.machine.is_some();
+            if is_needed_for_faults || self.is_tunnelled(node, instance) {
                 self.fleet()
                     .agent(instance, &|| self.service.client.trial.is_cancelled())?;
             }
@@ -237,7 +248,7 @@ impl Containers<'_> {
 
     /// Waits until every node that is meant to run is ready. The error is the index of a node that is not, and the
     /// reason.
-    fn until_all_serve(&self) -> Result<(), (usize, String)> {
+    fn wait_until_all_serve(&self) -> Result<(), (usize, String)> {
         let client = &self.service.client;
         let fleet = self.fleet();
         let poller = Poller::new(client.service.ready_timeout, POLL_INTERVAL);
@@ -264,7 +275,7 @@ impl Containers<'_> {
 
     /// Finds a node that keeps restarting although `faults` are over, and describes it. A node that no fault hit may be
     /// a periodic job, so it counts only if it exits with an error.
-    fn crash_loop(&self, faults: &[FaultRecord]) -> Option<(usize, String)> {
+    fn find_crash_loop(&self, faults: &[FaultRecord]) -> Option<(usize, String)> {
         let client = &self.service.client;
         let fleet = self.fleet();
         let poller = Poller::new(client.service.ready_timeout, POLL_INTERVAL);
@@ -301,7 +312,7 @@ impl Containers<'_> {
     /// The nodes that have exited by themselves, except those that have merely done their job.
     fn crashed_nodes(&self) -> Vec<(usize, Instance)> {
         let has_failed = |(node, instance): &(usize, Instance)| {
-            matches!(instance.state, State::Exited(code) if code != 0 || *node >= self.first_target)
+            matches!(instance.state, State::Exited(code) if code != 0 || self.receives_load(*node))
                 && !self.fleet().notes()[*node].awaits_start
         };
         self.fleet()
@@ -355,7 +366,7 @@ impl Containers<'_> {
     }
 
     /// The longest that the tunnel held up the load or the probes of roles, if that may have made them time out.
-    fn stall(&self) -> Option<Duration> {
+    fn harmful_stall(&self) -> Option<Duration> {
         let limit = TUNNEL_STALL_LIMIT.min(self.service.client.service.connection.timeout / 2);
         let has_roles = self
             .service
@@ -372,12 +383,14 @@ impl Containers<'_> {
 impl Deployment for Containers<'_> {
     fn wait_until_ready(&mut self) -> Result<(), TrialError> {
         self.start_agents().map_err(TrialError::Environment)?;
-        let served = self.until_all_serve();
+        let served = self.wait_until_all_serve();
+        // Tally's own failures are reported first, so that a node is not blamed for them.
         self.check_path()?;
         self.service.client.check_driver()?;
         served.map_err(|(node, why)| self.error_with_log(node, &format!("is not ready: {why}")))?;
         self.fleet().engine.check().map_err(TrialError::Refused)?;
         self.refuse_shared_networks()?;
+        // Nodes that started during the wait may be on machines that have no agent yet.
         self.start_agents().map_err(TrialError::Environment)?;
         self.interceptors.update().map_err(TrialError::Environment)?;
         let client = &self.service.client;
@@ -476,16 +489,17 @@ impl Deployment for Containers<'_> {
             return None;
         }
         // A single container is probed only at its URL.
-        if client.service.managed.is_some() {
+        if self.is_single_container() {
             return self
                 .service
                 .check_recovery_at_url(faults, || self.fleet().save_log(0, &client.logs));
         }
         self.service
             .check_recovery(faults, client.service.ready_timeout, || {
-                let (node, why) = match self.until_all_serve() {
+                let (node, why) = match self.wait_until_all_serve() {
+                    // A node that has exited is reported by `crashes` instead.
                     Err(not_serving) if self.crashed_nodes().is_empty() => not_serving,
-                    _ => self.crash_loop(faults)?,
+                    _ => self.find_crash_loop(faults)?,
                 };
                 Some((
                     format!("`{}`", self.fleet().names[node]),
@@ -522,7 +536,7 @@ impl Deployment for Containers<'_> {
     fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
         // For a single container that a fault has hit, `check_recovery` reports the crash.
         let client = &self.service.client;
-        if client.service.managed.is_some()
+        if self.is_single_container()
             && !client.trial.plan.has_one_way_change()
             && faults.iter().any(|fault| fault.effective.is_some())
         {
@@ -538,7 +552,7 @@ impl Deployment for Containers<'_> {
 
     fn dropped_packets(&self) -> u64 {
         // A stalled tunnel counts as one dropped packet, because it invalidates the timings in the same way.
-        self.fleet().overflows.load(Ordering::Relaxed) + u64::from(self.stall().is_some())
+        self.fleet().overflows.load(Ordering::Relaxed) + u64::from(self.harmful_stall().is_some())
     }
 
     fn tunnel_delay(&self) -> Option<TunnelDelay> {
@@ -551,10 +565,11 @@ impl Deployment for Containers<'_> {
     }
 
     fn warnings(&self) -> Vec<(String, String)> {
-        let (fleet, mut warnings) = (self.fleet(), Vec::new());
+        let fleet = self.fleet();
+        let mut warnings = Vec::new();
         if let Some(mean) = self.slowest_round_trip(RoundTrips::mean)
             && mean > SLOW_TUNNEL_ROUND_TRIP
-            && self.stall().is_none()
+            && self.harmful_stall().is_none()
             && self.relays_load()
         {
             warnings.push((
@@ -565,7 +580,7 @@ impl Deployment for Containers<'_> {
         let dropped = (fleet.overflows.load(Ordering::Relaxed) > 0)
             .then(|| "the node agent could not keep up with the traffic between the nodes".to_owned());
         let stalled = self
-            .stall()
+            .harmful_stall()
             .map(|stall| format!("Tally's tunnel to the nodes stalled for {stall:.1?}"));
         for what in dropped.into_iter().chain(stalled) {
             warnings.push((
@@ -594,6 +609,7 @@ impl Deployment for Containers<'_> {
 
 struct Faults<'a> {
     containers: &'a Containers<'a>,
+    /// The faults that containers have in common with local services.
     shared: Capabilities<'a>,
 }
 
@@ -648,7 +664,8 @@ impl Injector<NetworkFault> for Faults<'_> {
         let primitive = Primitive::Network(fault.clone());
         let built = self.shared.primitive(&primitive, injection)?;
         // `min_ready` applies to faults between nodes, except `slow`, whose victims keep serving.
-        if enters_containers(&primitive, false) && !matches!(fault.failure, NetworkFailure::Slow { .. }) {
+        let is_between_nodes = enters_containers(&primitive, false);
+        if is_between_nodes && !matches!(fault.failure, NetworkFailure::Slow { .. }) {
             self.with_min_ready(built, false)
         } else {
             Ok(built)

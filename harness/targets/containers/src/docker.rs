@@ -55,8 +55,8 @@ impl Docker {
     fn new(existing: Option<Selection>, services: &[String]) -> Result<Self, String> {
         // The suffix is 48 random bits.
         let own_project = format!("tally-{:012x}", RandomState::new().hash_one(()) >> 16);
-        let guard =
-            Guard::start(existing.is_none().then_some(&own_project)).map_err(|error| error.to_string())?;
+        let project_to_remove = existing.is_none().then_some(own_project.as_str());
+        let guard = Guard::start(project_to_remove).map_err(|error| error.to_string())?;
         let selection = existing.unwrap_or_else(|| Selection::Project(own_project.clone()));
         Ok(Self {
             own_project,
@@ -97,6 +97,7 @@ impl Docker {
         update().or_else(|_| update()).map(drop)
     }
 
+    /// Whether the container listens on a port; `None` if that cannot be seen from this host.
     fn is_listening(&self, instance: &Instance) -> Option<bool> {
         let process = self
             .watch
@@ -158,7 +159,7 @@ impl Engine for Docker {
     }
 
     fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, String> {
-        // Docker may not have removed a dead agent yet.
+        // Docker may not have removed a dead agent yet, so each one gets a new name.
         let suffix = match self.agents_started.fetch_add(1, Ordering::Relaxed) {
             0 => String::new(),
             earlier => format!("-{earlier}"),
@@ -220,7 +221,8 @@ impl Engine for Docker {
     /// Docker marks a container that it pauses as unhealthy until its next health check, so this is left to the node
     /// agent if the container has one.
     fn pause(&self, instance: &Instance) -> Result<bool, String> {
-        if instance.machine.is_some() {
+        let has_node_agent = instance.machine.is_some();
+        if has_node_agent {
             return Ok(false);
         }
 
@@ -233,10 +235,12 @@ impl Engine for Docker {
     }
 
     fn resume(&self, instance: &Instance) -> Result<bool, String> {
-        if instance.machine.is_some() {
+        let has_node_agent = instance.machine.is_some();
+        if has_node_agent {
             return Ok(false);
         }
 
+        // A failure does not matter if the container is no longer paused.
         if let Err(why) = output(&mut docker(&["unpause", &instance.container]))
             && self.is_paused(instance)?
         {

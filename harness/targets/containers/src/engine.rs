@@ -24,11 +24,12 @@ pub struct Instance {
     pub sandbox: String,
     /// Identifies one start of the container, so that a change means a restart.
     pub incarnation: String,
-    /// The machine whose agent serves it.
+    /// The machine whose node agent serves it; `None` if no agent can. On Docker, the name is empty.
     pub machine: Option<String>,
     /// Where its peers reach it.
     pub addresses: Vec<IpAddr>,
     /// Where this host reaches it without an agent.
+    #[deprecated = "direct_address"]
     pub direct: Option<IpAddr>,
     /// Whether it uses the network of its machine or of another container.
     pub shares_network: bool,
@@ -54,7 +55,7 @@ pub enum State {
     /// The engine has yet to start it, or to start it again.
     #[default]
     Waiting,
-    /// It does not pass its health check.
+    /// It runs, but does not pass its health check.
     Running,
     /// It passes its health check, or has none.
     Healthy,
@@ -184,7 +185,11 @@ pub trait Engine: Debug + Send + Sync {
 /// Whether an agent has to enter a container for this fault, whatever the engine. `in_cluster` says that pods send the load.
 pub fn enters_containers(fault: &Primitive, in_cluster: bool) -> bool {
     match fault {
-        Primitive::Network(network) => in_cluster || network.links.peers != [LOAD],
+        Primitive::Network(network) => {
+            // Load from this host passes through Tally's own proxy, which applies the fault without an agent.
+            let affects_only_load = network.links.peers == [LOAD];
+            in_cluster || !affects_only_load
+        }
         other => *other == Primitive::Process(ProcessFault::Pause),
     }
 }

@@ -28,12 +28,15 @@ pub(crate) struct NodeNotes {
     /// A fault has ended it, and the engine has not started it again. That is not the service's doing.
     pub(crate) awaits_start: bool,
     /// The incarnation that a fault has ended, which the engine reports only later.
+    #[deprecated = "ended_incarnation"]
     pub(crate) ended: Option<String>,
     /// The incarnation that a fault has asked to shut down.
+    #[deprecated = "stopping_incarnation"]
     pub(crate) stopping: Option<String>,
     /// A fault has killed it for good, so Tally does not wait for it to be ready.
     pub(crate) is_retired: bool,
     /// How many active faults take it out of service.
+    #[deprecated = "disabling_faults"]
     pub(crate) claims: usize,
     /// How a `stop` had to kill it, if one did.
     pub(crate) forced_stop: Option<String>,
@@ -44,6 +47,7 @@ pub(crate) struct NodeNotes {
     pub(crate) incarnation: Option<String>,
 }
 
+/// The result of starting one machine's agent. Callers wait on the slot, without locking the map of all agents.
 type AgentSlot = Arc<OnceLock<Result<Arc<Agent>, String>>>;
 
 #[derive(Debug)]
@@ -56,9 +60,9 @@ pub(crate) struct Fleet {
     pub(crate) overflows: AtomicU64,
     pub(crate) runtime: Handle,
     notes: Mutex<Vec<NodeNotes>>,
-    /// By machine.
+    /// The node agents, by the name of their machine.
     agents: Arc<Mutex<BTreeMap<String, AgentSlot>>>,
-    last_id: Arc<AtomicU64>,
+    id_counter: Arc<AtomicU64>,
 }
 
 impl Fleet {
@@ -71,7 +75,7 @@ impl Fleet {
             access_error: OnceLock::new(),
             overflows: AtomicU64::new(0),
             agents: Arc::default(),
-            last_id: Arc::default(),
+            id_counter: Arc::default(),
         }
     }
 
@@ -79,7 +83,7 @@ impl Fleet {
     pub(crate) fn sibling(&self, engine: Box<dyn Engine>, names: Vec<String>) -> Self {
         Self {
             agents: Arc::clone(&self.agents),
-            last_id: Arc::clone(&self.last_id),
+            id_counter: Arc::clone(&self.id_counter),
             ..Self::new(engine, names, self.runtime.clone())
         }
     }
@@ -108,6 +112,7 @@ impl Fleet {
     }
 
     /// The instance of a node, if its addresses may be dialled.
+    #[deprecated = "live_instance"]
     pub(crate) fn live(&self, node: usize) -> Option<Instance> {
         let instance = self.engine.instance(node);
         let is_ended = self.notes()[node].ended.as_ref() == Some(&instance.incarnation);
@@ -117,6 +122,7 @@ impl Fleet {
 
     /// Calls `terminate` to end an instance. The instance is marked as ended first, so that it gets no new connections; the mark is
     /// removed if `terminate` fails.
+    #[deprecated = "end_instance"]
     pub(crate) fn end<T, E>(
         &self,
         node: usize,
@@ -148,7 +154,7 @@ impl Fleet {
 
     /// An id for a fault in an agent.
     pub(crate) fn next_id(&self) -> u64 {
-        self.last_id.fetch_add(1, Ordering::Relaxed)
+        self.id_counter.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The agent that serves `instance`. The first call for a machine starts it.
@@ -183,12 +189,10 @@ impl Fleet {
             .collect()
     }
 
-    /// Adds the new lines of a node's log to its file in `logs`, and returns that.
+    /// Adds the new lines of a node's log to its file in `logs`, and returns the file's path.
     pub(crate) fn save_log(&self, node: usize, logs: &Path) -> Option<PathBuf> {
-        let (file, instance) = (
-            logs.join(format!("{}.log", self.names[node])),
-            self.engine.instance(node),
-        );
+        let file = logs.join(format!("{}.log", self.names[node]));
+        let instance = self.engine.instance(node);
         let mut log = std::fs::read(&file).unwrap_or_default();
         for mut command in self.engine.logs(&instance) {
             if let Some(output) = run_with_timeout(&mut command)
@@ -233,7 +237,8 @@ impl Nodes for Fleet {
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<CommandOutput, String> {
-        let (begun, mut exec) = (Instant::now(), self.engine.exec(&self.engine.instance(node)));
+        let begun = Instant::now();
+        let mut exec = self.engine.exec(&self.engine.instance(node));
         let output = run(exec.args(command), &|| {
             begun.elapsed() > timeout || is_cancelled()
         })?;

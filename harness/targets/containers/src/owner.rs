@@ -16,7 +16,7 @@ pub(crate) static OWNER: LazyLock<String> = LazyLock::new(|| {
     let process = std::process::id().to_string();
     let start = start_time(&process).unwrap_or_default();
     let namespace = pid_namespace(Path::new("/proc/self")).unwrap_or_default();
-    format!("{}/{}/{namespace}/{process}/{start}", machine(), boot())
+    format!("{}/{}/{namespace}/{process}/{start}", machine_hash(), boot_id())
 });
 
 /// What can be seen of an owner from here.
@@ -36,17 +36,18 @@ pub(crate) fn liveness(owner: &str) -> Liveness {
     else {
         return Liveness::Unknown;
     };
-    let (Ok(namespace), Some(pid)) = (
-        namespace.parse::<u64>(),
-        process.parse().ok().and_then(Pid::from_raw),
-    ) else {
+    let Ok(namespace) = namespace.parse::<u64>() else {
         return Liveness::Unknown;
     };
-    if [owner_boot, start, &boot()].contains(&"") {
+    let Some(pid) = process.parse().ok().and_then(Pid::from_raw) else {
+        return Liveness::Unknown;
+    };
+    // A part is empty if it could not be read from /proc.
+    if owner_boot.is_empty() || start.is_empty() || boot_id().is_empty() {
         return Liveness::Unknown;
     }
-    if owner_boot != boot() {
-        return if owner_machine == machine() {
+    if owner_boot != boot_id() {
+        return if owner_machine == machine_hash() {
             Liveness::OfEarlierBoot
         } else {
             Liveness::Unknown
@@ -90,18 +91,19 @@ fn pid_namespace(process: &Path) -> std::io::Result<u64> {
 fn is_namespace_empty(namespace: u64) -> bool {
     let is_elsewhere = |entry: std::fs::DirEntry| match pid_namespace(&entry.path()) {
         Ok(found) => found != namespace,
+        // A process that may not be inspected could be inside. Other errors mean that it has ended, or is no process.
         Err(error) => error.kind() != ErrorKind::PermissionDenied,
     };
     std::fs::read_dir("/proc").is_ok_and(|entries| entries.flatten().all(is_elsewhere))
 }
 
-fn boot() -> String {
+fn boot_id() -> String {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     id.unwrap_or_default().trim().to_owned()
 }
 
 /// A hash (FNV-1a) of this machine's name and id, because machine-id(5) asks that the id itself is not exposed.
-fn machine() -> String {
+fn machine_hash() -> String {
     let files = ["/proc/sys/kernel/hostname", "/etc/machine-id"];
     let bytes = files
         .into_iter()

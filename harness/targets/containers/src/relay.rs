@@ -144,12 +144,16 @@ impl Relay {
     /// Connects to the destination; `None` if that fails. A failure of Tally's own is recorded in the fleet, so that
     /// the service is not blamed.
     async fn dial(&self) -> Option<Upstream> {
-        self.try_dial()
-            .await
-            .map_err(|why| self.fleet.access_error.get_or_init(|| why))
-            .ok()?
+        match self.try_dial().await {
+            Ok(upstream) => upstream,
+            Err(why) => {
+                self.fleet.access_error.get_or_init(|| why);
+                None
+            }
+        }
     }
 
+    /// `Ok(None)` means that the destination does not accept the connection. An error is a failure of Tally's own.
     async fn try_dial(&self) -> Result<Option<Upstream>, String> {
         if let Some(why) = self.fleet.engine.lost() {
             return Err(why);
@@ -168,10 +172,10 @@ impl Relay {
         let mut connecting = std::pin::pin!(self.connect(node, &instance, port));
         while self.is_current(node, &instance) {
             match timeout(RETRY_INTERVAL, &mut connecting).await {
-                // Its agent may have gone with it.
+                // The node has gone, and its agent may have gone with it, so the error is not Tally's failure.
                 Ok(Err(_)) if !self.is_current(node, &instance) => break,
                 Ok(connected) => return connected,
-                Err(_) => {}
+                Err(_still_connecting) => {}
             }
         }
         Ok(None)
@@ -193,10 +197,8 @@ impl Relay {
         }
 
         let id = instance.container.clone();
-        !matches!(
-            spawn_blocking(move || Container::new(&id).first()).await,
-            Ok(Ok(_))
-        )
+        let first_process = spawn_blocking(move || Container::new(&id).first()).await;
+        !matches!(first_process, Ok(Ok(_)))
     }
 
     async fn connect(&self, node: usize, instance: &Instance, port: u16) -> Result<Option<Upstream>, String> {
@@ -209,6 +211,7 @@ impl Relay {
                 .map_err(|error| error.to_string())?
                 .connect((address, port).into());
             return match timeout(CONNECT_TIMEOUT, connecting).await {
+                // This host has run out of local ports, which is not the node's failure.
                 Ok(Err(error)) if error.kind() == io::ErrorKind::AddrNotAvailable => Err(error.to_string()),
                 connected => Ok(connected.ok().and_then(Result::ok).map(Upstream::Direct)),
             };
@@ -222,6 +225,7 @@ impl Relay {
             return Ok(None);
         };
 
+        // A privileged agent dials from inside the container's network, any other from its own.
         let sandbox = self
             .fleet
             .engine

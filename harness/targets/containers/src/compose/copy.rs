@@ -17,7 +17,7 @@ use crate::owner::{OWNER, OWNER_LABEL};
 /// The largest copy, so that a mounted archive does not fill Docker's disk.
 const MAX_BYTES: u64 = 10 << 30;
 /// How much is copied between two checks for an interrupt.
-const CHUNK: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 /// An empty tar archive is two blocks of zeros.
 const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 
@@ -44,14 +44,19 @@ pub(super) fn all(
     let copier = Copier {
         project,
         cx,
-        image: format!("{}:empty", project.own_project),
-        labels: [
+        empty_image: format!("{}:empty", project.own_project),
+        label_flags: [
             format!("--label={PROJECT_LABEL}={}", project.own_project),
             format!("--label={owner}"),
         ],
     };
     output_with_input(
-        &mut docker(&["import", &format!("--change=LABEL {owner}"), "-", &copier.image]),
+        &mut docker(&[
+            "import",
+            &format!("--change=LABEL {owner}"),
+            "-",
+            &copier.empty_image,
+        ]),
         EMPTY_ARCHIVE.to_vec(),
     )
     .map_err(TrialError::Environment)?;
@@ -70,14 +75,15 @@ pub(super) fn all(
 struct Copier<'a> {
     project: &'a Docker,
     cx: &'a dyn Context,
-    image: String,
-    labels: [String; 2],
+    empty_image: String,
+    label_flags: [String; 2],
 }
 
 impl Copier<'_> {
     fn copy(&self, original: &Storage, volume: String) -> Result<Copied, String> {
         let name = original.to_string();
-        // A path may be a file, so its copy is an entry of the volume.
+        // The original is mounted at `/data`, and arrives at `/copy/data`. For a volume, that is the root of the new
+        // volume. A path may be a single file, so it becomes the entry `data` inside the new volume.
         let (kind, target) = if let Storage::Path(_) = original {
             ("bind", "/copy")
         } else {
@@ -85,7 +91,7 @@ impl Copier<'_> {
             mountpoint(&name)?;
             ("volume", "/copy/data")
         };
-        output(docker(&["volume", "create"]).args(&self.labels).arg(&volume))?;
+        output(docker(&["volume", "create"]).args(&self.label_flags).arg(&volume))?;
 
         // The value of `--mount` is a line of CSV.
         let source = name.replace('"', "\"\"");
@@ -95,7 +101,7 @@ impl Copier<'_> {
                 self.transfer(&from, &to).map_err(|error| error.to_string())?;
                 output(&mut docker(&["rm", &from, &to]))?;
             }
-            // Docker creates a missing directory when it is mounted.
+            // There is nothing to copy. Docker creates the directory in the new volume when a service mounts it.
             Err(_) if original.is_missing() => {}
             Err(why) => return Err(why),
         }
@@ -109,13 +115,15 @@ impl Copier<'_> {
 
     /// Creates a container with this mount, and returns its id.
     fn create_container(&self, mount: &str) -> Result<String, String> {
+        // Docker requires a command, but the container never starts, so the final `none` is a placeholder.
         let mut create = docker(&["create", "--network=none"]);
         create
-            .args(&self.labels)
-            .args(["--mount", mount, &self.image, "none"]);
+            .args(&self.label_flags)
+            .args(["--mount", mount, &self.empty_image, "none"]);
         Ok(output(&mut create)?.trim().to_owned())
     }
 
+    /// Pipes `/data` of the container `from` into `/copy` of the container `to`, as a tar archive.
     fn transfer(&self, from: &str, to: &str) -> io::Result<()> {
         let spawn = |source: &str, target: &str| {
             let mut command = docker(&["cp", source, target]);
@@ -128,11 +136,8 @@ impl Copier<'_> {
         let mut reader = spawn(&format!("{from}:/data"), "-")?;
         let mut writer = spawn("-", &format!("{to}:/copy"))?;
 
-        let (archive, input) = reader
-            .stdout
-            .take()
-            .zip(writer.stdin.take())
-            .ok_or(io::ErrorKind::BrokenPipe)?;
+        let archive = reader.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let input = writer.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let pumped = pump(archive, input, MAX_BYTES, self.cx);
         let read = reader.wait_with_output()?;
         let written = writer.wait_with_output()?;
@@ -155,7 +160,7 @@ pub(super) fn pump(mut from: impl Read, mut to: impl Write, limit: u64, cx: &dyn
         if cx.is_cancelled() {
             return Err(io::ErrorKind::Interrupted.into());
         }
-        match io::copy(&mut from.by_ref().take(CHUNK), &mut to)? {
+        match io::copy(&mut from.by_ref().take(CHUNK_BYTES), &mut to)? {
             0 => return Ok(()),
             length => total += length,
         }

@@ -52,6 +52,7 @@ pub(super) fn directory_of(path: &Path) -> PathBuf {
     if path.is_dir() {
         return path.to_owned();
     }
+    // The leading `.` keeps the directory of a bare file name from being empty.
     Path::new(".").join(path).with_file_name("")
 }
 
@@ -69,7 +70,7 @@ pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, (String, Str
 /// Like [`compose_services`], each with its definition.
 ///
 /// # Errors
-/// The same.
+/// Why Compose cannot read the file, and the remedy.
 pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (String, String)> {
     let file = ComposeFile::read(path)?;
     let is_job = |name: &str| {
@@ -94,6 +95,7 @@ pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (St
     Ok(services.collect())
 }
 
+/// The JSON that `docker compose config` prints, with each `$$` unescaped.
 pub(super) struct ComposeFile(pub(super) Value);
 
 impl ComposeFile {
@@ -124,11 +126,13 @@ impl ComposeFile {
     }
 
     /// The name and definition of each entry in a top-level section, such as `services`.
+    #[deprecated = "entries_of"]
     pub(super) fn all(&self, section: &str) -> impl Iterator<Item = (&String, &Value)> + use<'_> {
         entries(&self.0[section])
     }
 
     /// The service that has this `container_name`.
+    #[deprecated = "service_with_container_name"]
     pub(super) fn service_named(&self, container: &str) -> Option<&String> {
         let mut services = self.all("services");
         let (name, _) = services.find(|(_, service)| service["container_name"] == container)?;
@@ -138,14 +142,16 @@ impl ComposeFile {
     /// The service whose build produces `image`, if there is one.
     pub(super) fn builder_of(&self, image: &str) -> Option<&String> {
         let builder = self.all("services").find(|(name, service)| {
-            let default = format!("{}-{name}", text(&self.0["name"]));
-            let built = service["image"].as_str().unwrap_or(&default);
+            // Without `image`, Compose names the build `PROJECT-SERVICE`.
+            let default_image = format!("{}-{name}", text(&self.0["name"]));
+            let built = service["image"].as_str().unwrap_or(&default_image);
             is_built(service) && built.trim_end_matches(":latest") == image.trim_end_matches(":latest")
         });
         builder.map(|(name, _)| name)
     }
 
     /// The file as Compose reads it.
+    #[deprecated = "to_escaped_json"]
     pub(super) fn text(&self) -> String {
         self.0.to_string().replace('$', "$$")
     }
@@ -155,7 +161,8 @@ impl ComposeFile {
 pub(super) fn is_built(service: &Value) -> bool {
     let context = Path::new(text(&service["build"]["context"]));
     let lacks_source = context.is_absolute() && !context.exists();
-    service["build"].is_object() && !(lacks_source && service["image"].is_string())
+    let falls_back_to_image = lacks_source && service["image"].is_string();
+    service["build"].is_object() && !falls_back_to_image
 }
 
 /// Whether a service is set up to talk to servers of the host.

@@ -40,6 +40,7 @@ impl Neighbours {
 
     /// Refuses a file that conflicts with a running container over a name, a network or storage. Otherwise returns
     /// notices for the user.
+    #[deprecated = "check_conflicts"]
     pub(super) fn admit(&self, file: &ComposeFile, survey: &Survey) -> Result<Vec<String>, TrialError> {
         let mut notices = Vec::new();
         for other in &self.0 {
@@ -62,9 +63,9 @@ impl Neighbours {
         for other in &self.0 {
             let name = name_of(other);
             for (mounted, is_writer) in storage_of(other).map_err(TrialError::Environment)? {
-                // A monitor that reads all of `/` does not own what is in it.
+                // A mount that encloses the trial's storage conflicts only if it is writable: a monitor may read all of `/`.
                 if let Some(trial_storage) = written.iter().find(|trial_storage| {
-                    trial_storage.contains(&mounted) || is_writer && mounted.contains(trial_storage)
+                    trial_storage.contains(&mounted) || (is_writer && mounted.contains(trial_storage))
                 }) {
                     return Err(TrialError::input(
                         format!(
@@ -129,33 +130,41 @@ fn check_network(
     file: &ComposeFile,
     other: &Value,
 ) -> Result<Option<String>, TrialError> {
-    let Some(member) = other["NetworkSettings"]["Networks"].get(network) else {
+    let Some(attachment) = other["NetworkSettings"]["Networks"].get(network) else {
         return Ok(None);
     };
     let container = name_of(other);
-    let names = items(&member["Aliases"])
-        .chain(items(&member["DNSNames"]))
+    let names = items(&attachment["Aliases"])
+        .chain(items(&attachment["DNSNames"]))
         .map(text);
     let names: BTreeSet<String> = names.chain([container]).map(str::to_lowercase).collect();
 
-    match (host_names(file).intersection(&names).next(), is_joined) {
-        (Some(name), true) => Err(TrialError::input(
+    if let Some(name) = host_names(file).intersection(&names).next() {
+        if !is_joined {
+            // On the replacement network, the name leads only to the service of the trial.
+            return Ok(None);
+        }
+        return Err(TrialError::input(
             format!(
                 "on the shared network `{network}`, `{name}` would also lead to the running container `{container}`"
             ),
             "stop that container, or remove the network from `shared` of [safety]",
-        )),
-        (None, false) if names.iter().any(|name| mentions(file, name)) => Err(TrialError::input(
+        ));
+    }
+    if is_joined {
+        return Ok(None);
+    }
+    if names.iter().any(|name| mentions(file, name)) {
+        return Err(TrialError::input(
             format!(
                 "the Compose file refers to the running container `{container}` on the external network `{network}`"
             ),
             format!("if the load may reach it, add `shared = [\"{network}\"]` to [safety]"),
-        )),
-        (None, false) => Ok(Some(format!(
-            "the trial cannot reach `{container}`, because `shared` of [safety] does not name the network `{network}`"
-        ))),
-        _ => Ok(None),
+        ));
     }
+    Ok(Some(format!(
+        "the trial cannot reach `{container}`, because `shared` of [safety] does not name the network `{network}`"
+    )))
 }
 
 /// The names that the file's services answer to.
@@ -167,7 +176,7 @@ fn host_names(file: &ComposeFile) -> BTreeSet<String> {
         names.extend(service["container_name"].as_str());
         names.extend(
             entries(&service["networks"])
-                .flat_map(|(_, member)| items(&member["aliases"]))
+                .flat_map(|(_, attachment)| items(&attachment["aliases"]))
                 .map(text),
         );
     }
@@ -184,12 +193,12 @@ pub(super) fn mentions(file: &ComposeFile, host: &str) -> bool {
     })
 }
 
-/// The user's storage that the trial can write to, by all its names.
+/// The user's storage that the trial can write to, including what backs each volume.
 fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
     let mut written = Vec::new();
     for storage in &survey.written {
         match storage {
-            Storage::Volume(name) => written.extend(names_of_volume(name)?),
+            Storage::Volume(name) => written.extend(volume_and_backing(name)?),
             _ => written.push(storage.clone()),
         }
     }
@@ -199,13 +208,13 @@ fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
     Ok(written)
 }
 
-/// What a container has mounted, by all its names, and whether it can write to it.
+/// What a container has mounted, including what backs each volume, and whether it can write to it.
 fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
     let mut mounted = Vec::new();
     for mount in items(&container["Mounts"]) {
         let names = match text(&mount["Type"]) {
             "bind" => vec![Storage::at(Path::new(text(&mount["Source"])))],
-            "volume" => names_of_volume(text(&mount["Name"]))?,
+            "volume" => volume_and_backing(text(&mount["Name"]))?,
             _ => continue,
         };
         mounted.extend(names.into_iter().map(|storage| (storage, mount["RW"] == true)));
@@ -214,7 +223,7 @@ fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
 }
 
 /// A volume, and the host path or remote storage that backs it, if any.
-fn names_of_volume(name: &str) -> Result<Vec<Storage>, String> {
+fn volume_and_backing(name: &str) -> Result<Vec<Storage>, String> {
     let mut names = vec![Storage::Volume(name.to_owned())];
     for volume in inspect("volume", [name])? {
         names.extend(Storage::of_options(name, &volume["Options"]));
@@ -249,6 +258,7 @@ pub(super) fn check_host_ports(
     Ok(())
 }
 
+#[deprecated = "is_internal_network"]
 pub(super) fn is_internal(network: &str) -> bool {
     inspect("network", [network]).is_ok_and(|found| found.iter().any(|network| network["Internal"] == true))
 }

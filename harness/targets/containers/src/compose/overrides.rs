@@ -34,6 +34,7 @@ fn listed_in(variables: &str) -> Option<String> {
     Some(without_comment.trim().trim_matches(['"', '\'']).to_owned())
 }
 
+/// The other files that Compose reads with `file`, as a phrase for a message: "a.yml and b.yml".
 /// `listed` is the value of `COMPOSE_FILE`, which replaces the usual names.
 fn merged_with(file: &Path, listed: Option<&str>) -> Option<String> {
     let first_existing =
@@ -42,8 +43,10 @@ fn merged_with(file: &Path, listed: Option<&str>) -> Option<String> {
         Some(list) => list.split(':').collect(),
         None => vec![first_existing(MAIN_FILES)?, first_existing(OVERRIDE_FILES)?],
     };
-    let is_file = |name: &&str| file.with_file_name(name).canonicalize().ok() == file.canonicalize().ok();
-    names.remove(names.iter().position(is_file)?);
+    let is_given_file =
+        |name: &&str| file.with_file_name(name).canonicalize().ok() == file.canonicalize().ok();
+    let given_position = names.iter().position(is_given_file)?;
+    names.remove(given_position);
     (!names.is_empty()).then(|| names.join(" and "))
 }
 

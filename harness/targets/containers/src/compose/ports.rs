@@ -28,20 +28,21 @@ pub(super) struct Clients {
     /// The rest of the experiment's service, its faults, and the values of the variables that they use.
     settings: Value,
     /// Whether a driver or the command of a fault runs on this machine. Tally cannot see what it dials.
-    has_programs: bool,
+    runs_host_programs: bool,
     /// `shared` of `[safety]`.
     shared: Vec<String>,
 }
 
 impl Clients {
     pub(super) fn of(experiment: &Experiment, service: &Service) -> Self {
+        // The load can be redirected, so its URLs are taken out before the rest is searched for ports.
         let mut rest = service.clone();
-        let requested = rest.url.take();
-        let url = rest.connection.connect_to.take().or(requested);
-        let written = json!([rest, experiment.faults]);
-        let source = written.to_string();
+        let requested_url = rest.url.take();
+        let url = rest.connection.connect_to.take().or(requested_url);
+        let settings = json!([rest, experiment.faults]);
+        let settings_text = settings.to_string();
         // A port may also be in the value of a variable that a template reads as `env.NAME`.
-        let variables: Vec<String> = source
+        let variables: Vec<String> = settings_text
             .split(|c: char| !c.is_ascii_alphanumeric() && !"._".contains(c))
             .filter_map(|word| std::env::var(word.strip_prefix("env.")?).ok())
             .collect();
@@ -50,8 +51,8 @@ impl Clients {
         let has_commands = faults.any(|fault| matches!(fault.kind.primitive(), Some(Primitive::Command(_))));
         Self {
             url,
-            settings: json!([written, variables]),
-            has_programs: has_commands || service.client.driver.is_some(),
+            settings: json!([settings, variables]),
+            runs_host_programs: has_commands || service.client.driver.is_some(),
             shared: rest.compose.map(|compose| compose.shared).unwrap_or_default(),
         }
     }
@@ -59,19 +60,19 @@ impl Clients {
     /// Whether the load goes to this port over the loopback, so that Tally can send it to another one instead.
     fn sends_load_to(&self, port: &Value) -> bool {
         let Some(url) = &self.url else { return false };
-        let bound = &port["host_ip"];
+        let bind_address = &port["host_ip"];
         let is_loopback = |host: &str| host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let is_reached = if url.host.eq_ignore_ascii_case("localhost") {
-            is_wildcard_address(bound) || matches!(text(bound), "127.0.0.1" | "::1")
+            is_wildcard_address(bind_address) || matches!(text(bind_address), "127.0.0.1" | "::1")
         } else {
-            is_loopback(&url.host) && (is_wildcard_address(bound) || *bound == url.host)
+            is_loopback(&url.host) && (is_wildcard_address(bind_address) || *bind_address == url.host)
         };
-        is_reached && number(port) == Some(url.port) && port["protocol"] != "udp"
+        is_reached && published_number(port) == Some(url.port) && port["protocol"] != "udp"
     }
 
     /// Why a port of `file` must keep its number, if it must.
     fn reason_to_keep(&self, port: &Value, file: &ComposeFile) -> Option<String> {
-        if number(port).is_some_and(|number| names_port(&self.settings, number)) {
+        if published_number(port).is_some_and(|number| names_port(&self.settings, number)) {
             return Some("the experiment names it outside `url`".to_owned());
         }
         if let Some(url) = &self.url {
@@ -79,9 +80,9 @@ impl Clients {
                 file.all("services")
                     .flat_map(|(_, service)| items(&service["ports"]))
             };
-            let has_number = |port: &Value| number(port) == Some(url.port);
+            let is_url_port = |port: &Value| published_number(port) == Some(url.port);
             // A URL with none of the ports may be that of a proxy, which forwards to any of them.
-            let may_lead_here = has_number(port) || !ports().any(has_number);
+            let may_lead_here = is_url_port(port) || !ports().any(is_url_port);
             if may_lead_here && !ports().any(|port| self.sends_load_to(port)) {
                 return Some("`url` may lead to it".to_owned());
             }
@@ -118,6 +119,7 @@ pub(super) fn release(
         for port in items(&service["ports"]) {
             let entry = shared_entry(port);
             let holders = containers.iter().filter(|container| holds_port(container, port));
+            // A running holder takes precedence over a stopped one.
             let holder = holders.max_by_key(|container| is_running(container));
             let stopped_holder = holder.filter(|container| !is_running(container));
             let is_shared = clients.shared.contains(&entry);
@@ -129,8 +131,10 @@ pub(super) fn release(
             };
             // A port stays published if something is known to need it. It also stays if a driver or a command might dial it,
             // unless a stopped container of the user's holds it.
-            if reason.is_some() || clients.has_programs && stopped_holder.is_none() {
+            let is_kept_for_programs = clients.runs_host_programs && stopped_holder.is_none();
+            if reason.is_some() || is_kept_for_programs {
                 kept.push(port.clone());
+                // `shared` lends the trial the port of a stopped container, but not that of a running one.
                 if let Some(holder) = holder
                     && (is_running(holder) || !is_shared)
                 {
@@ -146,7 +150,7 @@ pub(super) fn release(
             }
 
             // The port's holder is stopped, so a program that dials the port anyway is refused and harms nothing.
-            if clients.has_programs
+            if clients.runs_host_programs
                 && let Some(holder) = stopped_holder
             {
                 released.notices.push(format!(
@@ -175,6 +179,7 @@ pub(super) fn release(
 /// A port that the trial must keep, and that a container of the user's has.
 struct Conflict<'a> {
     service: &'a str,
+    /// The port as `shared` of `[safety]` would name it, such as `port 8080`.
     entry: String,
     holder: &'a Value,
     /// Why the port must be kept. None if it is kept only because a driver or a command might dial it; then stopping the holder
@@ -199,23 +204,27 @@ fn refusal(conflicts: &[Conflict<'_>]) -> Option<TrialError> {
         reason.as_deref().unwrap_or("a driver or a command may dial it")
     );
 
-    let (mut running, mut entries) = (BTreeSet::new(), BTreeSet::new());
+    let mut containers_to_stop = BTreeSet::new();
+    let mut ports_to_share = BTreeSet::new();
     for conflict in conflicts {
         if is_running(conflict.holder) {
-            running.insert(name_of(conflict.holder));
+            containers_to_stop.insert(name_of(conflict.holder));
         }
         if conflict.reason.is_some() && !conflict.is_shared {
-            entries.insert(&conflict.entry);
+            ports_to_share.insert(&conflict.entry);
         }
     }
     let mut steps = Vec::new();
-    if !running.is_empty() {
-        steps.push(format!("run `docker stop {}`", Vec::from_iter(running).join(" ")));
+    if !containers_to_stop.is_empty() {
+        steps.push(format!(
+            "run `docker stop {}`",
+            Vec::from_iter(containers_to_stop).join(" ")
+        ));
     }
-    if !entries.is_empty() {
+    if !ports_to_share.is_empty() {
         steps.push(format!(
             "lend the trial what it needs with `shared = {}` in [safety]",
-            json!(entries)
+            json!(ports_to_share)
         ));
     }
     let help = format!(
@@ -231,7 +240,7 @@ pub(super) fn shared_entry(port: &Value) -> String {
 }
 
 /// The number under which `port` is published on this machine; none if Docker chooses it.
-fn number(port: &Value) -> Option<u16> {
+fn published_number(port: &Value) -> Option<u16> {
     text(&port["published"])
         .parse()
         .ok()
@@ -246,10 +255,10 @@ fn is_wildcard_address(address: &Value) -> bool {
 fn holds_port(container: &Value, port: &Value) -> bool {
     let mut bindings = entries(&container["NetworkSettings"]["Ports"])
         .chain(entries(&container["HostConfig"]["PortBindings"]))
-        .filter(|(inside, _)| inside.ends_with(text(&port["protocol"])))
+        .filter(|(container_port, _)| container_port.ends_with(text(&port["protocol"])))
         .flat_map(|(_, bindings)| items(bindings))
         .filter(|binding| binding["HostPort"] == port["published"]);
-    number(port).is_some()
+    published_number(port).is_some()
         && bindings.any(|binding| {
             binding["HostIp"] == port["host_ip"]
                 || is_wildcard_address(&binding["HostIp"])
@@ -337,7 +346,7 @@ mod tests {
     #[test]
     fn a_driver_neither_takes_a_port_of_the_user_nor_finds_their_stack_there() {
         let clients = Clients {
-            has_programs: true,
+            runs_host_programs: true,
             ..with_url("http://localhost:8080")
         };
         let beside = |stack| published(&json!({}), &clients, stack);

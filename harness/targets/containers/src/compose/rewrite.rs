@@ -29,10 +29,10 @@ pub(super) fn for_trial(
     };
     let mut rewritten = file.0.clone();
     for (name, service) in file.all("services") {
-        rewritten["services"][name] = rewriter.service(name, service);
+        rewritten["services"][name] = rewriter.rewrite_service(name, service);
     }
     for (key, volume) in file.all("volumes") {
-        rewritten["volumes"][key] = rewriter.volume(key, volume);
+        rewritten["volumes"][key] = rewriter.rewrite_volume(key, volume);
     }
 
     for (key, network) in file
@@ -90,12 +90,12 @@ impl Rewriter<'_> {
         }
         self.copies.iter().find_map(|copy| {
             let mut path = copy.path.clone();
-            path.extend(relative(storage, &copy.original)?);
+            path.extend(path_within(storage, &copy.original)?);
             Some(path)
         })
     }
 
-    fn volume(&self, key: &str, volume: &Value) -> Value {
+    fn rewrite_volume(&self, key: &str, volume: &Value) -> Value {
         let mut rewritten = volume.clone();
         let storage = Storage::of_volume(key, volume);
         if volume["external"] != true {
@@ -113,9 +113,9 @@ impl Rewriter<'_> {
         rewritten
     }
 
-    fn service(&self, name: &str, service: &Value) -> Value {
+    fn rewrite_service(&self, name: &str, service: &Value) -> Value {
         let mut rewritten = service.clone();
-        rewritten["volumes"] = self.mounts(service).into();
+        rewritten["volumes"] = self.rewrite_mounts(service).into();
         self.replace_name_by_alias(name, &mut rewritten);
         self.refer_to_services(&mut rewritten);
 
@@ -128,12 +128,14 @@ impl Rewriter<'_> {
         }
 
         if is_built(service) {
-            rewritten["image"] = self.tag(name);
+            rewritten["image"] = self.built_image_tag(name);
             rewritten["pull_policy"] = json!("build");
+            // These would overwrite the user's own image tags and exported cache.
             remove(&mut rewritten["build"], "tags");
             remove(&mut rewritten["build"], "cache_to");
         } else if let Some(builder) = self.file.builder_of(text(&service["image"])) {
-            rewritten["image"] = self.tag(builder);
+            // Another service builds this image, under a tag that no registry has.
+            rewritten["image"] = self.built_image_tag(builder);
             rewritten["pull_policy"] = json!("never");
         }
         rewritten
@@ -148,14 +150,14 @@ impl Rewriter<'_> {
             None if mentions(self.file, &default_name) => default_name,
             None => return,
         };
-        let is_in_file = service["container_name"].is_string();
+        let has_explicit_name = service["container_name"].is_string();
         remove(service, "container_name");
 
         let networks = service.get_mut("networks").and_then(Value::as_object_mut);
-        for (key, member) in networks.into_iter().flatten() {
+        for (key, attachment) in networks.into_iter().flatten() {
             // On a joined network, `neighbours` has checked only that the names in the file are free.
-            if is_in_file || !self.survey.joined.contains(key) {
-                push_unique(&mut member["aliases"], alias.clone());
+            if has_explicit_name || !self.survey.joined.contains(key) {
+                push_unique(&mut attachment["aliases"], alias.clone());
             }
         }
     }
@@ -167,11 +169,9 @@ impl Rewriter<'_> {
         let as_service = |reference: &Value| {
             let rest = text(reference).strip_prefix("container:")?;
             let container = rest.split(':').next()?;
-            Some(format!(
-                "{}{}",
-                self.file.service_named(container)?,
-                &rest[container.len()..]
-            ))
+            let mode_suffix = &rest[container.len()..];
+            let service_name = self.file.service_named(container)?;
+            Some(format!("{service_name}{mode_suffix}"))
         };
         for key in ["network_mode", "pid", "ipc"] {
             if let Some(other) = as_service(&service[key]) {
@@ -196,14 +196,14 @@ impl Rewriter<'_> {
         }
     }
 
-    fn tag(&self, service: &str) -> Value {
+    fn built_image_tag(&self, service: &str) -> Value {
         json!(format!("{}:build-{service}", self.project))
     }
 
     /// The service's `volumes`, with copied paths replaced by their copies.
-    fn mounts(&self, service: &Value) -> Vec<Value> {
+    fn rewrite_mounts(&self, service: &Value) -> Vec<Value> {
         let mut mounts: Vec<Value> = items(&service["volumes"]).cloned().collect();
-        let mut inner = Vec::new();
+        let mut nested_copies = Vec::new();
         for mount in &mut mounts {
             let Some(storage) = Storage::of_mount(mount, self.file) else {
                 continue;
@@ -217,7 +217,7 @@ impl Rewriter<'_> {
                     remove(options, "propagation");
                 }
             } else if mount["read_only"] == true {
-                inner.extend(self.copies_within(&storage, Path::new(text(&mount["target"]))));
+                nested_copies.extend(self.copies_within(&storage, Path::new(text(&mount["target"]))));
                 // Docker fills an empty volume from the image, even for a read-only mount.
                 if mount["type"] == "volume" && !self.survey.copied.contains(&storage) {
                     mount["volume"]["nocopy"] = json!(true);
@@ -225,8 +225,9 @@ impl Rewriter<'_> {
             }
         }
 
-        inner.retain(|added| mounts.iter().all(|mount| mount["target"] != added["target"]));
-        mounts.extend(inner);
+        // The service's own mount wins if both have the same target.
+        nested_copies.retain(|added| mounts.iter().all(|mount| mount["target"] != added["target"]));
+        mounts.extend(nested_copies);
         mounts
     }
 
@@ -234,7 +235,7 @@ impl Rewriter<'_> {
     /// writes to a copy of `./data/db`, that copy is mounted over `db`, so that the reader sees the writes.
     fn copies_within(&self, outer: &Storage, target: &Path) -> Vec<Value> {
         let mounts = self.copies.iter().filter(|copy| !copy.original.is_missing()).filter_map(|copy| {
-            let target = target.join(relative(&copy.original, outer)?);
+            let target = target.join(path_within(&copy.original, outer)?);
             Some(json!({
                 "type": "bind", "source": copy.path.to_str()?, "target": target.to_str()?, "read_only": true,
             }))
@@ -243,7 +244,7 @@ impl Rewriter<'_> {
     }
 }
 
-fn relative<'a>(inner: &'a Storage, outer: &Storage) -> Option<&'a Path> {
+fn path_within<'a>(inner: &'a Storage, outer: &Storage) -> Option<&'a Path> {
     match (inner, outer) {
         (Storage::Path(inner), Storage::Path(outer)) => inner.strip_prefix(outer).ok(),
         _ => None,

@@ -35,6 +35,7 @@ pub(super) enum Need {
 
 impl Storage {
     /// Resolves the links in as much of `path` as exists.
+    #[deprecated = "of_path"]
     pub(super) fn at(path: &Path) -> Self {
         let resolved = path.ancestors().find_map(|ancestor| {
             let mut real = ancestor.canonicalize().ok()?;
@@ -64,10 +65,9 @@ impl Storage {
 
     /// The storage that a volume's `driver_opts` point to; `None` for an ordinary volume or a tmpfs.
     pub(super) fn of_options(key: &str, options: &Value) -> Option<Self> {
-        if text(&options["o"])
-            .split(',')
-            .any(|flag| matches!(flag.trim(), "bind" | "rbind"))
-        {
+        // `o` holds the options of mount(8), such as `bind,ro`.
+        let mut mount_flags = text(&options["o"]).split(',');
+        if mount_flags.any(|flag| matches!(flag.trim(), "bind" | "rbind")) {
             Some(Self::at(Path::new(text(&options["device"]))))
         } else if options["type"] == "tmpfs" || entries(options).all(|(name, _)| name == "size") {
             None
@@ -93,12 +93,18 @@ impl Storage {
 
     /// Whether it stores data that two writers could corrupt. A socket, for example, does not.
     pub(super) fn holds_data(&self) -> bool {
-        !matches!(self, Self::Path(_)) || self.need(true) == Need::Copy
+        match self {
+            // A path holds data if a writable mount of it would have to be copied.
+            Self::Path(_) => self.need(true) == Need::Copy,
+            Self::Volume(_) | Self::Remote { .. } => true,
+        }
     }
 
+    #[deprecated = "isolation_need"]
     pub(super) fn need(&self, is_written: bool) -> Need {
         match self {
-            // Mounting a missing path would make Docker create it on the host.
+            // Mounting a missing path would make Docker create it on the host. Docker's socket is the exception:
+            // it may exist only on the daemon's machine.
             Self::Path(_) if self.is_missing() && !self.to_string().ends_with("/docker.sock") => Need::Copy,
             Self::Path(path) => need_of_path(path, is_written),
             // Docker fills an empty volume from the image, even for a read-only mount.
@@ -111,13 +117,14 @@ impl Storage {
 
 fn need_of_path(path: &Path, is_written: bool) -> Need {
     let kind = path.metadata().ok().map(|metadata| metadata.file_type());
-    let is_special = kind.is_some_and(|kind| kind.is_socket() || kind.is_fifo() || kind.is_block_device());
+    let is_channel_or_disk =
+        kind.is_some_and(|kind| kind.is_socket() || kind.is_fifo() || kind.is_block_device());
     let is_system = SYSTEM_PATHS
         .iter()
         .any(|system| path.starts_with(system) || Path::new(system).starts_with(path));
 
     // A read-only mount does not restrict these. Docker's socket may exist only on the daemon's machine.
-    if is_special || path.ends_with("docker.sock") || has_socket(path) {
+    if is_channel_or_disk || path.ends_with("docker.sock") || is_socket_directory(path) {
         Need::Consent("a way to a socket or a device")
     } else if !is_written || kind.is_some_and(|kind| kind.is_char_device()) {
         Need::Nothing
@@ -129,7 +136,7 @@ fn need_of_path(path: &Path, is_written: bool) -> Need {
 }
 
 /// Whether it is a directory like `/run/postgresql`, which is mounted for its sockets.
-fn has_socket(path: &Path) -> bool {
+fn is_socket_directory(path: &Path) -> bool {
     let mut entries = path.read_dir().into_iter().flatten().flatten();
     path.starts_with("/run") && entries.any(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()))
 }

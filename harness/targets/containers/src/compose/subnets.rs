@@ -19,8 +19,9 @@ use crate::secrets::{content_of, small_file};
 /// The keys of a service's fixed addresses on a network.
 const ADDRESS_KEYS: [&str; 2] = ["ipv4_address", "ipv6_address"];
 
-/// How many entries of a mounted directory are looked at, and the extensions of those that are read. Data and logs are not.
+/// How many entries of a mounted directory are looked at.
 const MAX_ENTRIES: usize = 256;
+/// Only files with these extensions are read from a mounted directory, which leaves out data and logs.
 const CONFIG_EXTENSIONS: [&str; 8] = ["conf", "cfg", "cnf", "ini", "properties", "toml", "yaml", "yml"];
 
 /// A range of addresses. Those of IPv4 are mapped into IPv6.
@@ -55,12 +56,12 @@ impl Subnet {
     }
 
     /// Whether it overlaps the address or subnet in a JSON string.
-    fn has(self, address: &Value) -> bool {
+    fn overlaps_json(self, address: &Value) -> bool {
         Self::parse(text(address)).is_some_and(|address| self.overlaps(address))
     }
 
     /// The addresses and ranges in `text` that overlap this subnet.
-    fn mentions(self, text: &str) -> impl Iterator<Item = Self> {
+    fn overlaps_in_text(self, text: &str) -> impl Iterator<Item = Self> {
         let ipv4 = text.split(|c: char| !c.is_ascii_digit() && !"./".contains(c));
         let ipv6 = text.split(|c: char| !c.is_ascii_hexdigit() && c != ':');
         ipv4.chain(ipv6)
@@ -95,10 +96,14 @@ pub(super) fn release(
 ) -> Result<Vec<String>, TrialError> {
     let mut fixed = Vec::new();
     for (key, network) in file.all("networks") {
-        // These are the user's own networks, or a part of one, which a trial joins only with consent.
+        // External, macvlan and ipvlan networks belong to the user's own network, so their subnets are left alone.
         if network["external"] != true && !matches!(text(&network["driver"]), "macvlan" | "ipvlan") {
             let cidrs = items(&network["ipam"]["config"]).map(|pool| text(&pool["subnet"]));
-            fixed.extend(cidrs.filter_map(|cidr| Some((key.clone(), cidr.to_owned(), Subnet::parse(cidr)?))));
+            for cidr in cidrs {
+                if let Some(subnet) = Subnet::parse(cidr) {
+                    fixed.push((key.clone(), cidr.to_owned(), subnet));
+                }
+            }
         }
     }
     if fixed.is_empty() {
@@ -110,19 +115,20 @@ pub(super) fn release(
     let mut notices = Vec::new();
     for (key, cidr, subnet) in fixed {
         check_renumbering(file, &key, existing, &settings)?;
-        let holder = existing
-            .iter()
-            .find(|network| items(&network["IPAM"]["Config"]).any(|pool| subnet.has(&pool["Subnet"])));
+        let holder = existing.iter().find(|network| {
+            items(&network["IPAM"]["Config"]).any(|pool| subnet.overlaps_json(&pool["Subnet"]))
+        });
         let has_fixed_address = file.all("services").any(|(_, service)| {
             ADDRESS_KEYS
                 .iter()
-                .any(|address| subnet.has(&service["networks"][&key][address]))
+                .any(|address| subnet.overlaps_json(&service["networks"][&key][address]))
         });
-        // A fixed address may be written where Tally does not look, as in an image. With another one, a correct stack would fail.
+        // A service's fixed address may be used where Tally does not look, as in an image, so changing it could break
+        // a correct stack.
         let is_needed = has_fixed_address
             || settings
                 .iter()
-                .any(|(_, text)| subnet.mentions(text).next().is_some());
+                .any(|(_, text)| subnet.overlaps_in_text(text).next().is_some());
         match holder.map(|network| text(&network["Name"])) {
             Some(holder) if is_needed => {
                 return Err(TrialError::input(
@@ -154,13 +160,13 @@ fn check_renumbering(
     existing: &[Value],
     settings: &[(String, String)],
 ) -> Result<(), TrialError> {
-    let is_original = |network: &&Value| {
+    let is_users_network = |network: &&Value| {
         let labels = &network["Labels"];
         labels[PROJECT_LABEL] == file.0["name"] && labels["com.docker.compose.network"] == key
     };
     for pool in existing
         .iter()
-        .filter(is_original)
+        .filter(is_users_network)
         .flat_map(|network| items(&network["IPAM"]["Config"]))
     {
         let cidr = text(&pool["Subnet"]);
@@ -168,12 +174,16 @@ fn check_renumbering(
             continue;
         };
         if items(&file.0["networks"][key]["ipam"]["config"])
-            .any(|trial_pool| user_subnet.has(&trial_pool["subnet"]))
+            .any(|trial_pool| user_subnet.overlaps_json(&trial_pool["subnet"]))
         {
             continue;
         }
-        let has_address = |text: &str| user_subnet.mentions(text).any(|found| found.first == found.last);
-        if let Some((place, _)) = settings.iter().find(|(_, text)| has_address(text)) {
+        let names_single_address = |text: &str| {
+            user_subnet
+                .overlaps_in_text(text)
+                .any(|found| found.first == found.last)
+        };
+        if let Some((place, _)) = settings.iter().find(|(_, text)| names_single_address(text)) {
             return Err(TrialError::input(
                 format!(
                     "{place} has an address in {cidr}, which is the subnet of your own stack and not of the trial"
@@ -221,7 +231,9 @@ fn configuration_files(source: &Path) -> Vec<PathBuf> {
 
 fn remove_subnet(file: &mut Value, key: &str, subnet: Subnet) {
     let pools = &mut file["networks"][key]["ipam"]["config"];
-    let others: Vec<_> = items(pools).filter(|pool| !subnet.has(&pool["subnet"])).collect();
+    let others: Vec<_> = items(pools)
+        .filter(|pool| !subnet.overlaps_json(&pool["subnet"]))
+        .collect();
     *pools = json!(others);
 }
 

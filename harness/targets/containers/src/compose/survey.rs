@@ -23,8 +23,10 @@ pub(super) struct Survey {
     /// The shared storage that a service can write to.
     pub(super) written: BTreeSet<Storage>,
     /// The user's containers whose volumes a service can write to through `volumes_from`.
+    #[deprecated = "volume_lenders"]
     pub(super) lenders: Vec<String>,
     /// The keys of the external networks that the trial joins, with the user's consent.
+    #[deprecated = "joined_networks"]
     pub(super) joined: BTreeSet<String>,
     /// Every resource that the trial reads, copies, shares or creates, as it is listed for the user.
     pub(super) touches: Vec<Touch>,
@@ -37,26 +39,26 @@ impl Survey {
             file,
             shared,
             folder,
-            unused: shared.iter().collect(),
+            unused_consents: shared.iter().collect(),
             refused: Vec::new(),
             survey: Self::default(),
         };
         for (name, service) in file.all("services") {
             for mount in items(&service["volumes"]) {
-                surveyor.mount(name, mount);
+                surveyor.survey_mount(name, mount);
             }
-            surveyor.other_containers(name, service);
-            surveyor.host(name, service);
+            surveyor.survey_other_containers(name, service);
+            surveyor.survey_host(name, service);
         }
         for (key, network) in file.all("networks") {
-            surveyor.network(key, network);
+            surveyor.survey_network(key, network);
         }
         for (_, entry) in file.all("secrets").chain(file.all("configs")) {
             if let Some(path) = entry["file"].as_str() {
-                surveyor.touch(Access::Read, path, "a file of `secrets` or `configs`");
+                surveyor.record_touch(Access::Read, path, "a file of `secrets` or `configs`");
             }
         }
-        surveyor.touch(
+        surveyor.record_touch(
             Access::Create,
             "a Compose project for each trial",
             "its containers, networks and volumes are removed afterwards",
@@ -76,24 +78,24 @@ struct Surveyor<'a> {
     shared: &'a [String],
     folder: &'a Path,
     /// The entries of `shared` that have matched nothing so far.
-    unused: BTreeSet<&'a String>,
+    unused_consents: BTreeSet<&'a String>,
     /// The name of each thing that needs consent and is not in `shared`, with how the file uses it.
     refused: Vec<(String, String)>,
     survey: Survey,
 }
 
 impl Surveyor<'_> {
-    fn touch(&mut self, access: Access, object: &str, detail: &str) {
+    fn record_touch(&mut self, access: Access, object: &str, detail: &str) {
         self.survey.touches.push(Touch::new(access, object, detail));
     }
 
     /// Whether `shared` has this name or resolved path. Matching entries are marked as used.
-    fn is_shared(&mut self, name: &str) -> bool {
+    fn use_consent(&mut self, name: &str) -> bool {
         let mut is_found = false;
         for entry in self.shared {
             let path = Path::new(".").join(self.folder).join(entry);
             if entry == name || Storage::at(&path).to_string() == name {
-                self.unused.remove(entry);
+                self.unused_consents.remove(entry);
                 is_found = true;
             }
         }
@@ -101,14 +103,14 @@ impl Surveyor<'_> {
     }
 
     fn require_consent(&mut self, name: &str, usage: String) {
-        if self.is_shared(name) {
-            self.touch(Access::Share, name, &usage);
+        if self.use_consent(name) {
+            self.record_touch(Access::Share, name, &usage);
         } else {
             self.refused.push((name.to_owned(), usage));
         }
     }
 
-    fn mount(&mut self, service: &str, mount: &Value) {
+    fn survey_mount(&mut self, service: &str, mount: &Value) {
         let Some(storage) = Storage::of_mount(mount, self.file) else {
             return;
         };
@@ -117,8 +119,8 @@ impl Surveyor<'_> {
         let name = storage.to_string();
         let usage = format!("mounted by `{service}`");
 
-        if self.is_shared(&name) || self.is_shared(text(&mount["source"])) {
-            self.touch(Access::Share, &name, &usage);
+        if self.use_consent(&name) || self.use_consent(text(&mount["source"])) {
+            self.record_touch(Access::Share, &name, &usage);
             if is_written && storage.holds_data() {
                 self.survey.written.insert(storage.clone());
             }
@@ -127,28 +129,29 @@ impl Surveyor<'_> {
         }
 
         match storage.need(is_written) {
-            Need::Nothing => self.touch(Access::Read, &name, &usage),
+            Need::Nothing => self.record_touch(Access::Read, &name, &usage),
             Need::Copy => {
-                self.touch(Access::Copy, &name, &format!("`{service}` mounts a copy"));
+                self.record_touch(Access::Copy, &name, &format!("`{service}` mounts a copy"));
                 self.survey.copied.push(storage);
             }
             Need::Consent(what) => self.refused.push((name, format!("{what}, {usage}"))),
         }
     }
 
-    /// Whether this is the `container_name` of a service, which the trial has for itself. `shared` may name it all the same.
-    fn is_own_container(&mut self, name: &str) -> bool {
+    /// Accepts `name` if it is the `container_name` of a service, and returns whether it is. The trial has its own such
+    /// container and needs no consent, but an entry in `shared` is no error, so it is marked as used.
+    fn accept_own_container(&mut self, name: &str) -> bool {
         let is_own = self.file.service_named(name).is_some();
         if is_own {
-            self.unused.retain(|entry| *entry != name);
+            self.unused_consents.retain(|entry| *entry != name);
         }
         is_own
     }
 
-    fn other_containers(&mut self, name: &str, service: &Value) {
+    fn survey_other_containers(&mut self, name: &str, service: &Value) {
         for key in ["network_mode", "pid", "ipc"] {
             if let Some(other) = text(&service[key]).strip_prefix("container:")
-                && !self.is_own_container(other)
+                && !self.accept_own_container(other)
             {
                 self.require_consent(other, format!("a container in `{key}` of `{name}`"));
             }
@@ -156,7 +159,7 @@ impl Surveyor<'_> {
 
         for link in items(&service["external_links"]) {
             let other = text(link).split(':').next().unwrap_or_default();
-            if !self.is_own_container(other) {
+            if !self.accept_own_container(other) {
                 self.require_consent(other, format!("a container in `external_links` of `{name}`"));
             }
         }
@@ -165,12 +168,12 @@ impl Surveyor<'_> {
             items(&service["volumes_from"]).filter_map(|source| text(source).strip_prefix("container:"))
         {
             let (other, mode) = source.split_once(':').unwrap_or((source, "rw"));
-            if self.is_own_container(other) {
+            if self.accept_own_container(other) {
                 continue;
             }
             let usage = format!("a container in `volumes_from` of `{name}`");
             if mode == "ro" {
-                self.touch(Access::Read, other, &usage);
+                self.record_touch(Access::Read, other, &usage);
             } else {
                 self.require_consent(other, usage);
                 self.survey.lenders.push(other.to_owned());
@@ -179,15 +182,16 @@ impl Surveyor<'_> {
     }
 
     /// Records what a service uses of the host: devices, namespaces, ports, and its build context or image.
-    fn host(&mut self, name: &str, service: &Value) {
+    fn survey_host(&mut self, name: &str, service: &Value) {
         for device in items(&service["devices"]) {
             // Older versions of Compose print `SOURCE:TARGET`.
             let source = device["source"].as_str().or(text(device).split(':').next());
             let device = Storage::at(Path::new(source.unwrap_or_default()));
             let usage = format!("a device of `{name}`");
+            // Only a device that needs consent even for reading, such as a disk, must be in `shared`.
             match device.need(false) {
                 Need::Consent(_) => self.require_consent(&device.to_string(), usage),
-                _ => self.touch(Access::Share, &device.to_string(), &usage),
+                _ => self.record_touch(Access::Share, &device.to_string(), &usage),
             }
         }
         if service["use_api_socket"] == true {
@@ -202,21 +206,21 @@ impl Surveyor<'_> {
         }
 
         if service["privileged"] == true || service["pid"] == "host" || service["ipc"] == "host" {
-            self.touch(
+            self.record_touch(
                 Access::Share,
                 "this machine",
                 &format!("`{name}` is privileged, or in its namespaces"),
             );
         }
         if reaches_host(service) {
-            self.touch(
+            self.record_touch(
                 Access::Share,
                 "this machine's network",
                 &format!("`{name}` can reach its servers"),
             );
         }
         if service["network_mode"] == "bridge" {
-            self.touch(
+            self.record_touch(
                 Access::Share,
                 "Docker's default bridge",
                 &format!("joined by `{name}`"),
@@ -227,12 +231,12 @@ impl Surveyor<'_> {
                 "" | "0" => "a free port".to_owned(),
                 _ => shared_entry(port),
             };
-            let access = if self.is_shared(&object) {
+            let access = if self.use_consent(&object) {
                 Access::Share
             } else {
                 Access::Create
             };
-            self.touch(access, &object, &format!("published by `{name}`"));
+            self.record_touch(access, &object, &format!("published by `{name}`"));
         }
 
         if is_built(service) {
@@ -242,7 +246,7 @@ impl Surveyor<'_> {
                 Some((_, after_login)) if context.contains("://") => after_login,
                 _ => context,
             };
-            self.touch(
+            self.record_touch(
                 Access::Read,
                 context,
                 &format!("`{name}` is built from it; Docker's build cache stays"),
@@ -251,7 +255,7 @@ impl Surveyor<'_> {
             && service["pull_policy"] != "never"
             && self.file.builder_of(image).is_none()
         {
-            self.touch(
+            self.record_touch(
                 Access::Create,
                 &format!("image {image}"),
                 "pulled if necessary; it stays",
@@ -259,7 +263,7 @@ impl Surveyor<'_> {
         }
     }
 
-    fn network(&mut self, key: &str, network: &Value) {
+    fn survey_network(&mut self, key: &str, network: &Value) {
         if matches!(text(&network["driver"]), "macvlan" | "ipvlan") {
             self.require_consent(key, "a network on an interface of this machine".to_owned());
         }
@@ -272,13 +276,13 @@ impl Surveyor<'_> {
             let member = &service["networks"][key];
             member["ipv4_address"].is_string() || member["ipv6_address"].is_string()
         });
-        if self.is_shared(name) || self.is_shared(key) {
-            self.touch(Access::Share, name, "an external network, with all that is on it");
+        if self.use_consent(name) || self.use_consent(key) {
+            self.record_touch(Access::Share, name, "an external network, with all that is on it");
             self.survey.joined.insert(key.to_owned());
         } else if has_fixed_address {
             self.require_consent(name, "an external network with fixed addresses".to_owned());
         } else {
-            self.touch(
+            self.record_touch(
                 Access::Copy,
                 name,
                 "an external network; an empty one takes its place",
@@ -305,7 +309,7 @@ impl Surveyor<'_> {
                 ),
             ));
         }
-        if let Some(entry) = self.unused.first() {
+        if let Some(entry) = self.unused_consents.first() {
             return Err(TrialError::input(
                 format!(
                     "`shared` of [safety]: `{}` is nothing that the Compose file could share",

@@ -23,15 +23,15 @@ pub(super) enum Undo {
 #[derive(Debug)]
 pub(crate) struct Guard {
     child: Mutex<Child>,
-    errors: File,
+    stderr_file: File,
     /// The faults that the guard must undo at the end, by container id.
-    pending: Mutex<BTreeMap<String, Undo>>,
+    pending_undos: Mutex<BTreeMap<String, Undo>>,
 }
 
 impl Guard {
     /// `project` is removed at the end, so it must be Tally's own.
     pub(super) fn start(project: Option<&str>) -> io::Result<Self> {
-        let errors = tempfile::tempfile()?;
+        let stderr_file = tempfile::tempfile()?;
         let mut command = Command::new("sh");
         command
             .args(["-c", include_str!("guard.sh"), "tally-guard"])
@@ -40,12 +40,12 @@ impl Guard {
         let child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
-            .stderr(errors.try_clone()?)
+            .stderr(stderr_file.try_clone()?)
             .spawn()?;
         Ok(Self {
             child: Mutex::new(child),
-            errors,
-            pending: Mutex::default(),
+            stderr_file,
+            pending_undos: Mutex::default(),
         })
     }
 
@@ -63,13 +63,13 @@ impl Guard {
 
     /// Sets what is done to a container at the end.
     pub(super) fn set_undo(&self, container: &str, undo: Option<Undo>) -> Result<(), String> {
-        let mut pending = lock(&self.pending);
+        let mut pending_undos = lock(&self.pending_undos);
         match undo {
-            Some(undo) => pending.insert(container.to_owned(), undo),
-            None => pending.remove(container),
+            Some(undo) => pending_undos.insert(container.to_owned(), undo),
+            None => pending_undos.remove(container),
         };
 
-        let words = pending.iter().map(|(id, undo)| match undo {
+        let words = pending_undos.iter().map(|(id, undo)| match undo {
             Undo::Restart => format!("restart:{id}"),
             Undo::Unpause => format!("unpause:{id}"),
         });
@@ -77,10 +77,12 @@ impl Guard {
             .map_err(|error| format!("the process that would undo it is gone: {error}"))
     }
 
+    /// Makes the guard clean up now, and waits for it.
     pub(super) fn finish(&self) -> Result<(), String> {
+        // `done` tells the script that Tally was not killed, so it skips its pause. `wait` then closes its input.
         match self.send_line("done").and_then(|()| lock(&self.child).wait()) {
             Ok(status) if status.success() => Ok(()),
-            Ok(_) => Err(last_lines(&content(&self.errors).unwrap_or_default())),
+            Ok(_) => Err(last_lines(&content(&self.stderr_file).unwrap_or_default())),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -88,6 +90,7 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        let _another_error_is_reported = self.finish();
+        // Callers that need the result call `finish` themselves.
+        let _ = self.finish();
     }
 }

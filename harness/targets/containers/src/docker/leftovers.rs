@@ -34,6 +34,14 @@ impl Leftover {
     }
 }
 
+/// What the objects of one project say about its run.
+#[derive(Default)]
+struct ProjectState {
+    /// The first owner label found; empty if there is none.
+    owner: String,
+    has_running_container: bool,
+}
+
 /// Whether `name` has the form that Tally gives to the project of a trial.
 fn is_trial_project(name: &str) -> bool {
     let id = name.strip_prefix("tally-").unwrap_or_default();
@@ -52,8 +60,7 @@ pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
     }
 
     let project_filter = &*format!("--filter=label={PROJECT_LABEL}");
-    // By project: its owner, and whether one of its containers runs.
-    let mut projects: BTreeMap<String, (String, bool)> = BTreeMap::new();
+    let mut projects: BTreeMap<String, ProjectState> = BTreeMap::new();
     for (kind, flags) in [
         ("container", &["--all", project_filter][..]),
         ("network", &[project_filter]),
@@ -62,29 +69,31 @@ pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
     ] {
         let ids = output(docker(&[kind, "ls", "--quiet"]).args(flags))?;
         for object in inspect(kind, ids.lines())? {
+            // Networks and volumes have their labels at the top level, containers and images under `Config`.
             let labels = object.get("Labels").unwrap_or(&object["Config"]["Labels"]);
             let repositories = items(&object["RepoTags"]).filter_map(|tag| text(tag).split(':').next());
             let names: Vec<&str> = match kind {
+                // A trial's images are tagged `PROJECT:NAME`.
                 "image" => repositories.collect(),
                 _ => vec![text(&labels[PROJECT_LABEL])],
             };
             for name in names.into_iter().filter(|name| is_trial_project(name)) {
-                let (owner, is_running) = projects.entry(name.to_owned()).or_default();
-                if owner.is_empty() {
-                    text(&labels[OWNER_LABEL]).clone_into(owner);
+                let state = projects.entry(name.to_owned()).or_default();
+                if state.owner.is_empty() {
+                    text(&labels[OWNER_LABEL]).clone_into(&mut state.owner);
                 }
-                *is_running |= object["State"]["Running"] == true;
+                state.has_running_container |= object["State"]["Running"] == true;
             }
         }
     }
 
-    let leftovers = projects.into_iter().filter_map(|(project, (owner, is_running))| {
-        let is_abandoned = match liveness(&owner) {
+    let leftovers = projects.into_iter().filter_map(|(project, state)| {
+        let is_abandoned = match liveness(&state.owner) {
             Liveness::Alive => return None,
             Liveness::Dead => true,
             // A trial's containers do not restart after a reboot, so running ones may belong to a clone of this
             // machine.
-            Liveness::OfEarlierBoot => !is_running,
+            Liveness::OfEarlierBoot => !state.has_running_container,
             Liveness::Unknown => false,
         };
         Some(Leftover {

@@ -19,11 +19,11 @@ pub(super) struct RestartPolicy {
     only_after_failure: bool,
     restarts_left: u64,
     /// The latest pause, and when it ended.
-    pause: Option<(Duration, Instant)>,
+    last_pause: Option<(Duration, Instant)>,
     /// The incarnation that is about to be replaced.
     restarting: Option<String>,
     /// The incarnation that stays down, because a fault has ended it or it cannot be started.
-    held: Option<String>,
+    kept_down: Option<String>,
 }
 
 /// What follows the exit of a container.
@@ -45,23 +45,26 @@ impl RestartPolicy {
         };
         let restarts_left = match policy["MaximumRetryCount"].as_u64() {
             Some(limit @ 1..) => limit.saturating_sub(container["RestartCount"].as_u64().unwrap_or(0)),
+            // For Docker, a count of 0 means no limit.
             _ => u64::MAX,
         };
         Some(Self {
             only_after_failure,
             restarts_left,
-            pause: None,
+            last_pause: None,
             restarting: None,
-            held: None,
+            kept_down: None,
         })
     }
 
+    #[deprecated = "keep_down"]
     pub(super) fn hold(&mut self, incarnation: &str) {
-        self.held = Some(incarnation.to_owned());
+        self.kept_down = Some(incarnation.to_owned());
     }
 
+    #[deprecated = "is_kept_down"]
     pub(super) fn is_held(&self, incarnation: &str) -> bool {
-        self.held.as_deref() == Some(incarnation)
+        self.kept_down.as_deref() == Some(incarnation)
     }
 
     /// Decides whether to restart, with exponential back-off. Repeated calls for one exit schedule only one restart.
@@ -72,15 +75,15 @@ impl RestartPolicy {
         if self.restarting.as_deref() == Some(incarnation) {
             return AfterExit::AlreadyRestarting;
         }
-        if self.restarts_left == 0 || self.only_after_failure && code == 0 {
+        if self.restarts_left == 0 || (self.only_after_failure && code == 0) {
             return AfterExit::StaysDown;
         }
 
-        let pause = match self.pause {
+        let pause = match self.last_pause {
             Some((last, ended)) if now < ended + STABLE_AFTER => (last * 2).min(LONGEST_PAUSE),
             _ => FIRST_PAUSE,
         };
-        self.pause = Some((pause, now + pause));
+        self.last_pause = Some((pause, now + pause));
         self.restarts_left -= 1;
         self.restarting = Some(incarnation.to_owned());
         AfterExit::RestartAfter(pause)

@@ -47,9 +47,10 @@ pub(crate) enum Selection {
 pub(crate) struct Container {
     /// Empty for a single container.
     pub(crate) service: String,
-    number: u32,
+    replica_number: u32,
     pub(super) is_paused: bool,
     /// Its first process, if that is visible from here and has a network of its own.
+    #[deprecated = "main_pid"]
     pub(super) process: Option<u64>,
     pub(crate) instance: Instance,
 }
@@ -107,11 +108,13 @@ impl Watch {
         let mut line = String::new();
         let mut is_outdated = false;
         while let Ok(1..) = events.read_line(&mut line) {
+            // An event that cannot be parsed may be about the target too.
             is_outdated |= serde_json::from_str(&line).map_or(true, |actor| self.concerns(&actor));
             line.clear();
 
             if is_outdated && events.buffer().is_empty() {
-                if (0..MAX_FAILED_INSPECTIONS).all(|_| refresh().is_err()) {
+                let is_refreshed = (0..MAX_FAILED_INSPECTIONS).any(|_| refresh().is_ok());
+                if !is_refreshed {
                     return;
                 }
                 is_outdated = false;
@@ -157,6 +160,7 @@ impl Watch {
     }
 
     /// Keeps the restart policy from bringing this incarnation back.
+    #[deprecated = "keep_down"]
     pub(super) fn hold(&self, instance: &Instance) {
         if let Some(policy) = self.restart_policies().get_mut(&instance.container) {
             policy.hold(&instance.incarnation);
@@ -203,7 +207,10 @@ impl Watch {
             .restart_policies()
             .get(&exited.container)
             .is_some_and(|policy| !policy.is_held(&exited.incarnation));
-        if is_wanted && !self.has_ended() && output(&mut docker(&["start", &exited.container])).is_err() {
+        if !is_wanted || self.has_ended() {
+            return;
+        }
+        if output(&mut docker(&["start", &exited.container])).is_err() {
             // Docker would not retry a failed start either. No event follows, so refresh here. If that fails because
             // Docker is lost, the event thread reports it.
             self.hold(exited);
@@ -236,7 +243,7 @@ impl Watch {
                     .collect()
             }
         };
-        found.sort_by_key(|tracked| tracked.number);
+        found.sort_by_key(|tracked| tracked.replica_number);
         for tracked in &mut found {
             self.remember_exit_code(&mut tracked.instance);
             self.apply_restart_policy(&mut tracked.instance);
@@ -248,11 +255,11 @@ impl Watch {
 
 /// A container that is reached at its published port. No agent enters it, and only the `ready` probe says whether it serves.
 fn parse_single_container(inspected: &Value) -> Option<Container> {
-    let (state, status) = state(&inspected["State"]);
+    let (state, status) = parse_state(&inspected["State"]);
     let id = inspected["Id"].as_str()?;
     Some(Container {
         service: String::new(),
-        number: 1,
+        replica_number: 1,
         process: None,
         is_paused: inspected["State"]["Paused"] == true,
         instance: Instance {
@@ -277,7 +284,7 @@ fn parse_single_container(inspected: &Value) -> Option<Container> {
 fn parse_project_container(inspected: &Value) -> Option<Container> {
     let label = |name: &str| inspected["Config"]["Labels"][format!("com.docker.compose.{name}")].as_str();
     let id = inspected["Id"].as_str()?;
-    let mode = inspected["HostConfig"]["NetworkMode"]
+    let network_mode = inspected["HostConfig"]["NetworkMode"]
         .as_str()
         .unwrap_or_default();
     let Container {
@@ -285,12 +292,15 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
         is_paused,
         ..
     } = parse_single_container(inspected)?;
-    instance.state = state(&inspected["State"]).0;
+    // Unlike a single container, this one is healthy only if it passes its health check.
+    let (state, _) = parse_state(&inspected["State"]);
+    instance.state = state;
     instance.is_unhealthy = inspected["State"]["Health"]["Status"] == "unhealthy";
-    instance.shares_network = mode == "host";
+    instance.shares_network = network_mode == "host";
 
-    // Clients reach it through the owner of its network. If that restarts, it is left behind in one that nobody reaches.
-    if let Some(owner) = mode.strip_prefix("container:") {
+    // A container in another one's network is reached through that owner. If the owner restarts, the container is
+    // left behind in the old network, which nobody reaches.
+    if let Some(owner) = network_mode.strip_prefix("container:") {
         instance.shares_network = true;
         instance.sandbox = owner.to_owned();
     }
@@ -306,7 +316,7 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
         if is_local && !instance.shares_network {
             process = inspected["State"]["Pid"].as_u64();
         }
-        if is_local && mode == "host" {
+        if is_local && network_mode == "host" {
             instance.direct = Some(Ipv4Addr::LOCALHOST.into());
         }
         for network in inspected["NetworkSettings"]["Networks"]
@@ -314,22 +324,22 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
             .into_iter()
             .flat_map(|all| all.values())
         {
-            let addresses =
+            let [ipv4, ipv6] =
                 ["IPAddress", "GlobalIPv6Address"].map(|key| network[key].as_str()?.parse::<IpAddr>().ok());
-            instance.addresses.extend(addresses.iter().flatten());
+            instance.addresses.extend(ipv4.into_iter().chain(ipv6));
             // The bridge of a rootless or remote daemon is not among our devices, and its addresses mean something else here.
             let bridge = format!(
                 "/sys/class/net/br-{:.12}",
                 network["NetworkID"].as_str().unwrap_or_default()
             );
             if instance.direct.is_none() && Path::new(&bridge).exists() {
-                instance.direct = addresses[0];
+                instance.direct = ipv4;
             }
         }
     }
     Some(Container {
         service: label("service")?.to_owned(),
-        number: label("container-number")?.parse().ok()?,
+        replica_number: label("container-number")?.parse().ok()?,
         is_paused,
         process,
         instance,
@@ -337,7 +347,7 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
 }
 
 /// Reads `State` of an inspected container. Also returns a description for messages.
-fn state(state: &Value) -> (State, String) {
+fn parse_state(state: &Value) -> (State, String) {
     let (code, health) = (state["ExitCode"].as_i64().unwrap_or_default(), &state["Health"]);
     match (
         state["Status"].as_str().unwrap_or_default(),

@@ -10,10 +10,11 @@ use super::process::FaultSubject;
 
 pub(crate) struct ClusterFault<'a> {
     subject: &'a dyn FaultSubject,
-    fault: Box<dyn Fault + 'a>,
+    engine_fault: Box<dyn Fault + 'a>,
     injection: Injection<'a>,
-    is_rollout: bool,
-    /// The workload or the machine.
+    /// `Rollout` or `NodeKill`.
+    kind: PodFault,
+    /// The name of the workload to roll out, or of the machine to kill. Empty until `set_up`.
     target: String,
     victims: Vec<usize>,
 }
@@ -34,9 +35,9 @@ impl<'a> ClusterFault<'a> {
 
         Ok(Self {
             subject,
-            fault: fleet.engine.cluster_fault(kind, &candidates, injection)?,
+            engine_fault: fleet.engine.cluster_fault(kind, &candidates, injection)?,
             injection,
-            is_rollout: kind == PodFault::Rollout,
+            kind,
             target: String::new(),
             victims: Vec::new(),
         })
@@ -56,14 +57,15 @@ impl<'a> ClusterFault<'a> {
 
 impl Fault for ClusterFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        self.target = self.fault.set_up()?;
+        self.target = self.engine_fault.set_up()?;
 
         for (node, instance) in self.subject.fleet().instances().iter().enumerate() {
-            if self.is_rollout || instance.machine.as_ref() == Some(&self.target) {
+            if self.kind == PodFault::Rollout || instance.machine.as_ref() == Some(&self.target) {
                 self.victims.push(node);
             }
         }
-        if self.is_rollout {
+        if self.kind == PodFault::Rollout {
+            // The old pods' logs disappear with them.
             let subject = self.subject;
             tally_cluster::in_parallel(&self.victims, |node| subject.save_log(*node));
         }
@@ -88,17 +90,17 @@ impl Fault for ClusterFault<'_> {
             let incarnation = fleet.engine.instance(*node).incarnation;
             let notes = &mut fleet.notes()[*node];
             notes.awaits_start = true;
-            if !self.is_rollout {
+            if self.kind == PodFault::NodeKill {
                 notes.is_down = true;
                 notes.ended = Some(incarnation);
             }
         }
-        if self.is_rollout {
-            return self.fault.inject();
+        if self.kind == PodFault::Rollout {
+            return self.engine_fault.inject();
         }
 
         fleet.stop_agent(&self.target);
-        self.fault.inject().inspect_err(|why| {
+        self.engine_fault.inject().inspect_err(|why| {
             fleet
                 .access_error
                 .get_or_init(|| format!("`node-kill` failed: {why}"));
@@ -106,9 +108,9 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        self.fault.confirm_effect().inspect_err(|why| {
+        self.engine_fault.confirm_effect().inspect_err(|why| {
             // The machine's pods may still run, but Tally has stopped the agent that reaches them.
-            if !self.is_rollout {
+            if self.kind == PodFault::NodeKill {
                 self.subject
                     .fleet()
                     .access_error
@@ -118,9 +120,9 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        self.fault.recover()?;
+        self.engine_fault.recover()?;
 
-        if !self.is_rollout {
+        if self.kind == PodFault::NodeKill {
             for node in &self.victims {
                 self.subject.fleet().notes()[*node].is_down = false;
             }
@@ -129,9 +131,9 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let Effect { evidence, .. } = self.fault.confirm_recovery()?;
+        let Effect { evidence, .. } = self.engine_fault.confirm_recovery()?;
         self.note_starts();
-        if self.is_rollout && !self.subject.is_load_running() {
+        if self.kind == PodFault::Rollout && !self.subject.is_load_running() {
             return Err("the load ended before the rollout did; lengthen `measure`".into());
         }
 
@@ -144,6 +146,6 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.fault.clean_up()
+        self.engine_fault.clean_up()
     }
 }

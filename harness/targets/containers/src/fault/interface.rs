@@ -20,10 +20,10 @@ const POD: usize = 0;
 const OTHERS: usize = 1;
 
 pub(crate) struct InterfaceFault<'a> {
-    /// The pod is its only node.
+    /// A fleet whose only node is the pod, at index `POD`.
     pub(crate) fleet: &'a Fleet,
     pub(crate) network: NetworkFault,
-    /// The port on which it serves.
+    /// The port on which the pod serves.
     pub(crate) port: u16,
     pub(crate) injection: Injection<'a>,
     /// While the fault is active: the agent that applies it, and the fault's id in that agent.
@@ -31,7 +31,7 @@ pub(crate) struct InterfaceFault<'a> {
 }
 
 impl InterfaceFault<'_> {
-    fn spec(&self, pod_addresses: &[IpAddr]) -> TapSpec {
+    fn tap_spec(&self, pod_addresses: &[IpAddr]) -> TapSpec {
         let action = tally_host::packet_action(&self.network);
         let inward = self.network.direction != Direction::Downstream;
         let outward = self.network.direction != Direction::Upstream;
@@ -54,6 +54,7 @@ impl InterfaceFault<'_> {
             });
         }
 
+        // The unspecified addresses stand for every address that is not listed.
         let mut addresses = vec![
             (Ipv4Addr::UNSPECIFIED.into(), OTHERS),
             (Ipv6Addr::UNSPECIFIED.into(), OTHERS),
@@ -69,7 +70,7 @@ impl InterfaceFault<'_> {
         }
     }
 
-    fn close(&mut self) -> Result<TapReport, FaultError> {
+    fn close_tap(&mut self) -> Result<TapReport, FaultError> {
         let Some((agent, id)) = self.tap.take() else {
             return Ok(TapReport::default());
         };
@@ -96,7 +97,7 @@ impl Fault for InterfaceFault<'_> {
         self.injection.begin();
         let is_open: bool = agent.call(&Call::Tap {
             id,
-            spec: self.spec(&pod.addresses),
+            spec: self.tap_spec(&pod.addresses),
             sandbox: pod.sandbox,
             limit: self.injection.duration + EXPIRY_MARGIN,
         })?;
@@ -114,7 +115,7 @@ impl Fault for InterfaceFault<'_> {
     /// The packets are counted when the rules are removed, so this lasts as long as the fault.
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         self.injection.wait();
-        let report = self.close()?;
+        let report = self.close_tap()?;
 
         let total = |counter: fn(&Counts) -> u64| {
             report
@@ -145,6 +146,7 @@ impl Fault for InterfaceFault<'_> {
             .effect(format!("{} for pod {name}", effects.join(" and "))))
     }
 
+    /// `confirm_effect` has already removed the rules.
     fn recover(&mut self) -> Result<(), FaultError> {
         Ok(())
     }
@@ -154,6 +156,6 @@ impl Fault for InterfaceFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.close().map(drop)
+        self.close_tap().map(drop)
     }
 }

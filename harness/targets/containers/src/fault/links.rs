@@ -30,6 +30,7 @@ pub(crate) struct Links {
     /// The declared ports.
     pub(crate) ports: Vec<u16>,
     /// The addresses of the pods that send the load, if any do.
+    #[deprecated = "load_addresses"]
     pub(crate) clients: OnceLock<Vec<IpAddr>>,
 }
 
@@ -52,6 +53,7 @@ impl PeerNetwork for Links {
         let mut taps = Taps {
             fleet: Arc::clone(&self.fleet),
             full_spec: TapSpec {
+                // `spec_for_node` fills in the node and the addresses.
                 node: 0,
                 addresses: Vec::new(),
                 ports,
@@ -61,7 +63,7 @@ impl PeerNetwork for Links {
             },
             deadline: Instant::now() + injection.duration + EXPIRY_MARGIN,
             // The clients come after the nodes and the API server.
-            addresses: self
+            address_owners: self
                 .clients
                 .get()
                 .into_iter()
@@ -69,11 +71,11 @@ impl PeerNetwork for Links {
                 .map(|address| (*address, self.fleet.names.len() + 1))
                 .collect(),
             open: BTreeMap::new(),
-            closed: Vec::new(),
+            closed_reports: Vec::new(),
         };
 
-        if let Some(node) = taps
-            .update()?
+        let untapped_nodes = taps.update()?;
+        if let Some(node) = untapped_nodes
             .into_iter()
             .find(|node| self.fleet.is_running(*node))
         {
@@ -121,12 +123,16 @@ struct ActiveLinkFault {
 
 impl PeerFault for ActiveLinkFault {
     fn counts(&self) -> BTreeMap<(usize, usize), Counts> {
-        let (taps, mut totals) = (lock(&self.taps), BTreeMap::<_, Counts>::new());
+        let taps = lock(&self.taps);
+        let mut totals = BTreeMap::<_, Counts>::new();
         let open = taps
             .open
             .values()
             .filter_map(|tap| tap.agent.call::<TapReport>(&Call::Report(tap.id)).ok());
-        for (link, counts) in open.chain(taps.closed.clone()).flat_map(|report| report.counts) {
+        for (link, counts) in open
+            .chain(taps.closed_reports.clone())
+            .flat_map(|report| report.counts)
+        {
             let total = totals.entry(link).or_default();
             total.delayed += counts.delayed;
             total.dropped += counts.dropped;
@@ -156,12 +162,13 @@ struct Taps {
     fleet: Arc<Fleet>,
     /// The fault with all its rules.
     full_spec: TapSpec,
+    /// When the agents remove the taps by themselves, should Tally fail to.
     deadline: Instant,
     /// For each known address, the index of the party that owns it.
-    addresses: BTreeMap<IpAddr, usize>,
+    address_owners: BTreeMap<IpAddr, usize>,
     /// The open tap of each node.
     open: BTreeMap<usize, OpenTap>,
-    closed: Vec<TapReport>,
+    closed_reports: Vec<TapReport>,
 }
 
 impl Taps {
@@ -176,17 +183,17 @@ impl Taps {
             ..self.full_spec.clone()
         };
         spec.rules
-            .retain(|rule| rule.server == node || rule.client == node && is_at_client(rule));
-        let is_named = |other: usize| {
+            .retain(|rule| rule.server == node || (rule.client == node && is_at_client(rule)));
+        let is_in_rules = |other: usize| {
             spec.rules
                 .iter()
                 .any(|rule| rule.client == other || rule.server == other)
         };
         spec.addresses = self
-            .addresses
+            .address_owners
             .clone()
             .into_iter()
-            .filter(|(_, other)| is_named(*other))
+            .filter(|(_, other)| is_in_rules(*other))
             .collect();
         spec
     }
@@ -200,16 +207,16 @@ impl Taps {
                 .enumerate()
                 .filter(|(_, instance)| !instance.shares_network && !instance.addresses.is_empty())
         };
-        track_owners(&mut self.addresses, &instances);
+        track_owners(&mut self.address_owners, &instances);
         let api_server_index = instances.len();
-        self.addresses.extend(
+        self.address_owners.extend(
             self.fleet
                 .agents()
                 .iter()
                 .find_map(|agent| Some((agent.api_server?, api_server_index))),
         );
         for address in self.fleet.engine.api_servers() {
-            self.addresses.insert(*address, api_server_index);
+            self.address_owners.insert(*address, api_server_index);
         }
 
         let to_open = tapped()
@@ -218,9 +225,12 @@ impl Taps {
                 let is_current = |tap: &OpenTap| tap.spec == *spec && tap.incarnation == instance.incarnation;
                 !spec.rules.is_empty() && !self.open.get(&spec.node).is_some_and(is_current)
             });
-        let (mut outdated, mut missing, mut result) = (Vec::new(), Vec::new(), Ok(()));
+        let mut outdated = Vec::new();
+        let mut missing = Vec::new();
+        // An error does not end the loop: every tap that did open must be recorded, to be closed later.
+        let mut result = Ok(());
         for (node, opened) in in_parallel(to_open, |(spec, instance)| {
-            (spec.node, self.open_one(spec, instance))
+            (spec.node, self.open_tap(spec, instance))
         }) {
             match opened {
                 Ok(Some(tap)) => outdated.extend(self.open.insert(node, tap)),
@@ -232,8 +242,9 @@ impl Taps {
         self.close(outdated).and(result).map(|()| missing)
     }
 
-    fn open_one(&self, spec: TapSpec, instance: &Instance) -> Result<Option<OpenTap>, String> {
-        let (id, agent) = (self.fleet.next_id(), self.fleet.agent(instance, &|| false)?);
+    fn open_tap(&self, spec: TapSpec, instance: &Instance) -> Result<Option<OpenTap>, String> {
+        let id = self.fleet.next_id();
+        let agent = self.fleet.agent(instance, &|| false)?;
         let limit = self.deadline.saturating_duration_since(Instant::now());
         let is_open: bool = agent.call(&Call::Tap {
             id,
@@ -261,7 +272,7 @@ impl Taps {
             self.fleet
                 .overflows
                 .fetch_add(report.overflows, Ordering::Relaxed);
-            self.closed.push(report);
+            self.closed_reports.push(report);
         }
         Ok(())
     }
@@ -274,7 +285,8 @@ impl Taps {
 
 impl Drop for Taps {
     fn drop(&mut self) {
-        let _end_by_themselves = self.close_all();
+        // A tap that cannot be closed expires at the deadline.
+        let _ = self.close_all();
     }
 }
 

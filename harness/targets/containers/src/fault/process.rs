@@ -22,6 +22,8 @@ use crate::fleet::Fleet;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long it may take to start one again: the kubelet backs off for up to five minutes.
 const START_TIMEOUT: Duration = Duration::from_mins(6);
+/// How long a deleted or evicted pod may take to go away.
+const POD_REMOVAL_TIMEOUT: Duration = Duration::from_mins(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// What a fault does to its victims.
@@ -52,9 +54,9 @@ struct ActiveVictim {
     /// The victim's container as it was before the fault.
     before: Instance,
     /// The id under which the node agent knows a pause of this victim.
-    id: u64,
+    pause_id: u64,
     /// Whether it stays down until Tally ends the fault.
-    is_held: bool,
+    is_held_down: bool,
 }
 
 impl ActiveVictim {
@@ -110,11 +112,9 @@ impl<'a> ContainerFault<'a> {
         self.active = active;
         for (node, result) in results {
             let name = &self.subject.fleet().names[node];
-            self.evidence.extend(
-                result
-                    .map_err(|why| format!("`{name}`: {why}"))?
-                    .map(|seen| format!("`{name}` {seen}")),
-            );
+            if let Some(seen) = result.map_err(|why| format!("`{name}`: {why}"))? {
+                self.evidence.push(format!("`{name}` {seen}"));
+            }
         }
         Ok(())
     }
@@ -123,16 +123,18 @@ impl<'a> ContainerFault<'a> {
         let fleet = self.subject.fleet();
         self.active.clear();
         for node in nodes {
-            let (before, notes) = (fleet.engine.instance(node), &mut fleet.notes()[node]);
+            let before = fleet.engine.instance(node);
+            let notes = &mut fleet.notes()[node];
             if !before.is_running() || notes.is_down {
                 return Err(FaultError(format!("`{}` was already down", fleet.names[node])));
             }
-            (notes.is_down, notes.awaits_start) = (true, true);
+            notes.is_down = true;
+            notes.awaits_start = true;
             self.active.push(ActiveVictim {
                 node,
                 before,
-                id: fleet.next_id(),
-                is_held: false,
+                pause_id: fleet.next_id(),
+                is_held_down: false,
             });
         }
         self.for_each_victim(Self::disrupt)
@@ -158,12 +160,12 @@ impl<'a> ContainerFault<'a> {
                 self.subject.save_log(victim.node);
             }
             Disruption::Pause => {
-                victim.is_held = true;
+                victim.is_held_down = true;
                 if fleet.engine.pause(&victim.before)? {
                     return Ok(Some("has the status `paused` in Docker".to_owned()));
                 }
                 let call = Call::Pause {
-                    id: victim.id,
+                    id: victim.pause_id,
                     container: victim.before.container.clone(),
                     limit: self.injection.duration + EXPIRY_MARGIN,
                 };
@@ -174,10 +176,11 @@ impl<'a> ContainerFault<'a> {
         Ok(None)
     }
 
+    /// Sends `signal` through the engine, which then holds the victim down, or else through the node agent.
     fn signal(&self, victim: &mut ActiveVictim, signal: &str) -> Result<(), String> {
         let fleet = self.subject.fleet();
-        victim.is_held = fleet.engine.signal(&victim.before, signal)?;
-        if victim.is_held {
+        victim.is_held_down = fleet.engine.signal(&victim.before, signal)?;
+        if victim.is_held_down {
             return Ok(());
         }
         fleet.agent(&victim.before, &|| false)?.call(&Call::Signal {
@@ -214,7 +217,7 @@ impl<'a> ContainerFault<'a> {
             Disruption::Kill => "was killed".to_owned(),
             Disruption::Delete | Disruption::Evict => {
                 // It may go on serving for its grace period.
-                self.wait_for(START_TIMEOUT, || {
+                self.wait_for(POD_REMOVAL_TIMEOUT, || {
                     match self.subject.fleet().engine.instance(node) {
                         now if now.sandbox == victim.before.sandbox => {
                             Err("its pod is still there".to_owned())
@@ -224,21 +227,22 @@ impl<'a> ContainerFault<'a> {
                 })?;
                 format!("lost its pod {}", victim.before.name)
             }
-            // After the grace period, the victim is killed. SIGKILL fails if it has exited just now; the next arm covers that.
-            Disruption::Stop(stop)
-                if self.wait_for(stop.grace, exit_status).is_err()
-                    && !self.injection.cx.is_cancelled()
-                    && self.signal(victim, "SIGKILL").is_ok() =>
-            {
-                let outcome = format!(
-                    "still ran {:?} after {}, and was killed",
-                    stop.grace,
-                    victim.stop_signal(stop)
-                );
-                self.subject.fleet().notes()[node].forced_stop = Some(outcome.clone());
-                outcome
+            Disruption::Stop(stop) => {
+                let has_outlasted_grace =
+                    self.wait_for(stop.grace, exit_status).is_err() && !self.injection.cx.is_cancelled();
+                // SIGKILL fails if the victim has exited just now, which counts as an exit of its own.
+                if has_outlasted_grace && self.signal(victim, "SIGKILL").is_ok() {
+                    let outcome = format!(
+                        "still ran {:?} after {}, and was killed",
+                        stop.grace,
+                        victim.stop_signal(stop)
+                    );
+                    self.subject.fleet().notes()[node].forced_stop = Some(outcome.clone());
+                    outcome
+                } else {
+                    format!("exited after {}", victim.stop_signal(stop))
+                }
             }
-            Disruption::Stop(stop) => format!("exited after {}", victim.stop_signal(stop)),
         };
 
         Ok(Some(format!(
@@ -250,7 +254,7 @@ impl<'a> ContainerFault<'a> {
     /// Resumes or starts a victim that Tally holds down. The engine restarts any other victim by itself.
     fn release(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
         let fleet = self.subject.fleet();
-        if std::mem::take(&mut victim.is_held) {
+        if std::mem::take(&mut victim.is_held_down) {
             if self.disruption == Disruption::Pause {
                 self.resume(victim)?;
             } else {
@@ -266,7 +270,7 @@ impl<'a> ContainerFault<'a> {
         if fleet.engine.resume(&victim.before)? {
             return Ok(());
         }
-        let end = Call::End(victim.id);
+        let end = Call::End(victim.pause_id);
         let Err(agent_error) = fleet.agent(&victim.before, &|| false)?.call::<()>(&end) else {
             return Ok(());
         };
@@ -274,7 +278,7 @@ impl<'a> ContainerFault<'a> {
         // Stopped processes outlive an agent that is killed, so another one takes the pause over and ends it.
         let resumed = fleet.spare_agent(&victim.before).and_then(|agent| {
             let pause = Call::Pause {
-                id: victim.id,
+                id: victim.pause_id,
                 container: victim.before.container.clone(),
                 limit: EXPIRY_MARGIN,
             };
@@ -317,7 +321,7 @@ impl<'a> ContainerFault<'a> {
         if matches!(self.disruption, Disruption::Stop(_)) {
             self.injection.extend();
         }
-        if self.active.iter().any(|victim| victim.is_held) {
+        if self.active.iter().any(|victim| victim.is_held_down) {
             self.injection.wait();
         }
         self.for_each_victim(Self::release)
@@ -325,12 +329,12 @@ impl<'a> ContainerFault<'a> {
 
     /// Lets the victims run again. Fails if they took so long to shut down that no request could notice their exit.
     fn release_victims(&mut self) -> Result<(), FaultError> {
-        let is_late = matches!(
+        let has_outlasted_load = matches!(
             self.disruption,
             Disruption::Stop(_) | Disruption::Delete | Disruption::Evict
         ) && !self.subject.is_load_running();
         self.release_when_due()?;
-        if is_late {
+        if has_outlasted_load {
             self.for_each_victim(Self::wait_until_ready)?;
             return Err("the load ended before the victim had exited; lengthen `measure`".into());
         }
@@ -384,7 +388,11 @@ impl Fault for ContainerFault<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
-        let at_once = self.rolling_pause().map_or(self.victims.len(), |_| 1);
+        let at_once = if self.rolling_pause().is_some() {
+            1
+        } else {
+            self.victims.len()
+        };
         self.disrupt_all(self.victims[..at_once].to_vec())
     }
 

@@ -112,6 +112,7 @@ impl Interceptors {
                 continue;
             }
 
+            // A proxy that is still open keeps its id: only its clients' addresses have changed.
             let id = current.map_or_else(|| self.fleet.next_id(), |proxy| proxy.id);
             let agent = self.fleet.agent(instance, &|| false)?;
             let call = Call::Intercept {
@@ -139,12 +140,12 @@ impl Interceptors {
     }
 
     /// The links to `node`, with each client's current addresses. A client that is down usually gets its addresses
-    /// back, so it keeps those in `before` unless another node has taken them.
+    /// back, so it keeps those in `previous_spec` unless another node has taken them.
     fn intercepted_links(
         &self,
         node: usize,
         instances: &[Instance],
-        before: Option<&InterceptorSpec>,
+        previous_spec: Option<&InterceptorSpec>,
     ) -> Vec<InterceptedLink> {
         let is_taken = |address: &Ipv4Addr| {
             instances
@@ -156,10 +157,10 @@ impl Interceptors {
             let peer = self.fleet.index(&link.from).map(|peer| &instances[peer]);
             let mut client = peer.map(ipv4_addresses).unwrap_or_default();
             if client.is_empty()
-                && let Some(before) = before
+                && let Some(previous_spec) = previous_spec
             {
                 client.extend(
-                    before.links[route]
+                    previous_spec.links[route]
                         .client
                         .iter()
                         .filter(|address| !is_taken(address)),
@@ -195,7 +196,7 @@ impl HttpLinks for Interceptors {
         injection: &Injection<'_>,
     ) -> Result<Box<dyn ActiveHttpFault + '_>, FaultError> {
         self.update()?;
-        let mut injected = Injected {
+        let mut injected = ActiveRequestFault {
             fleet: &self.fleet,
             node_faults: Vec::new(),
         };
@@ -220,6 +221,7 @@ impl HttpLinks for Interceptors {
                 interceptor: proxy.id,
                 routes,
                 fault: fault.clone(),
+                // Each node gets its own random sequence.
                 seed: injection.seed.wrapping_add((node as u64) << 32),
                 limit: injection.duration + EXPIRY_MARGIN,
             })?;
@@ -242,12 +244,12 @@ struct NodeFault {
     incarnation: String,
 }
 
-struct Injected<'a> {
+struct ActiveRequestFault<'a> {
     fleet: &'a Fleet,
     node_faults: Vec<NodeFault>,
 }
 
-impl ActiveHttpFault for Injected<'_> {
+impl ActiveHttpFault for ActiveRequestFault<'_> {
     fn counts(&self) -> Result<Vec<HttpCounts>, FaultError> {
         let mut all = Vec::new();
         for node_fault in &self.node_faults {
@@ -278,10 +280,11 @@ impl ActiveHttpFault for Injected<'_> {
     }
 }
 
-impl Drop for Injected<'_> {
+impl Drop for ActiveRequestFault<'_> {
     fn drop(&mut self) {
         for node_fault in &self.node_faults {
-            let _ends_by_itself = node_fault.agent.call::<()>(&Call::End(node_fault.id));
+            // A fault that cannot be ended expires at its limit.
+            let _ = node_fault.agent.call::<()>(&Call::End(node_fault.id));
         }
     }
 }

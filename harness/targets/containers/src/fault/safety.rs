@@ -28,7 +28,9 @@ impl Fault for MinReadyGuard<'_> {
             .iter()
             .filter_map(|victim| self.fleet.index(&victim.node))
             .collect();
-        let (instances, mut notes) = (self.fleet.instances(), self.fleet.notes());
+        let instances = self.fleet.instances();
+        // The lock is held until the victims are claimed, so that two faults cannot count on the same nodes.
+        let mut notes = self.fleet.notes();
         let ready = (0..notes.len())
             .filter(|node| instances[*node].state == State::Healthy && notes[*node].claims == 0);
         let still_ready = if self.is_rolling {
