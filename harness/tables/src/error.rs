@@ -77,5 +77,5 @@ const MAX_QUOTED_CHARS: usize = 60;
 pub(crate) fn quoted(text: &str) -> String {
     let shown: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     let ellipsis = if shown.len() < text.len() { "..." } else { "" };
-    format!("`{}{rest}`", shown.escape_debug())
+    format!("`{}{ellipsis}`", shown.escape_debug())
 }
