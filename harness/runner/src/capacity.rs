@@ -39,11 +39,11 @@ pub struct RateSearch<'a> {
 }
 
 impl RateSearch<'_> {
-    /// Runs the search. `at_rate` makes the source and the experiment from a rate, whether to run for twice as long,
+    /// Runs the search. `experiment_at_rate` makes the source and the experiment from a rate, whether to run for twice as long,
     /// and the number of earlier runs.
     pub fn run(
         &self,
-        at_rate: impl Fn(u64, bool, u32) -> Result<(String, Experiment), Exit>,
+        experiment_at_rate: impl Fn(u64, bool, u32) -> Result<(String, Experiment), Exit>,
         output: &Output,
     ) -> (Exit, Capacity) {
         let interrupt = Interrupt::listen();
@@ -58,7 +58,10 @@ impl RateSearch<'_> {
 
         let exit = loop {
             let (rate, confirms) = match next(&capacity.runs, self.start, &self.rates) {
-                Next::Done(low, high) => break conclude(&mut capacity, low, high),
+                Next::Done {
+                    highest_held,
+                    lowest_not_held,
+                } => break conclude(&mut capacity, highest_held, lowest_not_held),
                 Next::Run { .. } if capacity.runs.len() == MAX_RUNS => {
                     capacity.sentence = format!(
                         "{MAX_RUNS} runs did not agree on a rate. Use a longer --for, or a quieter machine."
@@ -73,9 +76,10 @@ impl RateSearch<'_> {
                 confirms,
                 ..RateRun::default()
             };
-            let attempted = at_rate(rate, confirms, capacity.runs.len() as u32).and_then(|input| {
-                self.attempt(run, &input, &mut concurrency, &mut capacity, interrupt, output)
-            });
+            let attempted =
+                experiment_at_rate(rate, confirms, capacity.runs.len() as u32).and_then(|input| {
+                    self.attempt(run, &input, &mut concurrency, &mut capacity, interrupt, output)
+                });
             if let Some(exit) = interrupt.exit().or(attempted.err()) {
                 capacity.sentence = format!(
                     "The search stopped at {}/s, before it had a result.",
@@ -85,7 +89,8 @@ impl RateSearch<'_> {
             }
         };
 
-        (capacity.verdict, capacity.exit_code) = (exit.word().to_owned(), exit.code());
+        capacity.verdict = exit.word().to_owned();
+        capacity.exit_code = exit.code();
         (exit, capacity)
     }
 
@@ -114,13 +119,14 @@ impl RateSearch<'_> {
         }
         let report = finished.report.ok_or(exit)?;
         let trial = report.trials.first().ok_or(exit)?;
+        // The empty name selects the measure phase.
         let window = trial.summary.window("").ok_or(Exit::Bug)?;
 
         if window.service.count > 0 {
             concurrency.unloaded_service_time = concurrency.unloaded_service_time.min(window.service.mean);
         }
-        let requests = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
-        let sustained = judge(requests, exit, &report, trial, *concurrency);
+        let request_rate = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
+        let sustained = judge(request_rate, exit, &report, trial, *concurrency);
 
         run.is_generator_limit = matches!(sustained, Sustained::NotOffered(_));
         (run.held, run.reason) = match sustained {
@@ -129,8 +135,10 @@ impl RateSearch<'_> {
             Sustained::NotOffered(reason) => (None, reason.to_owned()),
             Sustained::Unknown(reason) => (None, reason),
         };
-        (run.sent, run.succeeded) = (window.counts.sent, window.counts.answered);
-        run.latency = (trial.validity().counts() && run.held.is_some()).then_some(window.latency);
+        run.sent = window.counts.sent;
+        run.succeeded = window.counts.answered;
+        let has_valid_latency = trial.validity().counts() && run.held.is_some();
+        run.latency = has_valid_latency.then_some(window.latency);
         run.page = finished
             .directory
             .and_then(|run_directory| link(self.directory, &run_directory.join("report.html")));
@@ -149,12 +157,8 @@ impl RateSearch<'_> {
             progress.failed(&format!("{line}: {}", run.reason));
         }
 
-        capacity.url = trial
-            .summary
-            .breakdown
-            .iter()
-            .map(|breakdown| breakdown.url.as_str())
-            .collect();
+        let breakdown = trial.summary.breakdown.as_ref();
+        capacity.url = breakdown.map_or_else(String::new, |breakdown| breakdown.url.clone());
         capacity.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
         capacity.runs.push(run);
 
@@ -173,13 +177,13 @@ impl RateSearch<'_> {
 
 /// States the result of a search that ended between the rates `highest_held` and `lowest_not_held`.
 fn conclude(capacity: &mut Capacity, highest_held: Option<u64>, lowest_not_held: Option<u64>) -> Exit {
-    let unconfirmed = capacity
+    let highest_unconfirmed = capacity
         .runs
         .iter()
         .filter(|run| run.held == Some(true))
         .map(|run| run.rate)
         .max();
-    let held = match (highest_held, unconfirmed) {
+    let held_sentence = match (highest_held, highest_unconfirmed) {
         (Some(rate), _) => format!("{}/s held, also in a run twice as long.", unit::count(rate)),
         (None, Some(rate)) => format!(
             "{}/s held at first, but no rate was confirmed by a longer run.",
@@ -188,38 +192,40 @@ fn conclude(capacity: &mut Capacity, highest_held: Option<u64>, lowest_not_held:
         (None, None) => "No rate held.".to_owned(),
     };
 
-    let (exit, limit, why) = match lowest_not_held.and_then(|rate| deciding_run(&capacity.runs, rate)) {
-        Some(run) if run.held.is_some() => {
-            capacity.fails_at = lowest_not_held;
-            let exit = if highest_held.is_some() {
-                Exit::Pass
-            } else {
-                Exit::Fail
-            };
-            (
-                exit,
-                "service",
-                format!("{}/s failed: {}.", unit::count(run.rate), run.reason),
-            )
-        }
-        Some(run) if !run.is_generator_limit => (
-            Exit::Inconclusive,
-            "undecided",
-            format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason),
-        ),
-        Some(run) => (
-            Exit::Inconclusive,
-            "generator",
-            format!(
-                "At {}/s the load generator was the limit, so the service may sustain more: {}.",
-                unit::count(run.rate),
-                run.reason
+    let (exit, limited_by, limit_sentence) =
+        match lowest_not_held.and_then(|rate| deciding_run(&capacity.runs, rate)) {
+            // The rate did not hold, so a run with a result is a failure.
+            Some(run) if run.held.is_some() => {
+                capacity.fails_at = lowest_not_held;
+                let exit = if highest_held.is_some() {
+                    Exit::Pass
+                } else {
+                    Exit::Fail
+                };
+                (
+                    exit,
+                    "service",
+                    format!("{}/s failed: {}.", unit::count(run.rate), run.reason),
+                )
+            }
+            Some(run) if !run.is_generator_limit => (
+                Exit::Inconclusive,
+                "undecided",
+                format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason),
             ),
-        ),
-        None => (Exit::Inconclusive, "max_rate", AT_MAX_RATE.to_owned()),
-    };
+            Some(run) => (
+                Exit::Inconclusive,
+                "generator",
+                format!(
+                    "At {}/s the load generator was the limit, so the service may sustain more: {}.",
+                    unit::count(run.rate),
+                    run.reason
+                ),
+            ),
+            None => (Exit::Inconclusive, "max_rate", AT_MAX_RATE.to_owned()),
+        };
     capacity.holds_at = highest_held;
-    capacity.limited_by = Some(limit);
-    capacity.sentence = format!("{held} {why}");
+    capacity.limited_by = Some(limited_by);
+    capacity.sentence = format!("{held_sentence} {limit_sentence}");
     exit
 }

@@ -80,11 +80,11 @@ pub struct Row {
     pub flaps: usize,
 }
 
-/// Replays the record of a trial with `others`.
+/// Replays the record of a trial with `alternatives`.
 ///
 /// # Errors
 /// If the record is incomplete, or some settings cannot be modelled.
-pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<WhatIf, String> {
+pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Result<WhatIf, String> {
     let record = Record::of(lines)?;
     let compat = Compat::parse(&record.version).ok_or_else(|| {
         let known = Compat::NAMES;
@@ -94,33 +94,33 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
         )
     })?;
 
-    let recorded = AverageObject::read(&record.spec, compat)?;
-    let alike = count_reproduced_decisions(&recorded, &record);
-    let mut rows = vec![PodCounts::recorded(&record.sizes).row("recorded", &record, &recorded)];
+    let recorded_hpa = AverageObject::read(&record.spec, compat)?;
+    let reproduced_decisions = count_reproduced_decisions(&recorded_hpa, &record);
+    let mut rows = vec![PodCounts::recorded(&record.sizes).row("recorded", &record, &recorded_hpa)];
 
-    let same = Settings {
+    let same_settings = Settings {
         name: "model, same settings".to_owned(),
         spec: record.spec.clone(),
     };
-    for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
+    for Settings { name, spec } in [&same_settings].into_iter().chain(&alternatives.settings) {
         let with_name = |problem: String| format!("{name}: {problem}");
-        let object = AverageObject::read(spec, compat).map_err(with_name)?;
-        let simulate = |period| PodCounts::simulate(&object, &record, period).map_err(with_name);
-        rows.push(simulate(None)?.row(name, &record, &recorded));
-        if let Some(seconds) = others.sync_period {
+        let hpa = AverageObject::read(spec, compat).map_err(with_name)?;
+        let simulate = |period| PodCounts::simulate(&hpa, &record, period).map_err(with_name);
+        rows.push(simulate(None)?.row(name, &record, &recorded_hpa));
+        if let Some(seconds) = alternatives.sync_period {
             rows.push(simulate(Some(seconds * 1_000_000_000))?.row(
                 &format!("{name}, every {seconds} s"),
                 &record,
-                &recorded,
+                &recorded_hpa,
             ));
         }
     }
 
-    for scaler in &others.policies {
-        rows.push(pod_counts::with_policy(*scaler, &recorded, &record)?.row(
+    for scaler in &alternatives.policies {
+        rows.push(pod_counts::with_policy(*scaler, &recorded_hpa, &record)?.row(
             &scaler.to_string(),
             &record,
-            &recorded,
+            &recorded_hpa,
         ));
     }
 
@@ -128,31 +128,32 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
         autoscaler: record.name.clone(),
         version: record.version.clone(),
         looks: record.syncs.len(),
-        alike,
+        alike: reproduced_decisions,
         start: record.pod_start_time as f64 / 1e9,
         rows,
     })
 }
 
 /// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
-fn count_reproduced_decisions(recorded: &AverageObject, record: &Record) -> usize {
-    let decision = |sync: &RecordedSync| Reconcile {
+fn count_reproduced_decisions(recorded_hpa: &AverageObject, record: &Record) -> usize {
+    let to_reconcile = |sync: &RecordedSync| Reconcile {
         at: Instant::from_nanos(sync.at),
         scale: scale(sync.pods.wanted, sync.pods.serving),
-        metrics: metrics(recorded, sync, sync.pods),
+        metrics: metrics(recorded_hpa, sync, sync.pods),
         live: Some(Live {
             desired: sync.desired as i32,
             ..Live::default()
         }),
     };
-    let reconciles: Vec<Reconcile> = record.syncs.iter().map(decision).collect();
-    let decided = replay(&recorded.spec, &reconciles);
-    let pairs = decided.iter().zip(&record.syncs);
+    let reconciles: Vec<Reconcile> = record.syncs.iter().map(to_reconcile).collect();
+    let model_decisions = replay(&recorded_hpa.spec, &reconciles);
+    let pairs = model_decisions.iter().zip(&record.syncs);
     pairs
         .filter(|(model, live)| model.desired == Some(live.desired as i32))
         .count()
 }
 
+/// The workload's `scale` subresource, as the autoscaler reads it.
 fn scale(requested: u32, ready: u32) -> Scale {
     Scale {
         spec: requested as i32,
@@ -164,14 +165,15 @@ fn scale(requested: u32, ready: u32) -> Scale {
 
 /// The metrics that an autoscaler with these `pods` would read. The same share of pods as in the record is too busy to answer
 /// probes, and is not counted.
-fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metric> {
+fn metrics(hpa: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metric> {
     let Size {
         serving, starting, ..
     } = pods;
     let busy = serving * sync.pods.unready / sync.pods.serving.max(1);
+    // At least one pod is ready and has a sample, so that there is an average.
     let ready = (serving - busy).max(1);
     let without_sample = pods.unmeasured.min(ready - 1);
-    let per_metric = object.metrics.iter().map(|(name, target)| {
+    let per_metric = hpa.metrics.iter().map(|(name, target)| {
         let pod = |state, usage| PodSample {
             state,
             usage,
@@ -201,8 +203,8 @@ fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metri
 }
 
 /// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
-fn load_over_target(object: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
-    let ratios = object.metrics.iter().filter_map(|(name, target)| {
+fn load_over_target(hpa: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
+    let ratios = hpa.metrics.iter().filter_map(|(name, target)| {
         let target_usage = match target {
             PodTarget::Utilization(percent) => i64::from(*percent) * POD_RESOURCE_REQUEST / 100,
             PodTarget::AverageValue(value) => *value,

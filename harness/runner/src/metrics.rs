@@ -11,7 +11,8 @@ use tally_trial::Figures;
 
 /// How many scrapes are served at once, so that a silent client does not hold up the others.
 const THREADS: usize = 4;
-const TIMEOUT: Duration = Duration::from_secs(2);
+const IO_TIMEOUT: Duration = Duration::from_secs(2);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// A request has to arrive in this many reads.
 const MAX_READS: usize = 8;
 
@@ -53,14 +54,14 @@ impl Exporter {
                 // A scraper that has gone away tries again.
                 Ok(stream) => drop(self.respond(stream)),
                 // The load may have used up the file descriptors.
-                Err(_) => std::thread::sleep(TIMEOUT),
+                Err(_) => std::thread::sleep(ACCEPT_RETRY_DELAY),
             }
         }
     }
 
     fn respond(&self, mut stream: TcpStream) -> io::Result<()> {
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
         let request = read_head(&mut stream)?;
 
         let (status, body) = if request.starts_with(b"GET /metrics ") || request.starts_with(b"GET /metrics?")
@@ -83,6 +84,7 @@ impl Exporter {
     }
 }
 
+/// Reads the request line and the headers.
 fn read_head(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     let mut buffer = [0; 4_096];

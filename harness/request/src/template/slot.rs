@@ -9,8 +9,10 @@ use crate::scope::{Bound, Values};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
+    /// Where the value comes from.
     pub(super) value: Bound,
     pub(super) filters: Vec<BoundFilter>,
+    /// The surrounding format, which decides the escaping.
     pub(super) within: Within,
     /// Inside a JSON string or a CDATA section.
     pub(super) quoted: bool,
@@ -48,7 +50,7 @@ impl Slot {
             && match self.within {
                 Within::Json => text.trim_start().starts_with(['{', '[']),
                 Within::Xml => text.trim_start().starts_with('<') && text.trim_end().ends_with('>'),
-                // A value of the environment may be a part of a database's URL.
+                // Fixed text stays a value even with a `=`: it may be an environment variable in a database's URL.
                 Within::Form => text.contains('=') && !matches!(self.value, Bound::Text(_)),
                 Within::Url | Within::Header | Within::Text => false,
             }
@@ -56,9 +58,9 @@ impl Slot {
 
     pub(super) fn write(&self, values: &Values<'_>, out: &mut String) {
         let is_bare_id_or_number = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
-        // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
-        if is_bare_id_or_number && (self.within != Within::Json || self.quoted || self.value == Bound::Number)
-        {
+        let needs_json_quotes = || self.within == Within::Json && !self.quoted && self.value == Bound::Id;
+        // Ids and numbers contain nothing to escape.
+        if is_bare_id_or_number && !needs_json_quotes() {
             return self.value.write(values, out);
         }
         // An unfiltered variable or column is borrowed, which saves a copy per request.
@@ -75,14 +77,15 @@ impl Slot {
         };
         let text = cell.text();
         // A filter such as `url` replaces the escaping of the context, unless a hash was taken of its result.
-        let mut after_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
-        let is_escaped = after_hash.any(BoundFilter::escapes);
+        let mut filters_after_last_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
+        let is_escaped = filters_after_last_hash.any(BoundFilter::escapes);
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
             Within::Url if is_escaped => out.push_str(&encode_illegal(text)),
             _ if is_escaped || self.is_document(text) => out.push_str(text),
             Within::Text => out.push_str(text),
             Within::Url | Within::Form => out.push_str(&encode_value(text)),
+            // `]]>` would end the CDATA section, so it is split across two sections.
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
             Within::Xml => escape_xml(text, out),
             Within::Json if self.quoted => out.push_str(&escape_json(text)),

@@ -20,13 +20,14 @@ pub(super) enum Sustained {
     No(String),
     /// The load generator was the limit.
     NotOffered(&'static str),
+    /// The run was inconclusive for another reason.
     Unknown(String),
 }
 
 /// What limits the requests in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Concurrency {
-    /// None if requests share connections.
+    /// The limit on connections; none if requests share connections.
     pub(super) connections: Option<u32>,
     /// The lowest mean time from sending to the response in any run so far, in nanoseconds.
     pub(super) unloaded_service_time: f64,
@@ -61,11 +62,14 @@ pub(super) fn judge(
     }
 
     // By Little's law, the requests in flight are the rate times the time that each takes.
-    let fills_connections = |nanos: f64, share: f64| {
+    // This asks whether they would occupy at least `share` of the connections.
+    let fills_connections = |nanos_per_request: f64, share: f64| {
         concurrency.connections.is_some_and(|connections_limit| {
-            nanos.is_finite() && rate as f64 * nanos / 1e9 >= share * f64::from(connections_limit)
+            nanos_per_request.is_finite()
+                && rate as f64 * nanos_per_request / 1e9 >= share * f64::from(connections_limit)
         })
     };
+    // The empty name selects the measure phase.
     let service_time_p99 = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
     let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
 
@@ -91,12 +95,14 @@ pub(super) fn judge(
 /// Describes the growth of the median latency of each second, if it grew throughout. A short run can meet its expectations
 /// although the queue would grow without bound.
 fn backlog(medians: &[u64]) -> Option<String> {
-    let (last, middle) = (medians.len().checked_sub(1)?, medians.len() / 2);
+    let last = medians.len().checked_sub(1)?;
+    let middle = medians.len() / 2;
     let grows = |from: usize, to: usize| {
         medians[to] as f64 - medians[from] as f64 >= MIN_BACKLOG_GROWTH * 1e9 * (to - from) as f64
     };
-    let is_growing =
-        medians[0] > 0 && medians[last] > medians[0] * 3 / 2 && grows(0, middle) && grows(middle, last);
+    let has_grown_by_half = medians[0] > 0 && medians[last] > medians[0] * 3 / 2;
+    // Both halves must grow, so that a single jump does not count.
+    let is_growing = has_grown_by_half && grows(0, middle) && grows(middle, last);
     is_growing.then(|| {
         format!(
             "a backlog built up, and p50 grew from {} to {}",

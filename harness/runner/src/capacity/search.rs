@@ -18,10 +18,13 @@ const MAX_ATTEMPTS: usize = 3;
 pub(super) enum Next {
     Run {
         rate: u64,
+        /// Whether this is the longer run that confirms a rate.
         confirms: bool,
     },
-    /// The highest rate that held, and the lowest that did not.
-    Done(Option<u64>, Option<u64>),
+    Done {
+        highest_held: Option<u64>,
+        lowest_not_held: Option<u64>,
+    },
 }
 
 /// The run that decides about `rate`: the last one that could tell. A confirmation overrides the shorter runs before it.
@@ -42,11 +45,11 @@ fn needs_bisection(low: u64, high: &RateRun) -> bool {
 
 /// The step after `runs`, in a search that begins at the rate `start` and stays within `rates`.
 pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) -> Next {
-    let run = |rate: u64| Next::Run {
+    let try_rate = |rate: u64| Next::Run {
         rate: rate.clamp(*rates.start(), *rates.end()),
         confirms: false,
     };
-    let runs_with_same_result = |reference: &RateRun| {
+    let count_same_results = |reference: &RateRun| {
         runs.iter()
             .filter(|run| {
                 (run.rate, run.confirms, run.held) == (reference.rate, reference.confirms, reference.held)
@@ -57,7 +60,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
     // An undecided run is repeated.
     if let Some(last) = runs.last()
         && last.held.is_none()
-        && runs_with_same_result(last) < MAX_ATTEMPTS
+        && count_same_results(last) < MAX_ATTEMPTS
     {
         return Next::Run {
             rate: last.rate,
@@ -65,33 +68,36 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         };
     }
 
-    let decided = || runs.iter().filter_map(|run| deciding_run(runs, run.rate));
+    let deciding_runs = || runs.iter().filter_map(|run| deciding_run(runs, run.rate));
     // `high` is the run with the lowest rate that did not hold, and `low` the run with the highest rate below that.
-    let high = decided()
+    let high = deciding_runs()
         .filter(|run| run.held != Some(true))
         .min_by_key(|run| run.rate);
-    let low = decided()
+    let low = deciding_runs()
         .filter(|run| high.is_none_or(|high| run.rate < high.rate))
         .max_by_key(|run| run.rate);
 
     match (low, high) {
-        (None, None) => run(start),
-        (Some(low), None) if low.rate < *rates.end() => run(low.rate * 2),
-        (None, Some(high)) if high.rate > *rates.start() => run(high.rate / 2),
-        (Some(low), Some(high)) if needs_bisection(low.rate, high) => run(low.rate.midpoint(high.rate)),
+        (None, None) => try_rate(start),
+        (Some(low), None) if low.rate < *rates.end() => try_rate(low.rate * 2),
+        (None, Some(high)) if high.rate > *rates.start() => try_rate(high.rate / 2),
+        (Some(low), Some(high)) if needs_bisection(low.rate, high) => try_rate(low.rate.midpoint(high.rate)),
         // One failure may have been a hiccup.
         (_, Some(high))
             if !high.confirms
                 && runs.iter().filter(|run| run.rate == high.rate).count() < MAX_ATTEMPTS
-                && runs_with_same_result(high) == 1 =>
+                && count_same_results(high) == 1 =>
         {
-            run(high.rate)
+            try_rate(high.rate)
         }
         (Some(low), _) if !low.confirms => Next::Run {
             rate: low.rate,
             confirms: true,
         },
-        _ => Next::Done(low.map(|run| run.rate), high.map(|run| run.rate)),
+        _ => Next::Done {
+            highest_held: low.map(|run| run.rate),
+            lowest_not_held: high.map(|run| run.rate),
+        },
     }
 }
 
@@ -111,7 +117,10 @@ mod tests {
                     held: held(runs.len(), rate, confirms),
                     ..RateRun::default()
                 }),
-                Next::Done(low, high) => return (low, high),
+                Next::Done {
+                    highest_held,
+                    lowest_not_held,
+                } => return (highest_held, lowest_not_held),
             }
         }
     }

@@ -11,7 +11,7 @@ const MAX_ARMS: usize = 20;
 /// One variant of the experiment in a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arm {
-    /// As it was written.
+    /// Its name in reports, as the user wrote it.
     pub label: String,
     /// Values of the experiment that are changed, as for `--set`; none for the file's own settings.
     pub changes: Vec<(String, String)>,
@@ -24,6 +24,7 @@ impl Arm {
     pub const MAX_LABEL: usize = 40;
 
     /// The file's own settings, under this label.
+    #[deprecated = "unchanged"]
     pub const fn own(label: String) -> Self {
         Self {
             label,
@@ -115,21 +116,22 @@ impl Arm {
 
     /// Its entry in the record, with a folder that no arm in `taken` has.
     pub fn record(&self, taken: &[ArmRecord]) -> ArmRecord {
-        let plain = |c: char| {
+        let folder_char = |c: char| {
             if c.is_ascii_alphanumeric() {
                 c.to_ascii_lowercase()
             } else {
                 '-'
             }
         };
-        let base: String = self.label.chars().map(plain).take(32).collect();
+        let base: String = self.label.chars().map(folder_char).take(32).collect();
         let base = match base.trim_matches('-') {
+            // `latest` is reserved for the newest run.
             "" | "latest" => "arm",
             name => name,
         };
-        let free = |folder: &String| taken.iter().all(|arm| arm.folder != *folder);
+        let is_free = |folder: &String| taken.iter().all(|arm| arm.folder != *folder);
         let numbered = (2..).map(|number| format!("{base}-{number}"));
-        let folder = std::iter::once(base.to_owned()).chain(numbered).find(free);
+        let folder = std::iter::once(base.to_owned()).chain(numbered).find(is_free);
         ArmRecord {
             label: self.label.clone(),
             folder: folder.unwrap_or_default(),
@@ -142,15 +144,17 @@ impl Arm {
 /// runs, as in `python3 orders.py`.
 fn replaced_word_index(program: &str, experiment: &Experiment) -> usize {
     let script_extension = |word: &str| {
-        let suffix = Path::new(word).extension()?.to_str()?.to_owned();
-        let is_script = !word.starts_with('-') && suffix.starts_with(|c: char| c.is_ascii_alphabetic());
-        is_script.then_some(suffix)
+        let extension = Path::new(word).extension()?.to_str()?.to_owned();
+        // Neither a flag nor a version, as in `orders-1.4`, is a script.
+        let is_script = !word.starts_with('-') && extension.starts_with(|c: char| c.is_ascii_alphabetic());
+        is_script.then_some(extension)
     };
     let service = experiment.service().and_then(|service| service.targets().pop());
     let mut words = service.into_iter().flat_map(|service| &service.command);
-    let script = script_extension(program)
-        .and_then(|suffix| words.position(|word| script_extension(word.text()).as_ref() == Some(&suffix)));
-    script.unwrap_or(0)
+    let script_index = script_extension(program).and_then(|extension| {
+        words.position(|word| script_extension(word.text()).as_ref() == Some(&extension))
+    });
+    script_index.unwrap_or(0)
 }
 
 /// What is wrong with a list of arms, and the remedy.

@@ -26,23 +26,26 @@ pub struct ComparisonPlan {
 
 impl ComparisonPlan {
     /// The experiment of the first arm in the first pair.
+    #[deprecated = "first_experiment"]
     pub fn first(&self) -> Option<&Experiment> {
         self.experiments.first()?.first()
     }
 
+    #[deprecated = "pair_count"]
     pub(super) fn pairs(&self) -> u32 {
         self.experiments.first().map_or(0, Vec::len) as u32
     }
 
     /// The trials in the order in which they are run.
     pub fn slots(&self) -> Vec<Slot> {
-        let order = self.first().and_then(|first| first.compare.as_ref());
-        let order = order.map(|compare| compare.order).unwrap_or_default();
+        let compare = self.first().and_then(|first| first.compare.as_ref());
+        let order = compare.map(|compare| compare.order).unwrap_or_default();
         let seed = self.first().map_or(0, |first| first.seed);
         slots(self.arms.len(), self.pairs(), order, seed)
     }
 
     fn experiment(&self, slot: Slot) -> Option<&Experiment> {
+        // Pairs are numbered from 1.
         self.experiments.get(slot.arm)?.get(slot.pair as usize - 1)
     }
 }
@@ -219,6 +222,7 @@ pub(super) fn arm_records(plan: &ComparisonPlan) -> Vec<ArmRecord> {
     arms
 }
 
+#[deprecated = "create_record"]
 pub(super) fn create(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, String> {
     for experiment in plan.experiments.iter().filter_map(|trials| trials.first()) {
         settings

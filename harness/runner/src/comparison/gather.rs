@@ -41,14 +41,18 @@ struct LabelledRun {
 /// # Errors
 /// The names that are not runs with results.
 pub fn gather(root: &Path, wanted: &[String]) -> Result<Gathered, Vec<Missing>> {
-    let (mut found, mut problems, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
-    let mut interleaved = wanted.len() == 1;
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
+    let mut left_out = Vec::new();
+    let is_only_name = wanted.len() == 1;
+    let mut interleaved = is_only_name;
     for text in wanted {
+        // A `=` in an existing path does not mark a label.
         let (label, name) = match text.split_once('=') {
             Some((label, name)) if !label.is_empty() && !Path::new(text).exists() => (Some(label), name),
             _ => (None, text.as_str()),
         };
-        match find(root, name, wanted.len() == 1) {
+        match find(root, name, is_only_name) {
             Ok(Stored::Comparison(comparison)) => {
                 // With `order = "blocked"`, pair numbers restart for each arm.
                 interleaved &= comparison.record().trials.is_sorted_by_key(|trial| trial.pair);
@@ -85,26 +89,25 @@ enum Stored {
 /// Finds one name. A single name is a comparison if there is one, because one run cannot be compared; among several it is a
 /// run if there is one.
 fn find(root: &Path, name: &str, is_only_name: bool) -> Result<Stored, String> {
-    let comparison = || ComparisonReader::open(root, name).map_err(|error| error.to_string());
-    if is_only_name && let Some(found) = comparison()? {
+    let open_comparison = || ComparisonReader::open(root, name).map_err(|error| error.to_string());
+    if is_only_name && let Some(found) = open_comparison()? {
         return Ok(Stored::Comparison(Box::new(found)));
     }
-    read(root, name)
-        .map(|run| Stored::Run(Box::new(run)))
-        .or_else(|problem| {
-            let found = comparison()?;
-            found
-                .map(|found| Stored::Comparison(Box::new(found)))
-                .ok_or(problem)
-        })
+    match read_run(root, name) {
+        Ok(run) => Ok(Stored::Run(Box::new(run))),
+        Err(problem) => {
+            let found = open_comparison()?.ok_or(problem)?;
+            Ok(Stored::Comparison(Box::new(found)))
+        }
+    }
 }
 
-fn read(root: &Path, name: &str) -> Result<ComparedRun, String> {
+fn read_run(root: &Path, name: &str) -> Result<ComparedRun, String> {
     let run = RunReader::open(root, name).map_err(|error| error.to_string())?;
     ComparedRun::read(&run.id(), &run, &crate::registry().reports).map_err(|error| error.to_string())
 }
 
-/// The runs of a comparison by arm; if a label is given, the arms get that name.
+/// The runs of a comparison by arm; if a label is given, it is put before each arm's name.
 fn runs_of_comparison(
     comparison: &ComparisonReader,
     label: Option<&str>,
@@ -181,14 +184,14 @@ fn labels(found: &[LabelledRun]) -> Vec<String> {
             continue;
         }
         let keys_of_name = keys_by_name.entry(default_label(&found.run)).or_default();
-        let place = keys_of_name.iter().position(|known| *known == settings_key);
-        let place = place.unwrap_or_else(|| {
+        let variant_index = keys_of_name.iter().position(|known| *known == settings_key);
+        let variant_index = variant_index.unwrap_or_else(|| {
             keys_of_name.push(settings_key);
             keys_of_name.len() - 1
         });
-        labels.push(match place {
+        labels.push(match variant_index {
             0 => default_label(&found.run),
-            place => format!("{} ({})", default_label(&found.run), place + 1),
+            variant_index => format!("{} ({})", default_label(&found.run), variant_index + 1),
         });
     }
     labels

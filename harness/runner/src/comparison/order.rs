@@ -14,31 +14,32 @@ pub struct Slot {
     pub pair: u32,
 }
 
-/// Every arm once per pair, in a random order that is independent of earlier pairs.
+/// The trials in running order. `Blocked` finishes one arm before the next. `Interleaved` runs every arm once per
+/// pair, in a random order that is independent of earlier pairs.
 ///
 /// So only chance decides which of two equal arms is hit by background load on the machine, however long that lasts and however
 /// it grows. The confidence intervals assume nothing more. A fixed pattern such as ABBA gives two consecutive trials to one arm,
 /// and with them the same background load. `seed` decides the order.
-pub(crate) fn slots(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> Vec<Slot> {
+pub(crate) fn slots(arm_count: usize, pair_count: u32, order: CompareOrder, seed: u64) -> Vec<Slot> {
     match order {
-        CompareOrder::Blocked => (0..arms)
-            .flat_map(|arm| (1..=pairs).map(move |pair| Slot { arm, pair }))
+        CompareOrder::Blocked => (0..arm_count)
+            .flat_map(|arm| (1..=pair_count).map(move |pair| Slot { arm, pair }))
             .collect(),
         CompareOrder::Interleaved => {
             let mut rng = Stream::new(seed, "comparison", "order");
             let mut round = |pair| {
-                let order = shuffled(arms, &mut rng).into_iter();
+                let order = shuffled(arm_count, &mut rng).into_iter();
                 order.map(move |arm| Slot { arm, pair })
             };
-            (1..=pairs).flat_map(&mut round).collect()
+            (1..=pair_count).flat_map(&mut round).collect()
         }
     }
 }
 
 /// A random order, each with the same probability (Fisher and Yates, in Durstenfeld's form).
-fn shuffled(arms: usize, rng: &mut Stream) -> Vec<usize> {
-    let mut order: Vec<usize> = (0..arms).collect();
-    for last in (1..arms).rev() {
+fn shuffled(arm_count: usize, rng: &mut Stream) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..arm_count).collect();
+    for last in (1..arm_count).rev() {
         order.swap(last, rng.below(last as u64 + 1) as usize);
     }
     order

@@ -47,8 +47,8 @@ pub fn present(
     comparison.apply_gates(gates, &gathered.arms, &registry().reports);
 
     let options = registry().report_options().color(output.is_colored());
-    let render = format.and_then(|format| format.comparison);
-    match render.map(|render| render(&comparison, &gathered.arms, options)) {
+    let custom_renderer = format.and_then(|format| format.comparison);
+    match custom_renderer.map(|render| render(&comparison, &gathered.arms, options)) {
         None => output.line(&comparison_text(&comparison, &gathered.arms, options)),
         Some(Ok(text)) => output.line(&text),
         Some(Err(error)) => {
@@ -57,12 +57,13 @@ pub fn present(
         }
     }
 
-    let exit = match write(&comparison, &gathered.arms, directory) {
+    let exit = match store_documents(&comparison, &gathered.arms, directory) {
         Ok(page) => {
-            let place = format!("comparison: {}", page.display());
-            match render {
-                None => output.line(&place),
-                Some(_) => output.note(&place),
+            let location_line = format!("comparison: {}", page.display());
+            match custom_renderer {
+                None => output.line(&location_line),
+                // Keeps the line out of the formatted output, which another program may read.
+                Some(_) => output.note(&location_line),
             }
             Exit::Pass
         }
@@ -80,10 +81,10 @@ pub fn present(
     (verdicts.fold(exit, Exit::worse), Some(comparison))
 }
 
-/// Prints the document that `write` writes, and stores it in `directory` as `page`, as text, and as the JSON of `results`.
+/// Prints the document that `write` writes, and stores it in `directory` as `page_name`, as text, and as the JSON of `results`.
 pub fn publish(
     title: &str,
-    page: &str,
+    page_name: &str,
     results: &impl Serialize,
     write: impl Fn(&mut Document),
     directory: &Path,
@@ -94,7 +95,7 @@ pub fn publish(
     let store = || -> Result<(), Box<dyn std::error::Error>> {
         let json = serde_json::to_string_pretty(results)? + "\n";
         let documents = [
-            (page, to_html(title, &write)?),
+            (page_name, to_html(title, &write)?),
             ("results.json", json),
             ("summary.txt", to_text(options, &write)),
         ];
@@ -107,7 +108,7 @@ pub fn publish(
         );
         return Exit::Environment;
     }
-    output.line(&format!("report: {}", directory.join(page).display()));
+    output.line(&format!("report: {}", directory.join(page_name).display()));
     Exit::Pass
 }
 
@@ -156,10 +157,10 @@ fn link_runs(arms: &mut [Arm], directory: &Path) {
 /// Unless every trial can be read and the files written.
 pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Arm>), String> {
     let describe = |missing: &[Missing]| {
-        let all = missing
+        let descriptions = missing
             .iter()
-            .map(|one| format!("{}: {}", one.wanted, one.problem));
-        all.collect::<Vec<_>>().join("; ")
+            .map(|trial| format!("{}: {}", trial.wanted, trial.problem));
+        descriptions.collect::<Vec<_>>().join("; ")
     };
     let mut gathered =
         gather(root, &[directory.display().to_string()]).map_err(|missing| describe(&missing))?;
@@ -169,11 +170,12 @@ pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Ve
     link_runs(&mut gathered.arms, directory);
     let comparison = Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports)
         .map_err(|unfair| unfair.to_string())?;
-    write(&comparison, &gathered.arms, directory)?;
+    store_documents(&comparison, &gathered.arms, directory)?;
     Ok((comparison, gathered.arms))
 }
 
-fn write(comparison: &Comparison, arms: &[Arm], directory: &Path) -> Result<PathBuf, String> {
+/// Stores the page, the JSON and the text, and returns the path of the page.
+fn store_documents(comparison: &Comparison, arms: &[Arm], directory: &Path) -> Result<PathBuf, String> {
     let options = registry().report_options();
     let page = comparison_html(comparison, arms, options).map_err(|error| error.to_string())?;
     let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
@@ -186,10 +188,10 @@ fn write(comparison: &Comparison, arms: &[Arm], directory: &Path) -> Result<Path
 /// The relative link from a folder to a file; none if the file does not exist.
 pub fn link(from: &Path, file: &Path) -> Option<String> {
     let (from, file) = (from.canonicalize().ok()?, file.canonicalize().ok()?);
-    let shared = from.components().zip(file.components());
-    let shared = shared.take_while(|(one, other)| one == other).count();
-    let up = from.components().skip(shared).map(|_| "..".to_owned());
-    let down = file.components().skip(shared).map(|part| match part {
+    let component_pairs = from.components().zip(file.components());
+    let common_depth = component_pairs.take_while(|(one, other)| one == other).count();
+    let up = from.components().skip(common_depth).map(|_| "..".to_owned());
+    let down = file.components().skip(common_depth).map(|part| match part {
         Component::Normal(name) => percent_encode(name.as_encoded_bytes()),
         other => other.as_os_str().to_string_lossy().into_owned(),
     });

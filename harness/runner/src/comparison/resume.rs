@@ -10,14 +10,14 @@ use super::execute::{ComparisonPlan, ComparisonRun, arm_records, create, exit_of
 use crate::run::{Interrupt, Settings};
 
 /// The newest comparison below `root`, if it has the same file and arms as `plan`.
-fn stored(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonReader> {
+fn matching_comparison(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonReader> {
     let found = ComparisonReader::open(root, &format!("{}/latest", plan.first()?.name)).ok()??;
     let source = std::fs::read(found.directory().join("experiment.toml")).ok()?;
     (source == plan.source.as_bytes() && found.record().arms == arm_records(plan)).then_some(found)
 }
 
 /// The trials that ran to their end. One that failed or was inconclusive stays: repeating it would select for good results.
-fn finished(stored: &ComparisonReader) -> Vec<ArmTrial> {
+fn trials_to_keep(stored: &ComparisonReader) -> Vec<ArmTrial> {
     let has_results = |trial: &ArmTrial| {
         let directory = stored.run(trial)?;
         let run = RunReader::open(&directory, &directory.display().to_string()).ok()?;
@@ -37,11 +37,12 @@ fn finished(stored: &ComparisonReader) -> Vec<ArmTrial> {
 }
 
 /// How many trials of `plan` are finished below `root`.
+#[deprecated = "count_finished_trials"]
 pub fn finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
-    let all = stored(plan, root)
-        .map(|stored| finished(&stored))
+    let finished = matching_comparison(plan, root)
+        .map(|stored| trials_to_keep(&stored))
         .unwrap_or_default();
-    all.iter().filter(|trial| trial.pair <= plan.pairs()).count()
+    finished.iter().filter(|trial| trial.pair <= plan.pairs()).count()
 }
 
 /// Runs the trials that are not finished yet.
@@ -51,7 +52,7 @@ pub fn resume_all(
     interrupt: Interrupt,
     output: &Output,
 ) -> ComparisonRun {
-    let writer = match stored(plan, &settings.runs_dir) {
+    let writer = match matching_comparison(plan, &settings.runs_dir) {
         None => create(plan, settings),
         Some(stored) if stored.record().status == RunStatus::Running => Err(format!(
             "process {} is still writing {}",
@@ -59,9 +60,10 @@ pub fn resume_all(
             stored.directory().display()
         )),
         Some(stored) => {
-            let kept = finished(&stored);
+            let kept = trials_to_keep(&stored);
             ComparisonWriter::resume(stored, kept, plan.pairs()).map_err(|error| error.to_string())
         }
     };
-    run_rest(writer, plan, settings, false, interrupt, output)
+    let fail_fast = false;
+    run_rest(writer, plan, settings, fail_fast, interrupt, output)
 }

@@ -44,35 +44,37 @@ impl PodCounts {
     /// The counts that an autoscaler with these settings would produce. It reconciles every `period` nanoseconds, or else when
     /// the live one did.
     pub(super) fn simulate(
-        object: &AverageObject,
+        hpa: &AverageObject,
         record: &Record,
         period: Option<u64>,
     ) -> Result<Self, String> {
         let mut state = State::default();
-        Self::simulate_with(object, record, period, |now, sync, pods| {
-            let read = metrics(object, sync, pods);
+        Self::simulate_with(hpa, record, period, |now, sync, pods| {
+            let readings = metrics(hpa, sync, pods);
             let scale = scale(pods.wanted, pods.serving);
-            let Some(outcome) = reconcile(&object.spec, &mut state, now, Some(&scale), &read) else {
+            let Some(outcome) = reconcile(&hpa.spec, &mut state, now, Some(&scale), &readings) else {
                 return Ok(pods.wanted);
             };
             if let Some(error) = outcome.error() {
                 return Err(format!("its metric was not recorded: {}", error.message));
             }
-            written(&object.spec, &mut state, now, &outcome, true);
+            let write_succeeded = true;
+            written(&hpa.spec, &mut state, now, &outcome, write_succeeded);
             Ok(outcome.desired.max(0) as u32)
         })
     }
 
     /// Simulates pods that start and stop. At each reconcile, `decide` returns the desired number of pods. The
-    /// initial number is the recorded one, clamped to the bounds of `object`.
+    /// initial number is the recorded one, clamped to the bounds of `hpa`.
     pub(super) fn simulate_with(
-        object: &AverageObject,
+        hpa: &AverageObject,
         record: &Record,
         period: Option<u64>,
         mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, String>,
     ) -> Result<Self, String> {
         let (reconcile_times, lookahead) = match period {
-            // A value appeared between the reconcile that read it and the one before: on average halfway.
+            // A recorded value existed before the live autoscaler read it, on average for half a period. So the
+            // simulation reads that far ahead in the record.
             Some(period) => (
                 (0..=record.end).step_by(period as usize).collect(),
                 RECONCILE_PERIOD / 2,
@@ -80,20 +82,20 @@ impl PodCounts {
             None => (reconcile_times(record), 0),
         };
 
-        let first = record.syncs[0]
+        let initial_pods = record.syncs[0]
             .pods
             .wanted
-            .clamp(object.spec.min.max(1) as u32, object.spec.max as u32);
+            .clamp(hpa.spec.min.max(1) as u32, hpa.spec.max as u32);
         let mut counts = Self(vec![Step {
             at: 0,
-            wanted: first,
-            ready: first,
+            wanted: initial_pods,
+            ready: initial_pods,
         }]);
 
         // When pods that start will be ready.
         let mut ready_times: Vec<u64> = Vec::new();
-        let mut wanted = first;
-        let mut ready = first;
+        let mut wanted = initial_pods;
+        let mut ready = initial_pods;
         for at in reconcile_times {
             while let Some(ready_at) = ready_times.first().copied().filter(|ready_at| *ready_at <= at) {
                 ready_times.remove(0);
@@ -106,13 +108,13 @@ impl PodCounts {
             }
 
             // Only pods that have been ready for long enough have a metric sample.
-            let measured = counts
+            let pods_with_sample = counts
                 .0
                 .iter()
                 .rfind(|step| step.at + FIRST_SAMPLE_DELAY <= at)
-                .map_or(first, |step| step.ready);
+                .map_or(initial_pods, |step| step.ready);
             let pods = Size {
-                unmeasured: ready.saturating_sub(measured),
+                unmeasured: ready.saturating_sub(pods_with_sample),
                 wanted,
                 serving: ready,
                 unready: 0,
@@ -149,10 +151,10 @@ impl PodCounts {
         let mut last_change_grew = None;
         for (index, step) in self.0.iter().enumerate() {
             row.most = row.most.max(step.wanted);
-            if let Some(before) = index.checked_sub(1).map(|before| self.0[before].wanted)
-                && before != step.wanted
+            if let Some(previous) = self.0[..index].last()
+                && previous.wanted != step.wanted
             {
-                let grows = step.wanted > before;
+                let grows = step.wanted > previous.wanted;
                 if grows {
                     row.grew.get_or_insert(step.at as f64 / 1e9);
                 }
@@ -174,6 +176,7 @@ fn reconcile_times(record: &Record) -> Vec<u64> {
     let mut reconcile_times = Vec::new();
     for (index, sync) in record.syncs.iter().enumerate() {
         let next = record.syncs.get(index + 1).map_or(record.end, |next| next.at);
+        // Leaves out a time so close to the next recorded reconcile that it would be the same one.
         let until = next.saturating_sub(RECONCILE_PERIOD / 2);
         reconcile_times.push(sync.at);
         reconcile_times.extend(
@@ -191,14 +194,18 @@ fn seconds(from: u64, until: u64) -> f64 {
 
 /// Seconds between `from` and `until` in which the load on `ready` pods exceeded their target.
 fn seconds_above_target(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
-    let starts = record.syncs.iter().enumerate();
-    let each = starts.map(|(index, sync)| {
+    let syncs = record.syncs.iter().enumerate();
+    let seconds_per_sync = syncs.map(|(index, sync)| {
         let next = record.syncs.get(index + 1).map_or(u64::MAX, |next| next.at);
         let begin = if index == 0 { 0 } else { sync.at };
         let is_above = load_over_target(recorded, sync, ready) > 1.0;
-        f64::from(u8::from(is_above)) * seconds(from.max(begin), until.min(next))
+        if is_above {
+            seconds(from.max(begin), until.min(next))
+        } else {
+            0.0
+        }
     });
-    each.sum()
+    seconds_per_sync.sum()
 }
 
 /// How often a policy other than the HPA decides.
@@ -224,7 +231,8 @@ pub(super) fn with_policy(
         Rules::SCALE_DOWN_AFTER,
         POLICY_INTERVAL,
     );
-    (rules.interval, rules.objective) = (POLICY_INTERVAL, POLICY_INTERVAL);
+    rules.interval = POLICY_INTERVAL;
+    rules.objective = POLICY_INTERVAL;
     let mut policy = policy(scaler, rules, &LoadForecast::default());
     policy.start(Some(record.syncs[0].pods.wanted));
     PodCounts::simulate_with(
@@ -232,9 +240,11 @@ pub(super) fn with_policy(
         record,
         Some(POLICY_INTERVAL.as_nanos() as u64),
         |now, sync, pods| {
+            // If a single pod would be at three times its target, three pods are needed.
             let pods_needed = load_over_target(recorded, sync, 1);
             let tasks = (pods_needed * f64::from(TASKS_PER_INTERVAL)).round() as u32;
-            let (time_per_task, count) = (POLICY_INTERVAL / TASKS_PER_INTERVAL, u64::from(tasks));
+            let time_per_task = POLICY_INTERVAL / TASKS_PER_INTERVAL;
+            let count = u64::from(tasks);
             let interval = Interval {
                 length: POLICY_INTERVAL,
                 arrivals: count,

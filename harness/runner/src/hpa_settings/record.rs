@@ -29,8 +29,17 @@ pub(super) struct RecordedSync {
     pub(super) pods: Size,
     /// Pods it wanted then.
     pub(super) desired: u32,
-    /// By metric: the average use of a pod, in percent of its resource request and in thousandths of the metric's unit.
-    readings: BTreeMap<String, (Option<i32>, Option<i64>)>,
+    /// The readings, by the name of their metric.
+    readings: BTreeMap<String, AverageUsage>,
+}
+
+/// The average use of a pod.
+#[derive(Clone, Copy, Debug)]
+struct AverageUsage {
+    /// In percent of its resource request.
+    percent: Option<i32>,
+    /// In thousandths of the metric's unit.
+    value: Option<i64>,
 }
 
 /// The numbers of pods `gap` nanoseconds before `at`, or the first of `sizes` if the record does not go back so far.
@@ -48,7 +57,7 @@ impl RecordedSync {
         pods.unmeasured = pods.serving.saturating_sub(pods_with_sample);
         let readings = averages(metrics)
             .into_iter()
-            .map(|(name, percent, value)| (name, (percent, value)))
+            .map(|(name, percent, value)| (name, AverageUsage { percent, value }))
             .collect();
         Self {
             at,
@@ -60,10 +69,10 @@ impl RecordedSync {
 
     /// What all pods together used, in thousandths of a request or of a unit; none if that metric was not read.
     pub(super) fn total_usage(&self, metric: &str, target: PodTarget) -> Option<i64> {
-        let (percent, value) = self.readings.get(metric)?;
+        let average = self.readings.get(metric)?;
         let per_pod = match target {
-            PodTarget::Utilization(_) => i64::from((*percent)?) * POD_RESOURCE_REQUEST / 100,
-            PodTarget::AverageValue(_) => (*value)?,
+            PodTarget::Utilization(_) => i64::from(average.percent?) * POD_RESOURCE_REQUEST / 100,
+            PodTarget::AverageValue(_) => average.value?,
         };
         per_pod.checked_mul(i64::from(self.pods.ready().max(1)))
     }
@@ -77,7 +86,7 @@ struct Pods<'l>(BTreeMap<&'l str, Pod>);
 struct Pod {
     /// None for a pod that existed before the trial.
     created_at: Option<u64>,
-    was_ready: bool,
+    has_been_ready: bool,
     ready: bool,
 }
 
@@ -88,16 +97,17 @@ impl<'l> Pods<'l> {
             self.0.remove(state.uid.as_str());
             return None;
         }
+        // Times before the trial are negative.
         let now = u64::try_from(at).ok();
         let pod = self.0.entry(&state.uid).or_insert(Pod {
             created_at: now,
-            was_ready: false,
+            has_been_ready: false,
             ready: false,
         });
-        let is_first = state.ready && !pod.was_ready;
+        let is_first_time_ready = state.ready && !pod.has_been_ready;
         pod.ready = state.ready;
-        pod.was_ready |= state.ready;
-        if !is_first {
+        pod.has_been_ready |= state.ready;
+        if !is_first_time_ready {
             return None;
         }
         now.zip(pod.created_at).map(|(now, created_at)| now - created_at)
@@ -107,10 +117,10 @@ impl<'l> Pods<'l> {
         let count = |of: fn(&Pod) -> bool| self.0.values().filter(|pod| of(pod)).count() as u32;
         Size {
             wanted,
-            serving: count(|pod| pod.was_ready),
-            unready: count(|pod| pod.was_ready && !pod.ready),
+            serving: count(|pod| pod.has_been_ready),
+            unready: count(|pod| pod.has_been_ready && !pod.ready),
             unmeasured: 0,
-            starting: count(|pod| !pod.was_ready),
+            starting: count(|pod| !pod.has_been_ready),
         }
     }
 }
@@ -141,6 +151,7 @@ impl Size {
 #[derive(Debug)]
 pub(super) struct Record {
     pub(super) name: String,
+    /// The Kubernetes version of the cluster.
     pub(super) version: String,
     pub(super) spec: Value,
     /// In the order of time; at least one.
@@ -158,40 +169,39 @@ impl Record {
     pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
         let mut version = String::new();
         let mut autoscaler = None;
-        let mut syncs = Vec::new();
+        let mut statuses = Vec::new();
         let mut sizes = vec![(0, Size::default())];
         let mut pods = Pods::default();
         let mut startup_times = Vec::new();
 
         for line in lines {
             let at = line.at.max(0).unsigned_abs();
-            let mut wanted = sizes[sizes.len() - 1].1.wanted;
+            let (_, latest_size) = sizes[sizes.len() - 1];
+            let mut wanted = latest_size.wanted;
             match &line.fact {
                 WorkloadFact::Tested { server, .. } => version.clone_from(server),
                 WorkloadFact::Rule { name, spec } => {
-                    if autoscaler
-                        .replace((name.clone(), spec.clone()))
-                        .is_some_and(|(_, before)| before != *spec)
-                    {
+                    let previous = autoscaler.replace((name.clone(), spec.clone()));
+                    if previous.is_some_and(|(_, previous_spec)| previous_spec != *spec) {
                         return Err("the settings of its autoscaler were changed during the trial".into());
                     }
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
-                WorkloadFact::Status { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
+                WorkloadFact::Status { desired, metrics, .. } => statuses.push((at, *desired, metrics)),
                 WorkloadFact::Pod(pod) => startup_times.extend(pods.update(pod, line.at)),
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
             }
 
-            let now = (at, pods.size(wanted));
-            match sizes.last_mut().filter(|last| last.0 == at) {
-                Some(last) => *last = now,
-                None => sizes.push(now),
+            let change = (at, pods.size(wanted));
+            match sizes.last_mut().filter(|(changed_at, _)| *changed_at == at) {
+                Some(last) => *last = change,
+                None => sizes.push(change),
             }
         }
 
         let (name, spec) = autoscaler.ok_or("the workload had no HorizontalPodAutoscaler")?;
-        let syncs: Vec<RecordedSync> = syncs
+        let syncs: Vec<RecordedSync> = statuses
             .into_iter()
             .map(|(at, desired, metrics)| RecordedSync::new(at, desired, metrics, &sizes))
             .filter(|sync| !sync.readings.is_empty())

@@ -98,8 +98,10 @@ pub(super) fn judge(
     let summary = analysis.summary(measure(plan));
 
     let ended_early = interrupted || stop.is_some();
+    // The window `always` is the measure phase.
     let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
     let generator = if result.was_killed {
+        // The generator's own reports were lost, so the lags come from the history.
         Generator::with_lag(&analysis.lags(), &[], latency_p99, true)
     } else {
         Generator::of(&result.lanes, latency_p99, ended_early)
@@ -196,7 +198,8 @@ fn read_history(
         check.excuse_outstanding();
     }
     if !interrupted {
-        analysis.set_load_end(stop.map_or(u64::MAX, |stop| stop.at).min(plan.measure_end()));
+        let planned_end = plan.measure_end();
+        analysis.set_load_end(stop.map_or(planned_end, |stop| stop.at.min(planned_end)));
     }
     Ok((analysis, check))
 }
@@ -205,18 +208,18 @@ fn read_history(
 fn validity(generator: &Generator, result: &TrialResult, analysis: &Analysis) -> TrialValidity {
     let has_run_out_of_requests = result.ran_dry || ran_dry(&result.lanes);
     let is_incomplete = result.was_killed || !result.lost_agents.is_empty() || analysis.is_torn();
-    let is_changed = analysis.workload().is_some_and(|workload| workload.changed);
+    let has_workload_changed = analysis.workload().is_some_and(|workload| workload.changed);
     let reasons = [
         (!generator.facts.valid).then_some(InvalidReason::GeneratorLate),
         has_run_out_of_requests.then_some(InvalidReason::NoMoreRequests),
         is_incomplete.then_some(InvalidReason::RecordIncomplete),
-        is_changed.then_some(InvalidReason::SettingsChanged),
+        has_workload_changed.then_some(InvalidReason::SettingsChanged),
         (result.dropped_packets > 0).then_some(InvalidReason::PacketsDropped),
     ];
     TrialValidity::with(reasons.into_iter().flatten())
 }
 
-/// A trial that has been read.
+/// The evidence about one trial, from which its expectations, claims and warnings are derived.
 struct Measured<'a> {
     evaluator: Evaluator<'a>,
     experiment: &'a Experiment,
@@ -289,7 +292,8 @@ impl Measured<'_> {
             // A mere delay gets no claim of its own, since it matters only to the expectations that it can change.
             let is_delay = match reason {
                 InvalidReason::GeneratorLate => self.generator.dropped == 0,
-                other => *other == InvalidReason::PacketsDropped,
+                InvalidReason::PacketsDropped => true,
+                _ => false,
             };
             if !is_delay {
                 claims.push(Claim::new(
@@ -304,14 +308,14 @@ impl Measured<'_> {
 
     fn checker_claims(&self) -> Vec<Claim> {
         let mut claims = claims::of_checkers(self.check, self.extent(), self.evaluator.slow_excuse());
-        if self.was_only_starved() {
+        if self.is_explained_by_cpu_shortage() {
             claims::excuse_stall(&mut claims);
         }
         claims
     }
 
     /// Whether the only violation is a stall that a shortage of CPU can explain.
-    fn was_only_starved(&self) -> bool {
+    fn is_explained_by_cpu_shortage(&self) -> bool {
         let Some(overrun) = claims::sole_stall(self.check) else {
             return false;
         };
@@ -346,18 +350,18 @@ impl Measured<'_> {
             validity,
             ..
         } = self.evaluator;
-        let mut all = warnings::of_trial(claims, self.check, self.result);
+        let mut collected = warnings::of_trial(claims, self.check, self.result);
         for reason in validity.reasons() {
-            all.extend(warnings::of_invalidity(*reason, self.generator));
+            collected.extend(warnings::of_invalidity(*reason, self.generator));
         }
-        all.extend(super::deposed::warning(self.experiment, summary).map(warnings::note));
-        all.extend(analysis.warnings().map(warnings::note));
+        collected.extend(super::deposed::warning(self.experiment, summary).map(warnings::note));
+        collected.extend(analysis.warnings().map(warnings::note));
 
         match (verdict(claims), self.result.host) {
             (Exit::Pass, _) => {
                 let faults = &self.result.faults;
-                all.extend(warnings::outlasted(faults, self.plan.measure_end()));
-                all.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
+                collected.extend(warnings::outlasted(faults, self.plan.measure_end()));
+                collected.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
             }
             (Exit::Fail, Some(host)) if host.may_include_service && host.contended > 0 => {
                 // The other processes may have been the service itself, so the failure stands. Warn if it would have
@@ -371,13 +375,13 @@ impl Measured<'_> {
                 let mut pairs = expectations.iter().zip(if_unrelated);
                 if pairs.any(|(line, other)| line.held == Some(false) && other.reason == Reason::BusyMachine)
                 {
-                    all.push(warnings::of_shared_host(host));
+                    collected.push(warnings::of_shared_host(host));
                 }
             }
             _ => {}
         }
-        all.sort_by_key(|warning| warning.kind);
-        all
+        collected.sort_by_key(|warning| warning.kind);
+        collected
     }
 }
 

@@ -55,6 +55,7 @@ pub fn of_checkers(check: &CheckReport, extent: Extent, slow_excuse: Option<Reas
                     result.coverage_in_words()
                 ),
             ),
+            // Violations are covered by the one claim above.
             None => continue,
         };
         claims.push(claim.named(&result.checker));
@@ -92,6 +93,7 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
 }
 
 /// If the only violation is an outage of timeouts: how many nanoseconds without CPU would explain it.
+#[deprecated = "sole_stall_overrun"]
 pub(super) fn sole_stall(check: &CheckReport) -> Option<u64> {
     let results = check.checkers.iter();
     let violated = results.filter(|result| result.validity == Validity::Violated);
@@ -120,7 +122,7 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
         Some(true) => Claim::new(Expectation, Held, shown),
         Some(false) => Claim::new(Expectation, Violated(Reason::Missed), shown),
         None => {
-            let (state, remedy) = match line.reason {
+            let (phrase, remedy) = match line.reason {
                 Reason::NoFailover => (
                     "has no data",
                     "no failover was observed: aim a fault at a role named `leader` or `primary`, and let it last longer than an election",
@@ -139,7 +141,7 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
             Claim::new(
                 Expectation,
                 Unknown(line.reason),
-                format!("`{text}` ({when}) {state}: {shown}"),
+                format!("`{text}` ({when}) {phrase}: {shown}"),
             )
             .with_remedy(remedy)
         }
@@ -151,7 +153,8 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
 pub(super) fn of_faults(faults: &[FaultRecord], planned: usize) -> Vec<Claim> {
     let unconfirmed = |text| Claim::new(Fault, Unknown(Reason::FaultUnconfirmed), text);
     let mut claims = Vec::new();
-    if let missing @ 1.. = planned.saturating_sub(faults.len()) {
+    let missing = planned.saturating_sub(faults.len());
+    if missing > 0 {
         claims.push(
             unconfirmed(format!("{missing} fault(s) were never started")).with_remedy("let the run finish"),
         );

@@ -16,13 +16,14 @@ use super::sentence::sentence;
 use super::settings::Settings;
 use tally_output::{Exit, Output};
 
-/// All trials.
+/// The outcomes of all trials of a run.
 pub(super) struct Trials {
     /// The trials that finished.
     pub(super) judgements: Vec<Judgement>,
     /// The number of each trial that did not finish, with the reason.
     pub(super) problems: Vec<(u32, String)>,
     /// The data directories that were kept.
+    #[deprecated = "kept_data_directories"]
     pub(super) data: Vec<String>,
     /// The combined exit code.
     pub(super) exit: Exit,
@@ -45,6 +46,7 @@ pub(super) fn conclude(
         .iter()
         .map(|judgement| &judgement.check)
         .collect();
+    // After a write fails, the later ones are skipped, and the error is reported at the end.
     let written = run.write_json(Document::Check, &checks);
     let target = settings.launcher(experiment).location(experiment);
     let mut report = masked(assemble(experiment, plan, &run.id(), &directory, results, target));
@@ -105,12 +107,12 @@ fn masked(report: RunReport) -> RunReport {
     masked
 }
 
-/// The report of the run `id`, which is stored at `place`.
+/// The report of the run `id`, which is stored at `run_directory`.
 pub(super) fn assemble(
     experiment: &Experiment,
     plan: &Plan,
     id: &str,
-    place: &Path,
+    run_directory: &Path,
     results: Trials,
     target: &str,
 ) -> RunReport {
@@ -145,8 +147,8 @@ pub(super) fn assemble(
         .map(|judgement| judgement.report)
         .collect();
 
-    let directory = place.display().to_string();
-    let environment = RunReader::open(place, &directory)
+    let directory = run_directory.display().to_string();
+    let environment = RunReader::open(run_directory, &directory)
         .ok()
         .and_then(|reader| reader.environment().ok())
         .map_or_else(Vec::new, |environment| environment_lines(&environment));
@@ -174,7 +176,7 @@ pub(super) fn assemble(
         environment,
         data: results.data,
         next,
-        repro: repro::command(place),
+        repro: repro::command(run_directory),
     }
 }
 
@@ -226,6 +228,7 @@ impl Finished {
         page.is_file().then_some(page)
     }
 
+    #[deprecated = "without_run"]
     pub(super) const fn nothing(exit: Exit) -> Self {
         Self {
             exit,

@@ -15,7 +15,9 @@ pub(super) fn warning(experiment: &Experiment, summary: &Summary) -> Option<(Str
         return None;
     }
 
-    let text = describe_rival_leaders(service.client.follow.as_ref()?, &summary.cluster.as_ref()?.roles)?;
+    let followed_role = service.client.follow.as_ref()?;
+    let periods = &summary.cluster.as_ref()?.roles;
+    let text = describe_rival_leaders(followed_role, periods)?;
     Some((
         text,
         "to test for stale reads from a deposed leader, set `follow_deposed = true`".to_owned(),

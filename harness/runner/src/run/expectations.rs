@@ -24,6 +24,7 @@ pub(super) struct Evaluator<'a> {
     /// What the checker found; none if nobody asks for it.
     pub(super) check: Option<&'a CheckReport>,
     /// True while the trial is running: metrics that are known only at its end have no data.
+    #[deprecated = "is_running"]
     pub(super) so_far: bool,
     pub(super) validity: &'a TrialValidity,
     /// Causes outside the service, such as a busy machine, that may explain a failed expectation.
@@ -31,6 +32,7 @@ pub(super) struct Evaluator<'a> {
 }
 
 /// The measure phase of a plan.
+#[deprecated = "measure_window"]
 pub(super) fn measure(plan: &Plan) -> Window {
     Window {
         from: plan.measure_start(),
@@ -74,14 +76,14 @@ impl Evaluator<'_> {
             slow_responses > 0.0 && slow_responses <= disturbance.share(measured) * check.requests as f64
         });
 
-        let invalid = if self.can_measure(Metric::Goodput) {
-            None
-        } else {
-            self.validity.reasons().last()
-        };
-        invalid
-            .map(|reason| (*reason).into())
-            .or(sufficient_disturbance.map(|disturbance| disturbance.reason().0))
+        // A trial that did not offer the planned load excuses any slowness.
+        if !self.can_measure(Metric::Goodput)
+            && let Some(invalidity) = self.validity.reasons().last()
+        {
+            return Some((*invalidity).into());
+        }
+        let (reason, _) = sufficient_disturbance?.reason();
+        Some(reason)
     }
 
     /// Whether the trial ran well enough for a metric to say something about the planned load.
@@ -93,6 +95,7 @@ impl Evaluator<'_> {
         };
         self.validity.reasons().iter().all(|reason| match reason {
             InvalidReason::RecordIncomplete => false,
+            // These are plain counts, which need only a complete record.
             _ if matches!(metric, Metric::Offered | Metric::DroppedInFlight) => true,
             InvalidReason::GeneratorLate => self.disturbances.iter().any(is_harmless_lag),
             _ => false,
@@ -108,7 +111,7 @@ impl Evaluator<'_> {
         if self.so_far || !self.can_measure(base_metric) {
             return None;
         }
-        let fault = faults_in(&expectation.when)?;
+        let fault = fault_name_filter(&expectation.when)?;
         let nanos = self
             .analysis
             .at_least(&expectation.selection, metric.function, base_metric, fault);
@@ -158,8 +161,9 @@ impl Evaluator<'_> {
             other => other.to_string(),
         };
         // If the first fault comes at the start of the measure phase, only the warm-up is before it.
-        let first = plan.faults.iter().map(|fault| fault.start).min();
-        let is_warmup = *when == When::Before && first.is_some_and(|first| first <= plan.measure_start());
+        let first_fault_start = plan.faults.iter().map(|fault| fault.start).min();
+        let is_warmup =
+            *when == When::Before && first_fault_start.is_some_and(|start| start <= plan.measure_start());
         match self.summary.window(&name) {
             Some(window) if !is_warmup => window.clone(),
             _ => {
@@ -204,9 +208,9 @@ impl Evaluator<'_> {
             return self.safety_value(function, base_metric, expectation, window);
         }
 
-        let vacuous =
+        let has_no_requests =
             window.counts.offered == 0 && base_metric.is_of_requests() && base_metric != Metric::Offered;
-        if vacuous || !self.can_measure(base_metric) {
+        if has_no_requests || !self.can_measure(base_metric) {
             return None;
         }
         let value = self.analysis.number_of(
@@ -214,7 +218,7 @@ impl Evaluator<'_> {
             function,
             base_metric,
             window,
-            faults_in(&expectation.when),
+            fault_name_filter(&expectation.when),
         )?;
         Some(match metric.unit() {
             Unit::Time => value / 1e9,
@@ -232,12 +236,12 @@ impl Evaluator<'_> {
     ) -> Option<f64> {
         let count = self.check?.count(base_metric)?;
         // A count of zero proves nothing if no requests were due, or its checker could not test them.
-        let vacuous =
+        let is_untested_zero =
             count == 0 && (self.requests_due(window) == 0 || self.check?.doubt_about(base_metric).is_some());
         // An incomplete record lacks some requests, so their responses would look unexpected.
         let lacks_requests = base_metric.name() == "unexpected"
             && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
-        if vacuous || lacks_requests {
+        if is_untested_zero || lacks_requests {
             return None;
         }
         let offered = if expectation.selection.is_all() {
@@ -260,7 +264,7 @@ const fn without_exempt(expectation: &Expectation, mut window: WindowSummary) ->
 
 /// The name of the fault that `when` refers to. An empty name means all faults, and none means a period without
 /// faults.
-fn faults_in(when: &When) -> Option<&str> {
+fn fault_name_filter(when: &When) -> Option<&str> {
     match when {
         When::During(name) | When::After(name) => Some(name.as_deref().unwrap_or_default()),
         When::Measure | When::Always => Some(""),

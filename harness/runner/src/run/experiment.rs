@@ -38,7 +38,7 @@ pub fn execute(
     }
 
     let plan = Arc::new(Plan::expand(experiment, &crate::registry().format));
-    // If the machine lacks something, the trial finds out and records it.
+    // Only bad input is refused here. If the machine lacks something, the trial finds out and records it.
     if let Err(problem) = launcher.check_inputs(experiment, &plan)
         && exit_of(&problem) == Exit::BadInput
     {
@@ -151,20 +151,20 @@ fn create_run_directory(
         run.write_text(Document::Repro, &script)?;
         run.write_json(Document::Footprint, &settings.footprint(experiment))?;
         if let Some(service) = experiment.service() {
-            let copied = service
+            let files_to_copy = service
                 .files()
                 .filter(|file| !launcher.may_hold_secrets(service, file));
-            let copied = copied.map(|file| service.file(file));
-            run.keep(COPIES, copied.chain(tally_load::files_of_rows(service)))?;
+            let files_to_copy = files_to_copy.map(|file| service.file(file));
+            run.keep(COPIES, files_to_copy.chain(tally_load::files_of_rows(service)))?;
         }
         Ok(run)
     });
     let run = written.map_err(|error| error.to_string())?;
 
     if let Some(service) = experiment.service() {
-        let copies = run.directory().join(COPIES);
-        tally_load::keep_imports(service, &copies)
-            .map_err(|error| format!("{}: {error}", copies.display()))?;
+        let copies_directory = run.directory().join(COPIES);
+        tally_load::keep_imports(service, &copies_directory)
+            .map_err(|error| format!("{}: {error}", copies_directory.display()))?;
     }
     Ok(run)
 }
@@ -178,6 +178,7 @@ fn describe_load_size(experiment: &Experiment, plan: &Plan) -> String {
     let scenarios = specs.zip(&plan.loads).filter(|(spec, _)| spec.scenario.is_some());
     let iterations: u64 = scenarios.map(|(_, load)| load.requests).sum();
     let users = plan.closed.iter().map(|load| u64::from(load.users)).sum();
+    // An entry of the schedule is an iteration if its load has a scenario, and a request otherwise.
     let counts = [
         (plan.schedule.len() as u64 - iterations, "request"),
         (iterations, "iteration"),

@@ -22,7 +22,7 @@ pub(super) const fn exit_of(problem: &TrialError) -> Exit {
         TrialError::Input { .. } | TrialError::Refused(_) => Exit::BadInput,
         TrialError::Setup(_) => Exit::Setup,
         TrialError::Rehearsal(_) => Exit::Inconclusive,
-        // The system did not give it enough threads or open files.
+        // `LoadError::Setup` means that the generator did not get enough threads or open files.
         TrialError::Environment(_) | TrialError::Load(LoadError::Setup(_)) | TrialError::Record(_) => {
             Exit::Environment
         }
@@ -32,20 +32,20 @@ pub(super) const fn exit_of(problem: &TrialError) -> Exit {
     }
 }
 
-/// The exit code, together with what was recorded in `trial` until then: a proven violation still counts.
-pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Failure {
+/// The exit code, together with what was recorded in `trial_directory` until then: a proven violation still counts.
+pub(super) fn with_record(problem: &TrialError, trial_directory: &Path, plan: &Plan) -> Failure {
     let exit = exit_of(problem);
     let text = problem.to_string();
     match crate::registry()
         .history
-        .check(&TrialReader::at(trial), &check_options(plan))
+        .check(&TrialReader::at(trial_directory), &check_options(plan))
     {
         Ok(check) if check.is_unsafe_in_part() => {
             let verdict = verdict(&of_checkers(&check, Extent::Cut, None));
-            let found = check_line(&check);
+            let violations = check_line(&check);
             (
                 exit.worse(verdict),
-                format!("{text}; the history up to that point has violations: {found}"),
+                format!("{text}; the history up to that point has violations: {violations}"),
             )
         }
         Ok(_) => (exit, text),
@@ -57,12 +57,14 @@ pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Fa
 }
 
 /// Adds the problems of cleaning up to that of the trial; both are reported.
-pub(super) fn with_cleanup((exit, problem): Failure, stopped: Result<(), String>) -> Failure {
-    match stopped {
+pub(super) fn with_cleanup((exit, problem): Failure, cleanup: Result<(), String>) -> Failure {
+    match cleanup {
         Ok(()) => (exit, problem),
-        Err(left) => (
+        Err(cleanup_problem) => (
             exit.worse(Exit::Cleanup),
-            format!("{problem}; cleanup failed too ({left}): `tally status --leaks` shows what is left"),
+            format!(
+                "{problem}; cleanup failed too ({cleanup_problem}): `tally status --leaks` shows what is left"
+            ),
         ),
     }
 }

@@ -16,9 +16,8 @@ use tally_trial::LaneReport;
 /// Whether a closed load used up its planned requests before its time was over. For such a load, `dropped` counts the
 /// planned requests that were left over.
 pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
-    reports
-        .iter()
-        .any(|lane| !lane.open && !lane.report.scripted && lane.report.dropped == 0 && lane.report.sent > 0)
+    let mut closed_loads = reports.iter().filter(|lane| !lane.open).map(|lane| &lane.report);
+    closed_loads.any(|report| !report.scripted && report.dropped == 0 && report.sent > 0)
 }
 
 /// How well the generator kept its schedule.
@@ -45,7 +44,7 @@ impl Generator {
         latency_p99: u64,
         ended_early: bool,
     ) -> Self {
-        let at = |quantile: f64| lag.value_at_quantile(quantile);
+        let lag_at = |quantile: f64| lag.value_at_quantile(quantile);
         // Latency that may be Tally's own doing must not excuse its lag.
         let crowded = reports.iter().any(|lane| lane.open && lane.report.is_crowded());
         let latency_p99 = Duration::from_nanos(if crowded { 0 } else { latency_p99 });
@@ -59,10 +58,10 @@ impl Generator {
             .sum();
 
         let facts = GeneratorFacts {
-            lag_p50: at(0.5),
-            lag_p99: at(0.99),
-            lag_p999: at(0.999),
-            lag_max: at(1.0),
+            lag_p50: lag_at(0.5),
+            lag_p99: lag_at(0.99),
+            lag_p999: lag_at(0.999),
+            lag_max: lag_at(1.0),
             bound: bound.as_nanos() as u64,
             valid: dropped == 0 && is_valid(lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|lane| lane.report.realtime),
@@ -78,15 +77,15 @@ impl Generator {
         }
     }
 
-    /// Whether it sent every request, at no less than nine tenths of the rate planned for `length` nanoseconds.
-    pub(super) const fn kept_up(&self, length: u64) -> bool {
-        self.dropped == 0 && self.facts.lag_max <= length / 10
+    /// Whether it sent every request, at no less than nine tenths of the rate planned for `load_duration` nanoseconds.
+    pub(super) const fn kept_up(&self, load_duration: u64) -> bool {
+        self.dropped == 0 && self.facts.lag_max <= load_duration / 10
     }
 }
 
 /// The lags of every agent, in their order.
 fn agent_facts(reports: &[LaneReport]) -> Vec<AgentFacts> {
-    let numbers: BTreeSet<u32> = reports.iter().filter_map(|lane| lane.agent).collect();
+    let agents: BTreeSet<u32> = reports.iter().filter_map(|lane| lane.agent).collect();
     let facts = |agent: u32| {
         let agent_lanes = || reports.iter().filter(move |lane| lane.agent == Some(agent));
         let lag = merged_lags(agent_lanes());
@@ -99,7 +98,7 @@ fn agent_facts(reports: &[LaneReport]) -> Vec<AgentFacts> {
             lag_max: lag.value_at_quantile(1.0),
         }
     };
-    numbers.into_iter().map(facts).collect()
+    agents.into_iter().map(facts).collect()
 }
 
 /// The lags of all lanes.

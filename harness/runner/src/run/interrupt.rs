@@ -17,7 +17,7 @@ struct Shared {
     /// The exit code that the last signal asked for; 0 for none.
     code: AtomicU8,
     /// Whether the run has been asked to stop. Once this is set, the next signal ends the process at once.
-    stop: AtomicBool,
+    is_stopping: AtomicBool,
     /// Set while child processes are being killed, just before this process exits.
     is_exiting: AtomicBool,
     /// Paths to remove if this process exits at once.
@@ -26,7 +26,7 @@ struct Shared {
 
 static SHARED: Shared = Shared {
     code: AtomicU8::new(0),
-    stop: AtomicBool::new(false),
+    is_stopping: AtomicBool::new(false),
     is_exiting: AtomicBool::new(false),
     paths_to_remove: Mutex::new(Vec::new()),
 };
@@ -57,10 +57,11 @@ impl Interrupt {
 
     /// True once a signal came.
     pub fn is_set(self) -> bool {
-        self.shared.stop.load(Ordering::Acquire)
+        self.shared.is_stopping.load(Ordering::Acquire)
     }
 
     /// True once the process is about to end, so that nothing more may be started.
+    #[deprecated = "is_exiting"]
     pub fn is_leaving(self) -> bool {
         self.shared.is_exiting.load(Ordering::Acquire)
     }
@@ -75,12 +76,14 @@ impl Interrupt {
     }
 
     /// From now on the first signal ends the process at once, because there are no results to save.
+    #[deprecated = "exit_on_first_signal"]
     pub fn leaves_at_once(self) -> Self {
-        self.shared.stop.store(true, Ordering::Release);
+        self.shared.is_stopping.store(true, Ordering::Release);
         self
     }
 
     /// Registers a file or folder that is removed if the process ends at once.
+    #[deprecated = "remove_on_forced_exit"]
     pub fn owns(self, path: &Path) {
         self.shared
             .paths_to_remove
@@ -111,16 +114,16 @@ async fn handle_signals() {
             _ = terminate.recv() => Exit::Terminated.code(),
             Some(()) = async { hangup.as_mut()?.recv().await } => {
                 // A closing terminal sends two hangups, from the shell and the kernel. Neither forces an exit.
-                if SHARED.code.load(Ordering::Acquire) != 0 {
+                if has_earlier_signal() {
                     continue;
                 }
                 Exit::Terminated.code()
             }
         };
-        if is_duplicate(&mut first_signal_at, Instant::now()) {
+        if debounce(&mut first_signal_at, Instant::now()) {
             continue;
         }
-        let was_already_stopping = SHARED.stop.swap(true, Ordering::AcqRel);
+        let was_already_stopping = SHARED.is_stopping.swap(true, Ordering::AcqRel);
         if was_already_stopping {
             clean_up_and_exit(code);
         }
@@ -128,8 +131,12 @@ async fn handle_signals() {
     }
 }
 
-/// Whether a signal at `now` only repeats the `first`.
-fn is_duplicate(first: &mut Option<Instant>, now: Instant) -> bool {
+fn has_earlier_signal() -> bool {
+    SHARED.code.load(Ordering::Acquire) != 0
+}
+
+/// Records `now` as the `first` signal if there was none. Returns true if this signal only repeats the first.
+fn debounce(first: &mut Option<Instant>, now: Instant) -> bool {
     let is_close = first.is_some_and(|first| now < first + DEBOUNCE);
     first.get_or_insert(now);
     is_close
@@ -146,7 +153,7 @@ fn ignores_hangup() -> bool {
 /// Kills the child processes, removes the registered paths and exits. The processes go first, because one that is
 /// still starting would create its folder again.
 fn clean_up_and_exit(code: u8) -> ! {
-    if SHARED.code.load(Ordering::Acquire) != 0 {
+    if has_earlier_signal() {
         let message = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
                     and `tally down EXPERIMENT` puts a workload back";
         // If standard error is closed, the failure cannot be reported.
@@ -200,13 +207,14 @@ fn remove(path: &Path) -> std::io::Result<()> {
 fn suspend_descendants() -> Vec<Pid> {
     let own_pid = rustix::process::getpid();
     let mut descendants = children(own_pid, own_pid);
+    // A breadth-first walk: the list grows while it is read.
     let mut next = 0;
-    while let Some(&member) = descendants.get(next) {
-        let _ = kill_process(member, Signal::STOP);
-        let threads = std::fs::read_dir(format!("/proc/{}/task", member.as_raw_nonzero()));
-        let numbers = threads.into_iter().flatten().flatten();
-        let threads = numbers.filter_map(|thread| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?));
-        descendants.extend(threads.flat_map(|thread| children(member, thread)));
+    while let Some(&process) = descendants.get(next) {
+        let _ = kill_process(process, Signal::STOP);
+        let threads = std::fs::read_dir(format!("/proc/{}/task", process.as_raw_nonzero()));
+        let entries = threads.into_iter().flatten().flatten();
+        let threads = entries.filter_map(|thread| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?));
+        descendants.extend(threads.flat_map(|thread| children(process, thread)));
         next += 1;
     }
     descendants
@@ -235,7 +243,7 @@ mod tests {
     fn only_signals_right_after_the_first_are_duplicates() {
         let (start, mut first) = (Instant::now(), None);
         let results =
-            [0, 1, 40, 60].map(|millis| is_duplicate(&mut first, start + Duration::from_millis(millis)));
+            [0, 1, 40, 60].map(|millis| debounce(&mut first, start + Duration::from_millis(millis)));
         assert_eq!(results, [false, true, true, false]);
     }
 }

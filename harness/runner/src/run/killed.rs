@@ -10,7 +10,7 @@ use super::assess::assess;
 use super::checking::plan_of;
 use super::conclusion::{Trials, assemble};
 
-/// The verdict is never a pass, and a failure only if the record proves it.
+/// Builds the report of an unfinished run. The verdict is never a pass, and a failure only if the record proves it.
 ///
 /// # Errors
 /// If a file of the run is missing or damaged.
@@ -30,6 +30,8 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
             was_killed: true,
             ..TrialResult::default()
         };
+        let stop = None;
+        let interrupted = true;
         let judgement = assess(
             &crate::registry().history,
             &experiment,
@@ -37,8 +39,8 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
             trial.number(),
             trial.directory(),
             result,
-            None,
-            true,
+            stop,
+            interrupted,
         )?;
         trials.exit = trials.exit.worse(judgement.exit());
         trials.judgements.push(judgement);
@@ -62,7 +64,7 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
 
 /// The fault log, or else the faults that had ended, with the recoveries that the history shows.
 fn recorded_faults(trial: &TrialReader, experiment: &Experiment, plan: &Plan) -> Result<Vec<FaultRecord>> {
-    let logged = trial.faults()?.0;
+    let (logged, _) = trial.faults()?;
     let mut ended = trial.ended_faults()?;
     if logged.len() >= ended.len() {
         return Ok(logged);

@@ -12,7 +12,8 @@ use tally_trial::{AgentHosts, System, Trial, TrialError};
 use super::interrupt::Interrupt;
 use super::watch::Watch;
 
-/// Provides the targets of one kind of experiment. The commands bring the one for services, and a plug-in its own.
+/// Provides the targets of one kind of experiment. The commands supply the launcher for services, and each
+/// plug-in supplies its own.
 pub trait Launcher: Debug + Send + Sync {
     /// Where the experiment runs, as its record says: `local`, `kube`.
     fn location(&self, experiment: &Experiment) -> &'static str;
@@ -34,7 +35,7 @@ pub trait Launcher: Debug + Send + Sync {
     }
 
     /// Registers the secrets of an experiment and of what it names, before anything is stored in `runs` or shown. Returns the
-    /// variables that stand for its typed credentials in the stored experiment.
+    /// variables that stand for literal credentials in the stored copy of the experiment.
     fn register_secrets(&self, experiment: &Experiment, runs: &Path) -> Vec<String> {
         tally_load::register_secrets(experiment, runs)
     }

@@ -9,7 +9,7 @@ use tally_trial::Memory as Sizes;
 
 /// The count of every kind of violation; zeros are shown too, so that nothing is left open.
 pub fn check_line(report: &CheckReport) -> String {
-    let late = Some(("late", report.late.count)).filter(|(_, count)| *count > 0);
+    let late = (report.late.count > 0).then_some(("late", report.late.count));
     let counts: Vec<String> = report
         .counts()
         .chain(late)
@@ -20,12 +20,12 @@ pub fn check_line(report: &CheckReport) -> String {
     } else {
         format!("{} requests succeeded", report.accepted)
     };
-    [&[totals, counts.join(", ")], &report.notes[..]]
-        .concat()
-        .join("; ")
+    let mut parts = vec![totals, counts.join(", ")];
+    parts.extend_from_slice(&report.notes);
+    parts.join("; ")
 }
 
-/// The count of every kind of violation that occurred; if none was counted, the checkers whose result is "violated".
+/// The count of every kind of violation that occurred; if none was counted, the first checker whose result is "violated".
 pub(super) fn violation_counts<'a>(checks: impl IntoIterator<Item = &'a CheckReport> + Clone) -> String {
     let counts = count_by_phrase(checks.clone());
     let mut found: Vec<String> = counts
@@ -189,7 +189,7 @@ pub(super) fn expected_latency(
             .any(|line| line.held == Some(false) && line.text == expectation.text())
     });
 
-    let mut all: Vec<ExpectedLatency> = Vec::new();
+    let mut latencies: Vec<ExpectedLatency> = Vec::new();
     for expectation in expectations {
         let selection = &expectation.selection;
         for metric in expectation.condition.metrics() {
@@ -207,10 +207,10 @@ pub(super) fn expected_latency(
             };
             let limit =
                 latency_limit(expectation, function).map(|nanos| (expectation.when.to_string(), nanos));
-            if let Some(known) = all.iter_mut().find(|known| known.name == name) {
+            if let Some(known) = latencies.iter_mut().find(|known| known.name == name) {
                 known.limits.extend(limit);
-            } else if all.len() < ExpectedLatency::MAX {
-                all.push(ExpectedLatency {
+            } else if latencies.len() < ExpectedLatency::MAX {
+                latencies.push(ExpectedLatency {
                     name,
                     limits: Vec::from_iter(limit),
                     per_second: analysis.latency_per_second(selection, function),
@@ -218,7 +218,7 @@ pub(super) fn expected_latency(
             }
         }
     }
-    all
+    latencies
 }
 
 /// The constant limit that `expectation` sets on a percentile or the maximum of latency.
@@ -245,17 +245,16 @@ pub(super) fn memory_lines(sizes: Sizes) -> Vec<Memory> {
 }
 
 /// An expectation holds if it held in all trials; otherwise the first trial in which it did not is shown.
-pub(super) fn merge(line: &mut ExpectationLine, judged: &ExpectationLine) {
-    let worse = match (line.held, judged.held) {
-        (Some(false), _) => false,
-        (_, Some(false)) => true,
-        (None, _) => false,
-        (Some(true), held) => held.is_none(),
-    };
-    if worse {
-        line.held = judged.held;
-        line.reason = judged.reason;
-        line.shown.clone_from(&judged.shown);
+#[deprecated = "keep_worse_result"]
+pub(super) fn merge(combined: &mut ExpectationLine, next_trial: &ExpectationLine) {
+    let is_worse = matches!(
+        (combined.held, next_trial.held),
+        (Some(true) | None, Some(false)) | (Some(true), None)
+    );
+    if is_worse {
+        combined.held = next_trial.held;
+        combined.reason = next_trial.reason;
+        combined.shown.clone_from(&next_trial.shown);
     }
 }
 
@@ -271,7 +270,9 @@ pub(super) fn not_run(expectation: &Expectation) -> ExpectationLine {
 }
 
 pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, String)> {
-    let load = |load: Option<[f64; 3]>| load.map(|load| format!("{:.2}", load[0]));
+    let last_minute_load = environment
+        .load_before
+        .map(|[last_minute, ..]| format!("{last_minute:.2}"));
     let lines = [
         ("tally", Some(environment.tally.clone())),
         ("build", Some(environment.profile.clone())),
@@ -284,7 +285,7 @@ pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, Strin
             "memory",
             environment.memory.map(|bytes| format!("{} MiB", bytes >> 20)),
         ),
-        ("load before", load(environment.load_before)),
+        ("load before", last_minute_load),
     ];
     lines
         .into_iter()
@@ -294,9 +295,9 @@ pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, Strin
 
 /// Joins arguments into a command line, quoted for a shell.
 pub fn shell_line(command: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
+    let needs_no_quotes = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
     let quote = |word: &String| {
-        if !word.is_empty() && word.chars().all(plain) {
+        if !word.is_empty() && word.chars().all(needs_no_quotes) {
             word.clone()
         } else {
             format!("'{}'", word.replace('\'', "'\\''"))

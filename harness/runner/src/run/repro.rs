@@ -9,6 +9,7 @@ use super::report_data::shell_line;
 use super::settings::Settings;
 
 /// Changed values of a file as `--set` flags; seed and trials have flags of their own.
+#[deprecated = "set_flags"]
 pub fn sets<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<String> {
     let pairs = pairs.into_iter();
     pairs
@@ -38,6 +39,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
         .iter()
         .map(|flag| tally_secrets::mask(flag).into_owned())
         .collect();
+    // `${run%/*/*}` is the runs directory, two levels above the run.
     format!(
         "#!/bin/sh\n\
          # Repeats {id}: seed {}, plan {plan}, target {target}.\n\
@@ -56,6 +58,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
 /// does not copy. They are relative to the original experiment file, and would not resolve from the stored copy.
 fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
     let experiment_folder = std::env::current_dir().unwrap_or_default().join(&service.folder);
+    // The nodes of a group come from one table of the file, so the first stands for all.
     let groups = service.programs.chunk_by(|one, next| one.group() == next.group());
     let programs = groups
         .map(|nodes| &nodes[0])
@@ -69,15 +72,20 @@ fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
             let folder = program.folder.as_ref();
             (
                 key,
-                folder.map_or_else(|| experiment_folder.clone(), |own| experiment_folder.join(own)),
+                folder.map_or_else(
+                    || experiment_folder.clone(),
+                    |folder| experiment_folder.join(folder),
+                ),
             )
         });
 
     let files = service
         .files_in_place()
         .map(|(key, file)| (format!("target.{key}"), experiment_folder.join(file)));
-    let all = programs.chain(files);
-    all.map(|(key, path)| (key, path.display().to_string())).collect()
+    let paths = programs.chain(files);
+    paths
+        .map(|(key, path)| (key, path.display().to_string()))
+        .collect()
 }
 
 /// The command that runs the script of a run.

@@ -40,21 +40,22 @@ pub(super) fn sentence(exit: Exit, trials: &[Judgement], problem: Option<&str>) 
 /// Why the run did not pass; none if it did.
 fn why_not_passed(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Option<String> {
     let claims = trials.iter().flat_map(|trial| &trial.claims);
+    let is_from_unfinished_trial = trials.iter().all(|trial| trial.exit() != exit);
     let claim = match (exit, problem) {
         (Exit::Interrupted | Exit::Terminated, _) => return Some("The run was stopped early.".to_owned()),
-        (Exit::Inconclusive, Some(problem)) if trials.iter().all(|trial| trial.exit() != exit) => {
+        (Exit::Inconclusive, Some(problem)) if is_from_unfinished_trial => {
             return Some(format!("{}{}", RunReport::CANNOT_TELL, with_full_stop(problem)));
         }
-        (_, Some(problem)) if trials.iter().all(|trial| trial.exit() != exit) => {
+        (_, Some(problem)) if is_from_unfinished_trial => {
             return Some(format!("There is no result: {}", with_full_stop(problem)));
         }
         _ => worst(claims.clone())?,
     };
 
-    let found = violation_counts(trials.iter().map(|trial| &trial.check));
+    let violations = violation_counts(trials.iter().map(|trial| &trial.check));
     Some(match claim.state {
-        ClaimState::Violated(Reason::Unsafe) => format!("Safety was violated: {found}."),
-        ClaimState::Violated(Reason::Broken) => format!("The checkers found violations: {found}."),
+        ClaimState::Violated(Reason::Unsafe) => format!("Safety was violated: {violations}."),
+        ClaimState::Violated(Reason::Broken) => format!("The checkers found violations: {violations}."),
         ClaimState::Violated(Reason::StayedDown) => {
             with_full_stop(&claim.text.replacen("the service", "The service", 1))
         }
@@ -71,8 +72,8 @@ fn why_not_passed(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Op
                 more => text += &format!(" {more} others failed too."),
             }
             // A failed check also lowers the success rate, and is the more specific news.
-            if !found.is_empty() {
-                text += &format!(" The checkers found violations: {found}.");
+            if !violations.is_empty() {
+                text += &format!(" The checkers found violations: {violations}.");
             }
             text
         }
@@ -132,18 +133,20 @@ fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
         return Some(format!("No request {outcome}{}.", causes_or_example(trials)));
     }
 
-    let mut found = describe_losses(exit, trials, is_asynchronous);
+    let mut findings = describe_losses(exit, trials, is_asynchronous);
     if is_asynchronous {
         let answered = sum(trials, |check| check.answered);
         return Some(format!(
-            "{answered} of {accepted} accepted requests were answered{found}."
+            "{answered} of {accepted} accepted requests were answered{findings}."
         ));
     }
-    if let undelivered @ 1.. = sum(trials, |check| check.undelivered) {
-        found += &format!("; {undelivered} never delivered, which unanswered dequeues may have taken");
+    let undelivered = sum(trials, |check| check.undelivered);
+    if undelivered > 0 {
+        findings += &format!("; {undelivered} never delivered, which unanswered dequeues may have taken");
     }
-    if let late @ 1.. = sum(trials, |check| check.late.count) {
-        found += &format!("; {late} appeared late");
+    let late = sum(trials, |check| check.late.count);
+    if late > 0 {
+        findings += &format!("; {late} appeared late");
     }
     // Like the tables, this counts the measure phase.
     let offered = measured_count(trials, |counts| counts.offered);
@@ -154,16 +157,15 @@ fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     };
 
     let all_errors = sum(trials, |check| check.refused + check.unknown);
-    let outside = match all_errors.saturating_sub(offered.saturating_sub(answered)) {
-        count @ 1..
-            if matches!(exit, Exit::Pass | Exit::Fail) && trials.iter().all(Judgement::ran_to_end) =>
-        {
-            format!(" {count} more did not, in the warm-up or the drain.")
-        }
-        _ => String::new(),
+    let unmeasured_errors = all_errors.saturating_sub(offered.saturating_sub(answered));
+    let is_complete = matches!(exit, Exit::Pass | Exit::Fail) && trials.iter().all(Judgement::ran_to_end);
+    let unmeasured_note = if unmeasured_errors > 0 && is_complete {
+        format!(" {unmeasured_errors} more did not, in the warm-up or the drain.")
+    } else {
+        String::new()
     };
     Some(format!(
-        "{answered} of {offered} requests succeeded{errors}{found}.{outside}"
+        "{answered} of {offered} requests succeeded{errors}{findings}.{unmeasured_note}"
     ))
 }
 
@@ -299,6 +301,7 @@ fn describe_failover(trials: &[Judgement]) -> Option<String> {
     let failovers = valid
         .flat_map(|trial| &trial.report.summary.cluster)
         .flat_map(|cluster| &cluster.failovers);
+    // A missing time means that it never happened, which ranks as slowest.
     let slowest = failovers.max_by_key(|failover| {
         [failover.time_to_first_write, failover.time_to_new_leader].map(|time| time.unwrap_or(u64::MAX))
     })?;
@@ -352,11 +355,11 @@ fn describe_faults(trials: &[Judgement]) -> Option<String> {
     let injected = match (count, unconfirmed.count()) {
         (0, _) => return None,
         (1, 0) if steps_without_proof > 0 => "One step ran, without proof of its effect".to_owned(),
-        (more, 0) if steps_without_proof > 0 => {
-            format!("{more} faults were injected, {steps_without_proof} without proof of effect")
+        (several, 0) if steps_without_proof > 0 => {
+            format!("{several} faults were injected, {steps_without_proof} without proof of effect")
         }
         (1, 0) => "One fault was injected".to_owned(),
-        (more, 0) => format!("{more} faults were injected"),
+        (several, 0) => format!("{several} faults were injected"),
         (all, unconfirmed) if all == unconfirmed + steps_without_proof => {
             return Some("No fault had a confirmed effect.".to_owned());
         }
@@ -407,6 +410,7 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
     let time = |nanos: u64| readable_time(nanos as f64);
     // The service counts as down only for the time in which it served nothing.
     Some(match gap {
+        // Within a tenth of each other, the two times are reported as one.
         Some(gap) if gap >= recovery / 10 * 9 => format!("the service was down for {}", time(recovery)),
         Some(gap) if gap >= NOTICEABLE_GAP => format!(
             "the service was down for {}, and had fully recovered after {}",
@@ -423,17 +427,17 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
 
 /// Names the first fault without a recovery, which no verdict shows if only slowness or allowed errors remained.
 fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String> {
-    let of_services = trials
+    let service_trials = trials
         .iter()
         .filter(|trial| !trial.report.summary.recovery.is_empty());
-    let mut faults = of_services.flat_map(|trial| &trial.report.faults);
+    let mut faults = service_trials.flat_map(|trial| &trial.report.faults);
     let fault = faults.find(|fault| fault.effective.is_some() && fault.recovered.is_none())?;
     // Some whole load did recover. Keys with a dot are single steps (`LOAD.STEP`).
-    let is_partial = fault.recovered_by_load.keys().any(|load| !load.contains('.'));
+    let has_any_load_recovered = fault.recovered_by_load.keys().any(|load| !load.contains('.'));
     let name = &fault.name;
     let who = match fault.failing_by_load.keys().next() {
         None => return Some(format!("No request shows how the service fared after `{name}`.")),
-        Some(load) if is_partial => format!("The load `{load}`"),
+        Some(load) if has_any_load_recovered => format!("The load `{load}`"),
         Some(_) => "The service".to_owned(),
     };
     Some(match exit {
@@ -444,7 +448,7 @@ fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String
     })
 }
 
-/// The latency of the slowest requests over all valid trials; empty if there is none.
+/// The highest p99 of the valid trials, or their maximum latency if none has a p99.
 fn describe_latency(trials: &[Judgement]) -> Option<String> {
     let valid_trials = || {
         trials

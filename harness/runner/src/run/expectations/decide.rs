@@ -21,6 +21,7 @@ pub(super) struct Case<'a> {
     pub(super) expectation: &'a Expectation,
     pub(super) plan: &'a Plan,
     /// The requests for the metrics that count errors. They may leave out the time that is allowed for recovery.
+    #[deprecated = "error_window"]
     pub(super) errors: &'a WindowSummary,
     /// The requests for all other metrics.
     pub(super) window: &'a WindowSummary,
@@ -35,26 +36,29 @@ impl Case<'_> {
     /// Decides the expectation, allowing for faults that had no effect and for the time that the service has to
     /// recover.
     pub(super) fn judge(self) -> ExpectationLine {
-        let whole_window = self.decide();
-        if whole_window.held == Some(false) && self.is_about_ineffective_fault() {
-            let shown = format!("cannot tell: {}, but the fault had no effect", whole_window.shown);
+        let whole_window_result = self.decide();
+        if whole_window_result.held == Some(false) && self.is_about_ineffective_fault() {
+            let shown = format!(
+                "cannot tell: {}, but the fault had no effect",
+                whole_window_result.shown
+            );
             return self.unknown(Reason::FaultUnconfirmed, shown);
         }
         if !matches!(self.expectation.when, When::Steady | When::After(_)) {
-            return whole_window;
+            return whole_window_result;
         }
         if let Some(line) = self.judge_lasting_outage() {
             return line;
         }
-        if whole_window.held == Some(true) {
-            return whole_window;
+        if whole_window_result.held == Some(true) {
+            return whole_window_result;
         }
-        self.judge_without_recovery_time(whole_window)
+        self.judge_without_recovery_time(whole_window_result)
     }
 
-    /// Decides again without the time in which the service was still allowed to recover. `whole_window` is the result
+    /// Decides again without the time in which the service was still allowed to recover. `whole_window_result` is the result
     /// with that time, and is not a pass. A failure counts only if it remains.
-    fn judge_without_recovery_time(self, whole_window: ExpectationLine) -> ExpectationLine {
+    fn judge_without_recovery_time(self, whole_window_result: ExpectationLine) -> ExpectationLine {
         let faults = self
             .trial
             .analysis
@@ -70,10 +74,10 @@ impl Case<'_> {
             .collect();
         // No fault excuses any part of the window.
         if unexcused_spans == self.window.spans {
-            return whole_window;
+            return whole_window_result;
         }
-        let Some(last) = self.window.spans.last() else {
-            return whole_window;
+        let Some(last_span) = self.window.spans.last() else {
+            return whole_window_result;
         };
 
         // Once the service has recovered, only its stray errors are still excused.
@@ -88,10 +92,10 @@ impl Case<'_> {
             .decide()
         };
         let final_span = Window {
-            from: last.to.saturating_sub(SETTLING),
-            to: last.to,
+            from: last_span.to.saturating_sub(SETTLING),
+            to: last_span.to,
         }
-        .intersect(*last);
+        .intersect(*last_span);
         let is_end_unexcused = Window::any_contains(&unexcused_spans, final_span.from);
 
         let mut line = decide_within(unexcused_spans);
@@ -104,14 +108,14 @@ impl Case<'_> {
                 line.shown += " (without the time allowed for recovery)";
                 line
             }
-            Some(false) if whole_window.held.is_none() => line,
+            Some(false) if whole_window_result.held.is_none() => line,
             // The failure remains, or the whole window was undecided anyway.
-            _ if line.held == Some(false) || whole_window.held.is_none() => whole_window,
+            _ if line.held == Some(false) || whole_window_result.held.is_none() => whole_window_result,
             _ => self.unknown(
                 Reason::NoRecovery,
                 format!(
                     "{}, but the load ended before the deadline for recovery",
-                    whole_window.shown
+                    whole_window_result.shown
                 ),
             ),
         }
@@ -143,12 +147,13 @@ impl Case<'_> {
     fn judge_lasting_outage(self) -> Option<ExpectationLine> {
         let load_end = self.plan.measure_end();
         let fault = self.trial.analysis.faults().iter().rfind(|fault| {
-            let proven = match &self.expectation.selection.load {
+            let outage_proven_until = match &self.expectation.selection.load {
                 Some(load) => fault.aftermath.proven_by_load.get(load),
                 None => fault.aftermath.proven_by_load.values().max(),
             };
-            let deadline = fault.aftermath.deadline;
-            deadline >= Some(load_end) && proven.copied() > deadline
+            fault.aftermath.deadline.is_some_and(|deadline| {
+                deadline >= load_end && outage_proven_until.is_some_and(|until| *until > deadline)
+            })
         })?;
         if matches!(&self.expectation.when, When::After(Some(name)) if !is_occurrence_of(&fault.name, name)) {
             return None;
@@ -156,12 +161,12 @@ impl Case<'_> {
 
         // An outage may consist of slow successes, and then errors before the deadline are still excused.
         let mut results = self.trial.check?.checkers.iter();
-        let has_failed =
+        let is_availability_violated =
             results.any(|result| result.checker == AVAILABILITY && result.validity == Validity::Violated);
         let mut limits = self.expectation.condition.limits();
         let has_affected_limit = limits.any(|limit| match limit {
             Limit::Latency { .. } => true,
-            Limit::Errors(_) => has_failed,
+            Limit::Errors(_) => is_availability_violated,
             Limit::Recovery(_) => false,
         });
         if !has_affected_limit {
@@ -197,7 +202,7 @@ impl Case<'_> {
     fn decide(self) -> ExpectationLine {
         let held = self.holds(&[]);
         if held.is_none() {
-            return self.undecided();
+            return self.explain_undecided();
         }
 
         let all_disturbances = self.trial.disturbances;
@@ -205,10 +210,10 @@ impl Case<'_> {
             let sufficient_alone = all_disturbances
                 .iter()
                 .find(|disturbance| self.holds(&[**disturbance]) != Some(false));
-            let (reason, words) = sufficient_alone.unwrap_or(&all_disturbances[0]).reason();
+            let (reason, excuse) = sufficient_alone.unwrap_or(&all_disturbances[0]).reason();
             return self.unknown(
                 reason,
-                format!("cannot tell: {}, but {words}", self.describe_values(held)),
+                format!("cannot tell: {}, but {excuse}", self.describe_values(held)),
             );
         }
         ExpectationLine {
@@ -246,7 +251,9 @@ impl Case<'_> {
             self.trial.proven_lower_bound(metric, self.expectation),
             self.measured(metric),
         ) {
-            (Some(least), value) => Interval::exactly(least).including(value.unwrap_or(f64::INFINITY)),
+            (Some(lower_bound), value) => {
+                Interval::exactly(lower_bound).including(value.unwrap_or(f64::INFINITY))
+            }
             (None, value) => Interval::exactly(value?),
         };
 
@@ -264,10 +271,10 @@ impl Case<'_> {
             disturbance.excuse_failures(&mut best);
             interval = disturbance.widen(interval, metric, &best, &|other| self.measured(other));
         }
-        let others = [best, worst]
+        let extremes = [best, worst]
             .into_iter()
             .filter(|other| other.counts != window.counts);
-        let values = others.filter_map(|other| self.trial.lookup(metric, self.expectation, &other));
+        let values = extremes.filter_map(|other| self.trial.lookup(metric, self.expectation, &other));
         Some(values.fold(interval, Interval::including))
     }
 
@@ -303,9 +310,10 @@ impl Case<'_> {
         let is_too_widespread = share - disturbed_share > allowed_share;
         let is_too_long = || match latency_limit {
             Some(latency_limit) => {
+                let is_of_requests = true;
                 let delay: f64 = disturbances
                     .iter()
-                    .map(|disturbance| disturbance.delay(Function::Max, true))
+                    .map(|disturbance| disturbance.delay(Function::Max, is_of_requests))
                     .sum();
                 let relaxed_limit = latency_limit.saturating_add((delay * 1e9) as u64);
                 self.waiting_share(window, Some(relaxed_limit)) > allowed_share
@@ -334,7 +342,7 @@ impl Case<'_> {
     }
 
     /// Says why the metrics decide nothing.
-    fn undecided(self) -> ExpectationLine {
+    fn explain_undecided(self) -> ExpectationLine {
         let trial = self.trial;
         let metrics = self.expectation.metrics();
         let mut base_metrics = metrics.iter().flat_map(|metric| metric.metrics());
@@ -365,7 +373,8 @@ impl Case<'_> {
                 && base_metrics.any(|metric| !trial.can_measure(metric))
             {
                 ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
-            } else if let undecided @ 1.. = self.window.counts.undecided {
+            } else if self.window.counts.undecided > 0 {
+                let undecided = self.window.counts.undecided;
                 (
                     Reason::Unchecked,
                     format!("cannot tell: {undecided} response(s) could not be evaluated"),
@@ -409,12 +418,12 @@ impl Case<'_> {
                     Unit::Share.with_digits(share)
                 );
             }
-            let least = expectation
+            let lower_bounds = expectation
                 .evaluate(&|metric| Some(self.interval(metric, &[])?.low))
                 .shown;
             return match held {
-                Some(_) => format!("{least} (and the outage had not ended by then)"),
-                None => format!("{shown}, but the requests prove only {least}"),
+                Some(_) => format!("{lower_bounds} (and the outage had not ended by then)"),
+                None => format!("{shown}, but the requests prove only {lower_bounds}"),
             };
         }
 
@@ -423,7 +432,7 @@ impl Case<'_> {
         let has_latency = metrics
             .iter()
             .any(|metric| metric.sample == Sample::One(Metric::Latency));
-        let is_one_of_several = self.plan.loads.len() > 1 && !expectation.selection.is_all();
+        let selects_among_several_loads = self.plan.loads.len() > 1 && !expectation.selection.is_all();
         if held == Some(true) && counts.timeout > 0 && has_latency {
             format!("{shown} (without {} unanswered)", counts.timeout)
         } else if expectation.is_default && counts.tolerated > 0 {
@@ -438,7 +447,7 @@ impl Case<'_> {
             )
         } else if expectation.is_default {
             format!("{shown} (default expectation)")
-        } else if is_one_of_several && metrics.iter().any(|metric| metric.is_safety()) {
+        } else if selects_among_several_loads && metrics.iter().any(|metric| metric.is_safety()) {
             format!("{shown} (violations of all loads)")
         } else {
             shown

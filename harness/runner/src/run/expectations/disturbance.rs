@@ -19,13 +19,15 @@ const BACKLOG_FACTOR: f64 = 4.0;
 pub(in crate::run) enum Disturbance {
     /// The driver, the client program through which requests are sent, had stopped working by the end.
     Driver,
-    /// Every request was sent, but `count` of them late, by at most `lag` nanoseconds.
+    /// Every request was sent, but `count` of them late, by at most `lag` nanoseconds. `kept_up` says that the
+    /// generator still offered nearly the planned rate.
     Late { count: u64, lag: u64, kept_up: bool },
     /// Tally took CPU time that the service needed.
     Crowded,
     /// The load went through Tally's tunnel. Without it, the users of a closed load would have sent more.
     Tunnel { delay: TunnelDelay, is_closed: bool },
     /// The machine was short of CPU for this long, which is the most that it can have added to any time.
+    /// `may_time_out` says that this was long enough to make requests time out.
     Busy { nanos: u64, may_time_out: bool },
 }
 
@@ -91,6 +93,7 @@ impl Disturbance {
     }
 
     /// The share of the requests in `window` that it can have delayed.
+    #[deprecated = "delayed_share"]
     pub(super) fn share(self, window: &WindowSummary) -> f64 {
         let stalled = match self {
             Self::Late { count, .. } => {
@@ -104,6 +107,7 @@ impl Disturbance {
 
     /// The most seconds that it can have added to the statistic `function` of a duration. `is_of_requests` is true
     /// for durations of requests, and false for others, such as the time to recover.
+    #[deprecated = "max_delay_seconds"]
     pub(super) fn delay(self, function: Function, is_of_requests: bool) -> f64 {
         match (self, function) {
             (Self::Crowded, _) if !is_of_requests => 0.0,
@@ -123,7 +127,7 @@ impl Disturbance {
     pub(super) fn excuse_failures(self, window: &mut WindowSummary) {
         let delayed = (window.counts.offered as f64 * self.share(window)) as u64;
         let counts = &mut window.counts;
-        let (mut excused, failure_counts) = match self {
+        let (mut left_to_excuse, failure_counts) = match self {
             // The requests that were on time failed too, so the others would have.
             Self::Late { count, .. } if counts.answered == 0 && count < counts.sent => return,
             Self::Late { count, .. } => (
@@ -141,9 +145,9 @@ impl Disturbance {
         };
 
         for failures in failure_counts {
-            let moved = excused.min(*failures);
+            let moved = left_to_excuse.min(*failures);
             *failures -= moved;
-            excused -= moved;
+            left_to_excuse -= moved;
             counts.answered += moved;
             counts.accepted += moved;
         }
@@ -160,7 +164,7 @@ impl Disturbance {
         let Sample::One(base_metric) = metric.sample else {
             return known;
         };
-        let share = self.share(window);
+        let delayed_share = self.share(window);
         let is_of_requests = base_metric.form() == Form::Times(DurationOf::Request);
         let delay = self.delay(metric.function, is_of_requests);
         // The share of the mean latency that remains without the disturbance's delay.
@@ -174,6 +178,7 @@ impl Disturbance {
 
         let best_case = match (self, base_metric) {
             _ if base_metric.is_safety() => return known,
+            // With a stuck driver, any value is possible.
             (Self::Driver, _) => return known.including(0.0).including(f64::INFINITY),
             (
                 Self::Tunnel { is_closed: true, .. },
@@ -184,24 +189,25 @@ impl Disturbance {
             }
             (Self::Late { .. } | Self::Busy { .. }, Metric::Goodput) => {
                 let seconds = window.length.max(1) as f64 / 1e9;
-                let available = (1.0 - delay / seconds).max(f64::EPSILON);
-                (known.high / available)
+                let undisturbed_time_share = (1.0 - delay / seconds).max(f64::EPSILON);
+                // The rate over the undisturbed time alone, capped by the successes that there were.
+                (known.high / undisturbed_time_share)
                     .min(window.counts.answered as f64 / seconds)
                     .max(known.high)
             }
             // A custom metric of a condition on `duration` can change in either direction.
             _ if matches!(base_metric.as_custom(), Some((_, Custom::Timed))) => {
                 let leeway = if metric.function == Function::Sum {
-                    share * window.counts.offered as f64
+                    delayed_share * window.counts.offered as f64
                 } else {
-                    share
+                    delayed_share
                 };
                 return known.including(known.low - leeway).including(known.high + leeway);
             }
             _ if metric.unit() != Unit::Time => return known,
             _ if !is_of_requests => known.low - delay,
-            _ if metric.function == Function::Avg => known.low - delay * share,
-            _ => undelayed_percentile(metric, share, measured)
+            _ if metric.function == Function::Avg => known.low - delay * delayed_share,
+            _ => undelayed_percentile(metric, delayed_share, measured)
                 .unwrap_or(0.0)
                 .max(known.low - delay),
         };

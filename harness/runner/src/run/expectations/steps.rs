@@ -30,24 +30,22 @@ impl Evaluator<'_> {
             return line;
         };
 
-        let was_skipped = |step: &Step| {
+        let is_optional_and_unreached = |step: &Step| {
+            if !step.is_optional {
+                return false;
+            }
             let selection = Selection {
                 load: Some(format!("{load}.{}", step.name)),
                 ..Selection::default()
             };
             let spans = self.window(&expectation.when, plan).spans;
-            step.is_optional
-                && self
-                    .analysis
-                    .window_of(&selection, String::new(), spans)
-                    .counts
-                    .offered
-                    == 0
+            let requests = self.analysis.window_of(&selection, String::new(), spans);
+            requests.counts.offered == 0
         };
         // If no iteration got through, it may be the service's failures that kept users from the step.
         if line.held.is_none()
             && line.reason == Reason::NoData
-            && scenario.steps_named(name).all(was_skipped)
+            && scenario.steps_named(name).all(is_optional_and_unreached)
             && self.has_completed_iteration(load, expectation, plan)
         {
             line.held = Some(true);
@@ -56,7 +54,10 @@ impl Evaluator<'_> {
         }
 
         let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
-        let is_group = (scenario.groups.iter()).any(|group| group.name == name && group.steps.len() > 1);
+        let is_group = scenario
+            .groups
+            .iter()
+            .any(|group| group.name == name && group.steps.len() > 1);
         if is_group && metrics.any(|metric| metric == Metric::Latency) {
             line.shown += " (of each request; `group_duration` is that of the group)";
         }
