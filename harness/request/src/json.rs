@@ -31,21 +31,16 @@ pub(crate) enum Kind<'a> {
 /// Replaces each string value of the valid JSON `text` that holds an object or an array with that document: `["[1]"]`
 /// becomes `[[1]]`. Returns none if there is no such string.
 pub(crate) fn unquote_documents(text: &str) -> Option<String> {
-    let (mut out, mut rest, mut is_changed) = (String::new(), text, false);
+    let mut out = String::new();
+    let mut rest = text;
+    let mut is_changed = false;
     while let Some(start) = rest.find('"') {
-        let mut is_escaped = false;
-        let length = rest[start + 1..].bytes().position(|byte| {
-            let is_end = byte == b'"' && !is_escaped;
-            is_escaped = byte == b'\\' && !is_escaped;
-            is_end
-        })?;
-        let (literal, after) = rest[start..].split_at(length + 2);
+        let (literal, after) = split_string_literal(&rest[start..])?;
+        let is_key = after.trim_start().starts_with(':');
         out.push_str(&rest[..start]);
         match Json(literal).kind() {
             Kind::String(inner)
-                if !after.trim_start().starts_with(':')
-                    && inner.trim_start().starts_with(['{', '['])
-                    && Json::parse(&inner).is_some() =>
+                if !is_key && inner.trim_start().starts_with(['{', '[']) && Json::parse(&inner).is_some() =>
             {
                 out.push_str(&inner);
                 is_changed = true;
@@ -57,10 +52,21 @@ pub(crate) fn unquote_documents(text: &str) -> Option<String> {
     is_changed.then(|| out + rest)
 }
 
+/// Splits a text that begins with a JSON string into that string, with both its quotes, and the rest.
+fn split_string_literal(text: &str) -> Option<(&str, &str)> {
+    let mut is_escaped = false;
+    let content_length = text[1..].bytes().position(|byte| {
+        let is_end = byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_end
+    })?;
+    Some(text.split_at(content_length + 2))
+}
+
 impl<'a> Json<'a> {
     /// Validates `text`.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
-        serde_json::from_str(text).ok().map(Self::of)
+        serde_json::from_str(text).ok().map(Self::from_raw)
     }
 
     /// Wraps a text that [`Self::parse`] has accepted.
@@ -68,7 +74,7 @@ impl<'a> Json<'a> {
         Self(text.trim())
     }
 
-    fn of(raw: &'a RawValue) -> Self {
+    fn from_raw(raw: &'a RawValue) -> Self {
         Self(raw.get())
     }
 
@@ -82,9 +88,11 @@ impl<'a> Json<'a> {
             Some(b'{') => Kind::Object,
             Some(b't') => Kind::Bool(true),
             Some(b'f') => Kind::Bool(false),
-            Some(b'"') => Kind::String(serde_json::from_str(self.0).map_or("".into(), |Text(text)| text)),
+            Some(b'"') => {
+                Kind::String(serde_json::from_str(self.0).map_or("".into(), |LossyString(text)| text))
+            }
             Some(b'n') | None => Kind::Null,
-            // Only an exponent beyond 64 bits is not parsed.
+            // A number whose exponent exceeds 64 bits cannot be parsed, and is treated as a string.
             Some(_) => Number::parse(self.0).map_or(Kind::String(self.0.into()), Kind::Number),
         }
     }
@@ -92,33 +100,33 @@ impl<'a> Json<'a> {
     /// The member of an object. Of several with one name the last counts, as in JavaScript.
     pub(crate) fn member(self, name: &str) -> Option<Self> {
         let mut reader = serde_json::Deserializer::from_str(self.0);
-        reader.deserialize_map(Member(name)).ok()?.map(Self::of)
+        reader.deserialize_map(Member(name)).ok()?.map(Self::from_raw)
     }
 
     /// The value at a path of keys and indices: `lines.0.sku`.
     pub(crate) fn field(self, path: &str) -> Option<Self> {
-        path.split('.').try_fold(self, |at, key| {
-            at.member(key).or_else(|| at.element(key.parse().ok()?))
+        path.split('.').try_fold(self, |parent, key| {
+            parent.member(key).or_else(|| parent.element(key.parse().ok()?))
         })
     }
 
     /// The element of an array.
     pub(crate) fn element(self, index: usize) -> Option<Self> {
         let mut reader = serde_json::Deserializer::from_str(self.0);
-        reader.deserialize_seq(Element(index)).ok()?.map(Self::of)
+        reader.deserialize_seq(Element(index)).ok()?.map(Self::from_raw)
     }
 
     /// The elements of an array; empty for any other value.
     pub(crate) fn elements(self) -> Vec<Self> {
         let all: Vec<&RawValue> = serde_json::from_str(self.0).unwrap_or_default();
-        all.into_iter().map(Self::of).collect()
+        all.into_iter().map(Self::from_raw).collect()
     }
 
     /// The members of an object; empty for any other value.
     pub(crate) fn members(self) -> BTreeMap<Cow<'a, str>, Self> {
-        let all: BTreeMap<Text<'a>, &RawValue> = serde_json::from_str(self.0).unwrap_or_default();
+        let all: BTreeMap<LossyString<'a>, &RawValue> = serde_json::from_str(self.0).unwrap_or_default();
         all.into_iter()
-            .map(|(Text(name), value)| (name, Self::of(value)))
+            .map(|(LossyString(name), value)| (name, Self::from_raw(value)))
             .collect()
     }
 
@@ -127,7 +135,7 @@ impl<'a> Json<'a> {
         self.equals_within(other, MAX_DEPTH)
     }
 
-    fn equals_within(self, other: Self, depth: usize) -> Option<bool> {
+    fn equals_within(self, other: Self, remaining_depth: usize) -> Option<bool> {
         if self.0 == other.0 {
             return Some(true);
         }
@@ -146,7 +154,7 @@ impl<'a> Json<'a> {
             return Some(false);
         }
         for (a, b) in a.into_iter().zip(b) {
-            if !a.equals_within(b, depth.checked_sub(1)?)? {
+            if !a.equals_within(b, remaining_depth.checked_sub(1)?)? {
                 return Some(false);
             }
         }
@@ -155,15 +163,15 @@ impl<'a> Json<'a> {
 
     /// The text without white space between tokens.
     pub(crate) fn compact(self) -> String {
-        let (mut quoted, mut escaped) = (false, false);
+        let (mut in_string, mut escaped) = (false, false);
         let keep = |c: &char| {
             match c {
                 _ if escaped => escaped = false,
                 '\\' => escaped = true,
-                '"' => quoted = !quoted,
+                '"' => in_string = !in_string,
                 _ => {}
             }
-            quoted || !c.is_ascii_whitespace()
+            in_string || !c.is_ascii_whitespace()
         };
         self.0.chars().filter(keep).collect()
     }
@@ -176,6 +184,7 @@ pub(crate) fn exact_tree(text: &str) -> serde_json::Result<Value> {
     Ok(tree)
 }
 
+/// Parses each float of `tree` again from `json`, the text that the tree was built from.
 fn round_exactly(tree: &mut Value, json: Json<'_>) {
     match tree {
         Value::Number(number) if number.is_f64() => {
@@ -201,9 +210,9 @@ fn round_exactly(tree: &mut Value, json: Json<'_>) {
 
 /// Whether a text may have a number that needs [`exact_tree`]: one with more than 15 digits, or with an exponent.
 pub(crate) fn may_round(text: &str) -> bool {
-    let mut runs = text.split(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | 'e' | 'E' | '+' | '-'));
-    let is_long = |run: &str| run.len() > 15 || run.contains(['e', 'E']);
-    runs.any(|run| is_long(run) && is_number(run))
+    let mut words = text.split(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | 'e' | 'E' | '+' | '-'));
+    let may_lose_precision = |word: &str| word.len() > 15 || word.contains(['e', 'E']);
+    words.any(|word| may_lose_precision(word) && is_number(word))
 }
 
 /// Whether a tree may have a 32-bit float that was widened, so that 0.1 reads 0.10000000149011612.
@@ -223,26 +232,27 @@ pub(crate) fn has_widened_float(tree: &Value) -> bool {
 
 /// A string that may hold half a surrogate pair, as JavaScript writes after cutting a text inside an emoji.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Text<'a>(Cow<'a, str>);
+struct LossyString<'a>(Cow<'a, str>);
 
-impl<'de> Deserialize<'de> for Text<'de> {
+impl<'de> Deserialize<'de> for LossyString<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Lossy;
         impl<'de> Visitor<'de> for Lossy {
-            type Value = Text<'de>;
+            type Value = LossyString<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a string")
             }
 
-            fn visit_borrowed_bytes<E>(self, bytes: &'de [u8]) -> Result<Text<'de>, E> {
-                Ok(Text(crate::decode::lossy(bytes)))
+            fn visit_borrowed_bytes<E>(self, bytes: &'de [u8]) -> Result<LossyString<'de>, E> {
+                Ok(LossyString(crate::decode::lossy(bytes)))
             }
 
-            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Text<'de>, E> {
-                Ok(Text(String::from_utf8_lossy(bytes).into_owned().into()))
+            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<LossyString<'de>, E> {
+                Ok(LossyString(String::from_utf8_lossy(bytes).into_owned().into()))
             }
         }
+        // `serde_json` accepts half a surrogate pair only when it is asked for bytes.
         deserializer.deserialize_bytes(Lossy)
     }
 }
@@ -259,7 +269,7 @@ impl<'de> Visitor<'de> for Member<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut found = None;
-        while let Some(Text(name)) = map.next_key()? {
+        while let Some(LossyString(name)) = map.next_key()? {
             if name == self.0 {
                 found = Some(map.next_value()?);
             } else {
@@ -282,6 +292,7 @@ impl<'de> Visitor<'de> for Element {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
         let (mut found, mut index) = (None, 0);
+        // Reads on after the match, because `serde_json` rejects an array that is not read to its end.
         while let Some(element) = seq.next_element()? {
             if index == self.0 {
                 found = Some(element);

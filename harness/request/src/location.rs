@@ -27,19 +27,23 @@ pub(crate) fn encode_illegal(text: &str) -> Cow<'_, str> {
 
 /// Splits a URL into its origin (empty if it begins with `/`) and the rest, which begins with `/` and is otherwise unchanged.
 pub(crate) fn split_origin(url: &str) -> (String, String) {
-    let scheme = url.find("://").filter(|at| !url[..*at].contains(['/', '?', '#']));
-    let host_start = scheme.map_or(0, |at| at + 3);
-    let end = url[host_start..]
+    let scheme_end = url.find("://").filter(|at| !url[..*at].contains(['/', '?', '#']));
+    let host_start = scheme_end.map_or(0, |at| at + "://".len());
+    let origin_end = url[host_start..]
         .find(['/', '?', '#'])
         .map_or(url.len(), |at| host_start + at);
-    let (name, port) =
-        url[host_start..end].split_at(url[host_start..end].find(':').unwrap_or(end - host_start));
-    let origin = match Host::parse(name) {
-        Ok(punycode) if !name.is_ascii() => format!("{}{punycode}{port}", &url[..host_start]),
-        _ => url[..end].to_owned(),
+    let authority = &url[host_start..origin_end];
+    let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
+    let origin = match Host::parse(host) {
+        Ok(punycode) if !host.is_ascii() => format!("{}{punycode}{port}", &url[..host_start]),
+        _ => url[..origin_end].to_owned(),
     };
-    let slash = if url[end..].starts_with('/') { "" } else { "/" };
-    (origin, format!("{slash}{}", &url[end..]))
+    let slash = if url[origin_end..].starts_with('/') {
+        ""
+    } else {
+        "/"
+    };
+    (origin, format!("{slash}{}", &url[origin_end..]))
 }
 
 /// Splits a URL as a user types it into its origin and the request target that a client sends for it: without fragment and dot
@@ -49,9 +53,8 @@ pub fn split_url(url: &str) -> (String, String) {
     (origin, normalize(&target))
 }
 
-/// See [`split_url`]; `target` begins with `/`.
-pub(crate) fn normalize(target: &str) -> String {
-    // Picks a marker, `_slotN_`, that does not occur in `target`.
+/// A marker of the form `_slotN_` that does not occur in `target`.
+fn unused_marker(target: &str) -> String {
     let used_numbers: BTreeSet<&str> = target
         .split("slot")
         .skip(1)
@@ -60,28 +63,39 @@ pub(crate) fn normalize(target: &str) -> String {
     let unused_number = (0..=used_numbers.len())
         .map(|number| number.to_string())
         .find(|number| !used_numbers.contains(number.as_str()));
-    let marker = format!("_slot{}_", unused_number.unwrap_or_default());
+    format!("_slot{}_", unused_number.unwrap_or_default())
+}
+
+/// See [`split_url`]; `target` begins with `/`.
+pub(crate) fn normalize(target: &str) -> String {
+    let marker = unused_marker(target);
     // The URL parser would encode placeholders, so each is replaced by the marker and its index, and put back afterwards.
-    let (mut masked, mut values, mut rest) = (String::new(), Vec::new(), target);
+    // For example, `/a/{{ id }}` is parsed as `/a/_slot0_0_`.
+    let mut masked = String::new();
+    let mut placeholders = Vec::new();
+    let mut rest = target;
     while let Some(open) = rest.find("{{") {
         let end = rest[open..].find("}}").map_or(rest.len(), |at| open + at + 2);
-        masked.push_str(&format!("{}{marker}{}_", &rest[..open], values.len()));
-        values.push(&rest[open..end]);
+        masked.push_str(&format!("{}{marker}{}_", &rest[..open], placeholders.len()));
+        placeholders.push(&rest[open..end]);
         rest = &rest[end..];
     }
     masked.push_str(rest);
-    // Browsers turn a backslash into a slash and drop tabs and line breaks; other clients keep them.
+    // Browsers turn a backslash into a slash and drop tabs and line breaks; so does the parser, unless they are encoded first.
     let masked = utf8_percent_encode(&masked, const { &CONTROLS.add(b'\\') });
     let Ok(parsed) = Url::parse(&format!("http://host{masked}")) else {
         return target.to_owned();
     };
     let mut parts = parsed[Position::BeforePath..Position::AfterQuery].split(&marker);
-    let mut normal = parts.next().unwrap_or_default().to_owned();
+    let mut normalized = parts.next().unwrap_or_default().to_owned();
     for (index, rest) in parts.filter_map(|part| part.split_once('_')) {
-        let value = index.parse().ok().and_then(|index: usize| values.get(index));
-        normal.extend([value.copied().unwrap_or_default(), rest]);
+        let placeholder = index
+            .parse()
+            .ok()
+            .and_then(|index: usize| placeholders.get(index));
+        normalized.extend([placeholder.copied().unwrap_or_default(), rest]);
     }
-    normal
+    normalized
 }
 
 /// Resolves a URL reference (RFC 3986, section 5) to a request target on the server that `authorities` name. `bases` are the
@@ -99,6 +113,7 @@ pub(crate) fn resolve(
     let url = if reference.starts_with('/') || Url::parse(reference).is_ok() {
         join("/")?
     } else {
+        // It is not known which request returned the reference, so all bases must give the same URL.
         let urls = bases.map(|base| join(&base)).collect::<Result<Vec<_>, _>>()?;
         let agreed = urls.first().filter(|first| urls.iter().all(|url| url == *first));
         let url = agreed.ok_or("is relative, and the load's requests have different paths")?;
@@ -110,6 +125,7 @@ pub(crate) fn resolve(
     Ok(url[Position::BeforePath..Position::AfterQuery].to_owned())
 }
 
+/// Whether `url` is on one of these servers.
 /// A server behind a TLS proxy often reports the wrong scheme, so only host and port count.
 fn is_among(url: &Url, authorities: &[String]) -> bool {
     authorities.iter().any(|authority| {

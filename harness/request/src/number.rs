@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 /// Numbers with a larger exponent are displayed in scientific notation.
-const PLAIN_DIGITS: i128 = 1_000;
+const MAX_PLAIN_EXPONENT: i128 = 1_000;
 
 /// A decimal number.
 #[derive(Clone, Debug)]
@@ -58,6 +58,7 @@ impl Number {
 }
 
 impl Decimal {
+    /// The number written as `whole.fraction`, times ten to the power of `exponent`.
     fn new(negative: bool, whole: &str, fraction: &str, exponent: i64) -> Self {
         let all = [whole, fraction].concat();
         let significant = all.trim_start_matches('0');
@@ -103,6 +104,7 @@ impl Ord for Number {
             return a.cmp(b);
         }
         let (a, b) = (self.decimal(), other.decimal());
+        // The digits follow the decimal point, so their order as text is their numeric order.
         let magnitude = (a.exponent, &a.digits).cmp(&(b.exponent, &b.digits));
         a.sign.cmp(&b.sign).then(if a.sign < 0 {
             magnitude.reverse()
@@ -140,13 +142,19 @@ impl fmt::Display for Number {
         let minus = if *sign < 0 { "-" } else { "" };
         let zeros = |count: i128| "0".repeat(count as usize);
         let length = digits.len() as i128;
+        // The exponent is the position of the decimal point: the digits `125` are 0.0125 at -1, 1.25 at 1 and 1250 at 4.
         match *exponent {
             _ if *sign == 0 => f.write_str("0"),
             i128::MAX => write!(f, "{minus}Infinity"),
-            at if at.abs() > PLAIN_DIGITS.max(length) => write!(f, "{minus}0.{digits}e{at}"),
-            at if at <= 0 => write!(f, "{minus}0.{}{digits}", zeros(-at)),
-            at if at >= length => write!(f, "{minus}{digits}{}", zeros(at - length)),
-            at => write!(f, "{minus}{}.{}", &digits[..at as usize], &digits[at as usize..]),
+            point if point.abs() > MAX_PLAIN_EXPONENT.max(length) => write!(f, "{minus}0.{digits}e{point}"),
+            point if point <= 0 => write!(f, "{minus}0.{}{digits}", zeros(-point)),
+            point if point >= length => write!(f, "{minus}{digits}{}", zeros(point - length)),
+            point => write!(
+                f,
+                "{minus}{}.{}",
+                &digits[..point as usize],
+                &digits[point as usize..]
+            ),
         }
     }
 }

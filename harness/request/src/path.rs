@@ -18,14 +18,19 @@ const MAX_DEPTH: usize = 8;
 
 /// The bytes of a path that are not part of a quoted string.
 fn outside_strings(path: &str) -> Vec<u8> {
-    let (mut bytes, mut quote, mut syntax) = (path.bytes(), None, Vec::new());
+    let mut bytes = path.bytes();
+    let mut open_quote = None;
+    let mut syntax = Vec::new();
     while let Some(byte) = bytes.next() {
-        match (byte, quote) {
-            (b'\\', Some(_)) => _ = bytes.next(),
-            (_, Some(open)) if byte == open => quote = None,
-            (_, Some(_)) => {}
-            (b'"' | b'\'', None) => quote = Some(byte),
-            (_, None) => syntax.push(byte),
+        match open_quote {
+            Some(_) if byte == b'\\' => {
+                // Skips the escaped character, which may be a quote.
+                bytes.next();
+            }
+            Some(quote) if byte == quote => open_quote = None,
+            Some(_) => {}
+            None if matches!(byte, b'"' | b'\'') => open_quote = Some(byte),
+            None => syntax.push(byte),
         }
     }
     syntax
@@ -75,9 +80,9 @@ pub struct Path {
     text: String,
     form: Form,
     /// The steps, if the path has only keys and indices.
-    plain: Option<Vec<Step>>,
-    /// The path as the library parsed it, which is used if `plain` is none.
-    full: JsonPath,
+    plain_steps: Option<Vec<Step>>,
+    /// The path as the library parsed it, which is used if `plain_steps` is none.
+    parsed: JsonPath,
 }
 
 /// A step of a plain path.
@@ -103,12 +108,12 @@ impl Path {
         if nesting_depth(&syntax) > MAX_DEPTH {
             return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
         }
-        let full = JsonPath::parse(text).map_err(|error| error.to_string())?;
+        let parsed = JsonPath::parse(text).map_err(|error| error.to_string())?;
         Ok(Self {
             text: text.to_owned(),
             form: Form::of(&syntax),
-            plain: parse_plain_steps(text),
-            full,
+            plain_steps: parse_plain_steps(text),
+            parsed,
         })
     }
 
@@ -125,17 +130,17 @@ impl Path {
     /// All matches in the body, as the service wrote them.
     pub(crate) fn find<'a>(&self, view: &'a ResponseView<'_>) -> Result<Vec<Json<'a>>, Unreadable> {
         let root = view.raw_json()?;
-        if let Some(steps) = &self.plain {
-            let mut parent = root;
-            let found = steps.iter().try_fold(root, |at, step| {
-                parent = at;
+        if let Some(steps) = &self.plain_steps {
+            let mut last_container = root;
+            let found = steps.iter().try_fold(root, |container, step| {
+                last_container = container;
                 match step {
-                    Step::Key(key) => at.member(key),
-                    Step::Index(index) => at.element(*index),
+                    Step::Key(key) => container.member(key),
+                    Step::Index(index) => container.element(*index),
                 }
             });
             // The field may be inside a protobuf `Any` that Tally could not decode, so it cannot be called absent.
-            if found.is_none() && view.is_message() && parent.member(UNDECODED).is_some() {
+            if found.is_none() && view.is_message() && last_container.member(UNDECODED).is_some() {
                 return Err(undecoded_error());
             }
             return Ok(Vec::from_iter(found));
@@ -144,21 +149,23 @@ impl Path {
         // only once, which keeps the cost linear in the number of matches.
         let mut arrays: HashMap<*const u8, Vec<Json<'a>>> = HashMap::new();
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
-        let matches = self.full.query_located(view.tree()?);
+        let matches = self.parsed.query_located(view.tree()?);
         if matches.is_empty() && view.is_message() && root.text().contains(UNDECODED) {
             return Err(undecoded_error());
         }
         let found = matches.locations().filter_map(|location| {
-            location.iter().try_fold(root, |at, step| {
+            location.iter().try_fold(root, |container, step| {
                 // The address of a container's text identifies the container.
-                let address = at.text().as_ptr();
+                let address = container.text().as_ptr();
                 let next = match step {
-                    PathElement::Name(key) => {
-                        objects.entry(address).or_insert_with(|| at.members()).get(*key)
-                    }
-                    PathElement::Index(index) => {
-                        arrays.entry(address).or_insert_with(|| at.elements()).get(*index)
-                    }
+                    PathElement::Name(key) => objects
+                        .entry(address)
+                        .or_insert_with(|| container.members())
+                        .get(*key),
+                    PathElement::Index(index) => arrays
+                        .entry(address)
+                        .or_insert_with(|| container.elements())
+                        .get(*index),
                 };
                 next.copied()
             })
@@ -169,9 +176,10 @@ impl Path {
 
 impl Call {
     /// Why no response has anything at `path`, if its type says so. Paths with wildcards or filters are not looked at.
+    #[deprecated = "why_always_absent"]
     pub(crate) fn lacks(&self, path: &Path) -> Option<String> {
         let mut message_type = self.output.clone();
-        for step in path.plain.as_ref()? {
+        for step in path.plain_steps.as_ref()? {
             // A list index leaves the message type unchanged.
             let Step::Key(key) = step else { continue };
             if message_type.full_name().starts_with("google.protobuf.") {
@@ -276,14 +284,14 @@ mod tests {
             "$.nothing",
         ] {
             let path = Path::parse(text).unwrap();
-            assert!(path.plain.is_some(), "{text}");
+            assert!(path.plain_steps.is_some(), "{text}");
             let found = path.find(&view).unwrap();
             let found = found
                 .first()
                 .map(|json| serde_json::from_str(json.text()).unwrap());
             assert_eq!(
                 found.as_ref(),
-                path.full.query(view.tree().unwrap()).first(),
+                path.parsed.query(view.tree().unwrap()).first(),
                 "{text}"
             );
         }

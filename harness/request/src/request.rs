@@ -30,7 +30,7 @@ const MAX_SHOWN_WORDS: usize = 16;
 pub struct Method(String);
 
 impl Method {
-    /// The method of that name; any case is taken.
+    /// Parses a method name, ignoring case.
     pub fn new(name: &str) -> Option<Self> {
         let is_valid =
             (1..=20).contains(&name.len()) && name.bytes().all(|b| b.is_ascii_alphabetic() || b == b'-');
@@ -70,7 +70,7 @@ pub struct Request {
     /// None if the request has no body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Template>,
-    /// A file with the body. Whoever reads it sets `body` or `binary`.
+    /// A file with the body. The code that loads the file puts its content into `body` or `binary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_file: Option<PathBuf>,
     /// The parts of a multipart body, in place of `body`.
@@ -114,13 +114,16 @@ impl Request {
     pub fn parse(line: &str) -> Result<Self, ParseError> {
         let text = line.trim_start();
         let indent = line.len() - text.len();
-        let (method, path) = match text.split_once(char::is_whitespace) {
-            _ if text.starts_with(['/', '{']) => ("GET", text),
-            _ if is_grpc_method(text.trim_end()) => (GRPC, text),
-            Some((method, path)) => (method, path),
-            None => (text, ""),
+        // A path may begin with a placeholder, such as `{{ row.path }}`.
+        let starts_with_path = text.starts_with(['/', '{']);
+        let (method, path) = if starts_with_path {
+            ("GET", text)
+        } else if is_grpc_method(text.trim_end()) {
+            (GRPC, text)
+        } else {
+            text.split_once(char::is_whitespace).unwrap_or((text, ""))
         };
-        let start = line.len() - path.trim_start().len();
+        let path_start = line.len() - path.trim_start().len();
         let path = path.trim();
 
         let Some(method) = Method::new(method) else {
@@ -133,13 +136,13 @@ impl Request {
             ));
         };
         if method.name() == GRPC {
-            return Self::parse_call(method, path, start);
+            return Self::parse_call(method, path, path_start);
         }
 
         let starts_with_url_value = || Template::parse(path).is_ok_and(|path| path.starts_with_url());
         if !path.starts_with('/') && !starts_with_url_value() {
             return Err(ParseError::new(
-                start.min(line.len()),
+                path_start.min(line.len()),
                 line.len(),
                 "a request has a path that begins with `/`",
                 "write `POST /orders`, or `GET {{ row.path }}` for the paths of a table; the host stands in `[target]`",
@@ -147,8 +150,8 @@ impl Request {
         }
 
         let relative_to_line = |invalid: ParseError| ParseError {
-            start: invalid.start + start,
-            end: invalid.end + start,
+            start: invalid.start + path_start,
+            end: invalid.end + path_start,
             ..invalid
         };
         let path = Template::parse(path).map_err(relative_to_line)?;
@@ -158,8 +161,8 @@ impl Request {
             |blank: &usize| path.text()[..*blank].contains('?') && !path.text().contains(" HTTP/");
         if let Some(blank) = literal_blank(path.text()).filter(|blank| !is_in_query(blank)) {
             return Err(ParseError::new(
-                start + blank,
-                start + blank + 1,
+                path_start + blank,
+                path_start + blank + 1,
                 "a path has no blanks",
                 "write `%20`",
             ));
@@ -168,6 +171,7 @@ impl Request {
     }
 
     /// Whether `line` is meant as a gRPC call, even if it has mistakes.
+    #[deprecated = "names_grpc_call"]
     pub fn names_call(line: &str) -> bool {
         let first = line.split_whitespace().next().unwrap_or_default();
         first.eq_ignore_ascii_case(GRPC) || is_grpc_method(line.trim())
@@ -228,13 +232,16 @@ impl Request {
     }
 
     /// Whether it is a gRPC call.
+    #[deprecated = "is_grpc"]
     pub fn is_call(&self) -> bool {
         self.method.name() == GRPC
     }
 
     /// The request on one line, for display: `POST /orders/{{ id }}`, or the first words of its commands.
     pub fn line(&self) -> String {
-        if let (Some(_), Some(body)) = (self.syntax, &self.body) {
+        if self.syntax.is_some()
+            && let Some(body) = &self.body
+        {
             // Cut between words: a part of a secret would not be masked.
             let mut words: Vec<&str> = body.text().split_whitespace().collect();
             if words.len() > MAX_SHOWN_WORDS {
@@ -246,7 +253,12 @@ impl Request {
         let path = self.path.text();
         // A gRPC method is shown without its leading slash.
         let path = if self.is_call() { &path[1..] } else { path };
-        [self.method.name(), path].join(if path.is_empty() { "" } else { " " })
+        let method = self.method.name();
+        if path.is_empty() {
+            method.to_owned()
+        } else {
+            format!("{method} {path}")
+        }
     }
 }
 
@@ -254,11 +266,12 @@ impl Request {
 fn is_grpc_method(word: &str) -> bool {
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_');
     word.rsplit_once(['/', '.']).is_some_and(|(service, method)| {
-        let last = service.rsplit('.').next().unwrap_or_default();
+        let service_name = service.rsplit('.').next().unwrap_or_default();
+        let has_package = service.contains('.');
         // Without a package, the method needs a capital too. Otherwise `GET/orders`, which only lacks a space, would be a
         // call.
-        let is_service = last.starts_with(char::is_uppercase)
-            && (last != service || method.starts_with(char::is_uppercase));
+        let is_service = service_name.starts_with(char::is_uppercase)
+            && (has_package || method.starts_with(char::is_uppercase));
         is_service && is_name(method) && service.split('.').all(is_name)
     })
 }

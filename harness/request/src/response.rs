@@ -30,16 +30,17 @@ pub struct ResponseView<'a> {
     /// The gRPC call that this is the response to, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
-    /// The body as validated JSON text. Like `tree` and `unquoted`, it is computed on first use.
+    /// The body as validated JSON text. Like `tree` and `with_embedded_json`, it is computed on first use.
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     /// The size of a body that was counted but not kept.
+    #[deprecated = "discarded_bytes"]
     pub discarded: Option<usize>,
     /// Whether the experiment says that it is a stream. JSON Lines are then a list, even if there is only one.
     pub is_stream: bool,
     /// Whether its media type is that of JSON Lines.
     pub is_json_lines: bool,
     tree: OnceCell<Result<Value, Unreadable>>,
-    unquoted: OnceCell<Option<Box<Self>>>,
+    with_embedded_json: OnceCell<Option<Box<Self>>>,
     /// The request and, if it was redirected, its final target. Both are needed for `response.url`.
     pub(crate) source: Option<(&'a dyn HasUrl, Option<&'a str>)>,
 }
@@ -64,7 +65,7 @@ impl fmt::Debug for ResponseView<'_> {
 impl<'a> ResponseView<'a> {
     /// Creates an HTTP response. `body` is already dechunked and decompressed; `took` counts from when the request was due.
     pub fn new(status: u16, headers: &'a Headers<'a>, body: &'a [u8], took: Duration) -> Self {
-        Self::with(Status::Http(status), headers, Ok(body), took)
+        Self::from_parts(Status::Http(status), headers, Ok(body), took)
     }
 
     /// Creates the response to a gRPC call, with its message if there is one. The message is decoded when a check needs it.
@@ -77,13 +78,13 @@ impl<'a> ResponseView<'a> {
         let body = message.map_or(&[][..], |(_, message)| message);
         Self {
             call: message.map(|(call, _)| call),
-            ..Self::with(Status::Grpc(code), headers, Ok(body), took)
+            ..Self::from_parts(Status::Grpc(code), headers, Ok(body), took)
         }
     }
 
     /// Creates the response to commands; `body` is JSON.
     pub fn of_commands(status: Status, headers: &'a Headers<'a>, body: &'a [u8], took: Duration) -> Self {
-        Self::with(status, headers, Ok(body), took)
+        Self::from_parts(status, headers, Ok(body), took)
     }
 
     /// Creates a response whose body cannot be decoded. Conditions on its status, headers and duration work as usual; those that
@@ -94,10 +95,10 @@ impl<'a> ResponseView<'a> {
         why: String,
         took: Duration,
     ) -> Self {
-        Self::with(status.into(), headers, Err(why), took)
+        Self::from_parts(status.into(), headers, Err(why), took)
     }
 
-    fn with(
+    fn from_parts(
         status: Status,
         headers: &'a Headers<'a>,
         body: Result<&'a [u8], String>,
@@ -111,7 +112,7 @@ impl<'a> ResponseView<'a> {
             took,
             json: OnceCell::new(),
             tree: OnceCell::new(),
-            unquoted: OnceCell::new(),
+            with_embedded_json: OnceCell::new(),
             source: None,
             discarded: None,
             is_stream: false,
@@ -155,6 +156,7 @@ impl<'a> ResponseView<'a> {
     }
 
     /// Whether the body is a gRPC message.
+    #[deprecated = "is_grpc_message"]
     pub(crate) const fn is_message(&self) -> bool {
         self.call.is_some()
     }
@@ -194,20 +196,22 @@ impl<'a> ResponseView<'a> {
 
     /// The reply to commands with the JSON documents in its strings parsed, if it has any. Redis, and a `text` column, return JSON
     /// as a string.
+    #[deprecated = "with_embedded_json_parsed"]
     pub(crate) fn unquoted(&self) -> Option<&Self> {
         let build = || {
-            let is_reply = matches!(self.status, Status::Named(..));
-            if !is_reply {
+            let is_command_reply = matches!(self.status, Status::Named(..));
+            if !is_command_reply {
                 return None;
             }
             let text = unquote_documents(self.raw_json().ok()?.text())?;
             Some(Box::new(Self {
                 json: OnceCell::from(Ok(Cow::Owned(text))),
-                unquoted: OnceCell::from(None),
-                ..Self::with(self.status, self.headers, self.body.clone(), self.took)
+                // Only one level of embedded JSON is parsed.
+                with_embedded_json: OnceCell::from(None),
+                ..Self::from_parts(self.status, self.headers, self.body.clone(), self.took)
             }))
         };
-        self.unquoted.get_or_init(build).as_deref()
+        self.with_embedded_json.get_or_init(build).as_deref()
     }
 
     fn is_event_stream(&self) -> bool {
@@ -228,19 +232,24 @@ impl<'a> ResponseView<'a> {
             return list.map(Cow::Owned).ok_or(Unreadable::NotJson);
         }
 
-        match (Json::parse(&text).is_some(), text) {
-            (false, text) if self.is_json_lines && crate::events::lines_to_json(&text).is_some() => {
+        if Json::parse(&text).is_some() {
+            // The lossy conversion copies the text only if it had to replace invalid UTF-8.
+            let is_utf8 = matches!(text, Cow::Borrowed(_));
+            if is_utf8 {
+                Ok(text)
+            } else {
                 Err(Unreadable::Undecided(
-                    "the body is JSON Lines, which are read as a list only with `stream`".to_owned(),
+                    "the body is JSON in an encoding other than UTF-8".to_owned(),
                 ))
             }
-            (false, text) if self.is_event_stream() => Ok(crate::events::to_json(&text).into()),
-            (false, _) => Err(Unreadable::NotJson),
-            (true, Cow::Borrowed(text)) => Ok(text.into()),
-            // The lossy conversion copies the text only if it had to replace invalid UTF-8.
-            (true, Cow::Owned(_)) => Err(Unreadable::Undecided(
-                "the body is JSON in an encoding other than UTF-8".to_owned(),
-            )),
+        } else if self.is_json_lines && crate::events::lines_to_json(&text).is_some() {
+            Err(Unreadable::Undecided(
+                "the body is JSON Lines, which are read as a list only with `stream`".to_owned(),
+            ))
+        } else if self.is_event_stream() {
+            Ok(crate::events::to_json(&text).into())
+        } else {
+            Err(Unreadable::NotJson)
         }
     }
 }

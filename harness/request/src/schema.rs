@@ -19,6 +19,9 @@ use serde_path_to_error::{Deserializer, Path, Segment, Track};
 use crate::error::{ParseError, suggest};
 use crate::json::{exact_tree, has_widened_float, may_round};
 
+/// The flag byte that precedes an uncompressed gRPC message.
+const UNCOMPRESSED: u8 = 0;
+
 /// The messages and services of a set of descriptors.
 #[derive(Clone, Debug)]
 pub struct Schema {
@@ -51,14 +54,14 @@ impl Files {
             .decode(file)
             .map_err(|error| invalid(error.to_string()))?;
         let file = editions::file(&bytes).map_err(invalid)?;
-        let known = DescriptorPool::global();
+        let well_known_files = DescriptorPool::global();
         let mut pending = vec![file];
         while let Some(file) = pending.pop() {
             if !self.has(file.name()) {
                 let well_known = file
                     .dependency
                     .iter()
-                    .filter_map(|name| known.get_file_by_name(name));
+                    .filter_map(|name| well_known_files.get_file_by_name(name));
                 pending.extend(well_known.map(|well_known| well_known.file_descriptor_proto().clone()));
                 self.all.push(file);
             }
@@ -77,12 +80,12 @@ impl Files {
     }
 
     /// Builds the schema from what server reflection returned. grpc-js sends all the files that are needed, but lists no imports
-    /// in them; then each file imports the others.
+    /// in them; so after a failure, each file without imports is made to import all the others.
     ///
     /// # Errors
     /// See [`Files::schema`].
     pub fn reflected_schema(mut self) -> Result<Schema, String> {
-        self.clone().schema().or_else(|why| {
+        self.clone().schema().or_else(|first_error| {
             let names: Vec<String> = self.all.iter().map(|file| file.name().to_owned()).collect();
             for file in self.all.iter_mut().filter(|file| file.dependency.is_empty()) {
                 file.dependency = names
@@ -91,7 +94,7 @@ impl Files {
                     .cloned()
                     .collect();
             }
-            self.schema().map_err(|_| why)
+            self.schema().map_err(|_| first_error)
         })
     }
 
@@ -143,8 +146,12 @@ fn is_malformed_map(entry: &MessageDescriptor) -> bool {
             Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_)
         )
     };
-    entry.is_map_entry()
-        && !(singular_field(1).is_some_and(|key| is_key(key.kind())) && singular_field(2).is_some())
+    if !entry.is_map_entry() {
+        return false;
+    }
+    let has_key = singular_field(1).is_some_and(|key| is_key(key.kind()));
+    let has_value = singular_field(2).is_some();
+    !has_key || !has_value
 }
 
 impl Schema {
@@ -183,15 +190,15 @@ impl Schema {
             );
         };
         let services: Vec<_> = any::with_placeholder(&self.pool).services().collect();
-        let Some(found) = services.iter().find(|known| known.full_name() == service) else {
+        let Some(service_descriptor) = services.iter().find(|known| known.full_name() == service) else {
             let names: Vec<&str> = services.iter().map(|known| known.full_name()).collect();
             return invalid(
                 format!("there is no service `{}`", service.escape_debug()),
                 suggest(service, &names, "these descriptors have no service at all"),
             );
         };
-        let Some(method) = found.methods().find(|known| known.name() == method) else {
-            let methods: Vec<_> = found.methods().collect();
+        let Some(method) = service_descriptor.methods().find(|known| known.name() == method) else {
+            let methods: Vec<_> = service_descriptor.methods().collect();
             let names: Vec<&str> = methods.iter().map(|known| known.name()).collect();
             return invalid(
                 format!("`{service}` has no method `{}`", method.escape_debug()),
@@ -225,17 +232,17 @@ impl Call {
     /// What is wrong with it, and in which field.
     pub fn write(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
         // `serde_json` may round a long number wrongly, so such a body takes a slower, exact route.
-        let read = if may_round(json) {
+        let parsed = if may_round(json) {
             exact_tree(json).and_then(|tree| self.input.clone().deserialize(tree))
         } else {
             let mut reader = serde_json::Deserializer::from_str(json);
-            let read = self.input.clone().deserialize(&mut reader);
-            read.and_then(|message| reader.end().map(|()| message))
+            let parsed = self.input.clone().deserialize(&mut reader);
+            parsed.and_then(|message| reader.end().map(|()| message))
         };
-        let message = read.map_err(|error| self.explain(json, &error))?;
+        let message = parsed.map_err(|error| self.explain(json, &error))?;
         let length =
             u32::try_from(message.encoded_len()).map_err(|_| "it is longer than 4 GiB".to_owned())?;
-        out.push(0);
+        out.push(UNCOMPRESSED);
         out.extend_from_slice(&length.to_be_bytes());
         message
             .encode(out)
@@ -257,7 +264,7 @@ impl Call {
             if !has_widened_float(&tree) {
                 return Ok(tree);
             }
-            // Only as text is a `float` written with the digits of its own precision.
+            // A tree widens the 32-bit float 0.1 to 0.10000000149011612; going through text keeps it 0.1.
             let mut text = serde_json::Serializer::new(Vec::new());
             message.serialize_with_options(&mut text, &options)?;
             exact_tree(&String::from_utf8_lossy(&text.into_inner()))
@@ -279,33 +286,33 @@ impl Call {
             .clone()
             .deserialize(Deserializer::new(&mut reader, &mut track));
         let path = track.path();
-        let (place, message_type) = self.locate_field(&path);
-        let unknown = why
+        let (field_path, message_type) = self.locate_field(&path);
+        let unknown_field = why
             .strip_prefix("unrecognized field name '")
             .and_then(|rest| rest.strip_suffix('\''));
-        if let Some(name) = unknown {
+        if let Some(name) = unknown_field {
             let fields: Vec<_> = message_type.fields().collect();
             let names: Vec<&str> = fields.iter().map(|field| field.json_name()).collect();
             let help = suggest(name, &names, "it has no fields");
             return format!("`{}` has no field `{name}`: {help}", message_type.full_name());
         }
-        if place.is_empty() {
+        if field_path.is_empty() {
             format!("it is no `{}`: {why}", self.input.full_name())
         } else {
-            format!("`{place}` of `{}`: {why}", self.input.full_name())
+            format!("`{field_path}` of `{}`: {why}", self.input.full_name())
         }
     }
 
     /// Formats `path` like `items[0].sku`, and finds the type of the innermost message on it.
     fn locate_field(&self, path: &Path) -> (String, MessageDescriptor) {
-        let (mut place, mut message_type) = (String::new(), self.input.clone());
+        let (mut field_path, mut message_type) = (String::new(), self.input.clone());
         for segment in path {
             match segment {
                 Segment::Seq { index } => {
-                    let _ = write!(place, "[{index}]");
+                    let _ = write!(field_path, "[{index}]");
                 }
                 Segment::Map { key } => {
-                    place.extend([if place.is_empty() { "" } else { "." }, key]);
+                    field_path.extend([if field_path.is_empty() { "" } else { "." }, key]);
                     let field = message_type
                         .get_field_by_json_name(key)
                         .or_else(|| message_type.get_field_by_name(key));
@@ -316,7 +323,7 @@ impl Call {
                 Segment::Enum { .. } | Segment::Unknown => {}
             }
         }
-        (place, message_type)
+        (field_path, message_type)
     }
 }
 

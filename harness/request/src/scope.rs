@@ -12,6 +12,9 @@ use crate::error::{ParseError, closest, suggest};
 use crate::generated::{Draws, Generator, Random};
 use crate::schema::Schema;
 
+/// The words that refer to a response, which a placeholder cannot read.
+const RESPONSE_WORDS: [&str; 4] = ["json", "header", "answer", "response"];
+
 /// A name as written: `id`, `row.user`, `env.TOKEN`, `port`, `port.redis`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Name {
@@ -47,10 +50,12 @@ pub struct Scope {
     /// Variables of the environment.
     pub environment: BTreeMap<String, String>,
     /// Whether unset environment variables read as `0` instead of being an error. Used when nothing will be sent.
+    #[deprecated = "allows_unset_environment"]
     pub any_environment: bool,
     /// Ports of programs by name.
     pub ports: Vec<(String, u16)>,
     /// Whether a value captured from the response is available.
+    #[deprecated = "has_capture"]
     pub captures: bool,
     /// See [`Name::Folder`]; none if no program is started.
     pub folder: Option<String>,
@@ -124,6 +129,7 @@ pub(crate) fn similar_name<'a>(word: &str, others: &[&'a str]) -> Option<&'a str
 }
 
 /// The error for a `word` at `start` that is neither built in nor among `others`.
+#[deprecated = "unknown_name_error"]
 pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
     let help = match similar_name(word, others) {
         Some(name) => format!("did you mean `{name}`?"),
@@ -155,10 +161,12 @@ fn is_identifier(word: &str) -> bool {
 
 impl Name {
     /// The meaning of this name given the declared `variables`: a variable called `id` shadows [`Name::Id`].
+    #[deprecated = "shadowed_by"]
     pub fn among(&self, variables: &[String]) -> Self {
-        match variables.iter().find(|name| *self == Self::Id && *name == "id") {
-            Some(name) => Self::Variable(name.clone()),
-            None => self.clone(),
+        if *self == Self::Id && variables.iter().any(|name| name == "id") {
+            Self::Variable("id".to_owned())
+        } else {
+            self.clone()
         }
     }
 
@@ -173,8 +181,9 @@ impl Name {
 
     /// Splits `item.owner.id` into a variable and the path of a field; any other word has no path.
     pub(crate) fn split_field(word: &str) -> (&str, Option<&str>) {
-        let is_variable = |name| {
-            !matches!(name, "cookie" | "json" | "header" | "answer" | "response")
+        let is_variable = |name: &str| {
+            name != "cookie"
+                && !RESPONSE_WORDS.contains(&name)
                 && matches!(Self::parse(name, 0), Ok(Self::Variable(_)))
         };
         let is_key =
@@ -224,7 +233,7 @@ impl Name {
             )),
             ("cookie", Some(name)) if !name.is_empty() => Ok(Self::Cookie(name.to_owned())),
             _ if is_identifier(word) => Ok(Self::Variable(word.to_owned())),
-            _ if ["json", "header", "answer", "response"]
+            _ if RESPONSE_WORDS
                 .iter()
                 .any(|prefix| first.trim_start().starts_with(prefix)) =>
             {
@@ -264,6 +273,7 @@ impl Name {
                 "only a check with `when = \"after\"` has it, if its load has `capture = \"json('$.id')\"`"
                     .into(),
             ),
+            // A bare `row` is the only column, or else all columns as a JSON object.
             Self::Row(column) if column.is_empty() => {
                 // A spreadsheet may add columns without a name.
                 let named: Vec<usize> = (0..scope.columns.len())
@@ -287,19 +297,15 @@ impl Name {
                         .position(|name| name.eq_ignore_ascii_case(column))
                 });
 
+                if let Some(index) = index {
+                    return Ok(Bound::Column(index));
+                }
                 let known: Vec<&str> = scope.columns.iter().map(String::as_str).collect();
-                let help = || {
-                    let help = suggest(column, &known, "name a file with `data = \"users.csv\"`");
-                    if known.is_empty() || closest(column, known.iter().copied()).is_some() {
-                        help
-                    } else {
-                        help + "; if the file has no header, name its `columns` in the load"
-                    }
-                };
-                index.map_or_else(
-                    || invalid(format!("there is no column `{}`", column.escape_debug()), help()),
-                    |index| Ok(Bound::Column(index)),
-                )
+                let mut help = suggest(column, &known, "name a file with `data = \"users.csv\"`");
+                if !known.is_empty() && closest(column, known.iter().copied()).is_none() {
+                    help.push_str("; if the file has no header, name its `columns` in the load");
+                }
+                invalid(format!("there is no column `{}`", column.escape_debug()), help)
             }
             Self::Folder => match &scope.folder {
                 Some(folder) => Ok(Bound::Text(folder.clone())),

@@ -10,7 +10,7 @@ use crate::request::{Method, Request, body_text, is_header_name};
 use crate::template::Template;
 
 /// Returns the content of a body file.
-type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
+type ReadBodyFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
 /// One request of a file, and the host it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,18 +27,18 @@ pub struct Target {
 ///
 /// # Errors
 /// The first invalid line, with what is wrong.
-pub fn targets(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
+pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
     let first = text.lines().find(|line| has_content(line));
     let is_json = first.is_some_and(|line| line.trim_start().starts_with(['{', '[']));
-    let all = if is_json {
+    let targets = if is_json {
         parse_json_lines(text)
     } else {
         parse_blocks(text, read)
     }?;
-    if all.is_empty() {
+    if targets.is_empty() {
         return Err("there is no request in it".to_owned());
     }
-    Ok(all)
+    Ok(targets)
 }
 
 /// Whether a line is neither blank nor a comment.
@@ -46,45 +46,47 @@ fn has_content(line: &str) -> bool {
     !line.trim().is_empty() && !line.trim_start().starts_with('#')
 }
 
-fn parse_blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
-    let mut all: Vec<Target> = Vec::new();
+fn parse_blocks(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
+    let mut targets: Vec<Target> = Vec::new();
     // Whether lines may still belong to the last request.
     let mut in_block = false;
     for (index, line) in text.lines().enumerate() {
-        let (number, line) = (index + 1, line.trim());
-        let wrong = |what: &str| Err(format!("line {number}: {what}"));
+        let (line_number, line) = (index + 1, line.trim());
+        let error_in_line = |what: &str| Err(format!("line {line_number}: {what}"));
         if line.is_empty() {
             in_block = false;
         } else if line.starts_with('#') {
             // A comment does not end the block.
         } else if let Some(file) = line.strip_prefix('@')
             && in_block
-            && let Some(last) = all.last_mut()
+            && let Some(last) = targets.last_mut()
         {
-            let body = read(file.trim()).map_err(|why| format!("line {number}: {why}"))?;
+            let body = read(file.trim()).map_err(|why| format!("line {line_number}: {why}"))?;
             set_body(&mut last.request, body);
             in_block = false;
         } else if let Some((name, value)) = parse_header(line)
             && in_block
-            && let Some(last) = all.last_mut()
+            && let Some(last) = targets.last_mut()
         {
             last.request
                 .headers
                 .push((name.to_owned(), Template::literal(value)));
         } else if line.starts_with(['{', '[', '<']) {
-            return wrong("a body cannot be written inline; put it into a file, and write `@FILE` here");
+            return error_in_line(
+                "a body cannot be written inline; put it into a file, and write `@FILE` here",
+            );
         } else {
             let Some((method, url)) = line.split_once(char::is_whitespace) else {
-                return wrong("a request is `METHOD URL`, a header `Name: value`");
+                return error_in_line("a request is `METHOD URL`, a header `Name: value`");
             };
-            match target(number, method, url.trim()) {
-                Some(target) => all.push(target),
-                None => return wrong("a request is `METHOD URL`, a header `Name: value`"),
+            match target(line_number, method, url.trim()) {
+                Some(target) => targets.push(target),
+                None => return error_in_line("a request is `METHOD URL`, a header `Name: value`"),
             }
             in_block = true;
         }
     }
-    Ok(all)
+    Ok(targets)
 }
 
 /// Parses `Name: value`; a URL is not a header.
@@ -121,7 +123,7 @@ fn parse_json_lines(text: &str) -> Result<Vec<Target>, String> {
         .collect()
 }
 
-fn parse_json_target(line: &str, number: usize) -> Result<Target, String> {
+fn parse_json_target(line: &str, line_number: usize) -> Result<Target, String> {
     const KEYS: [&str; 4] = ["method", "url", "body", "header"];
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
         let why = error.to_string();
@@ -140,37 +142,38 @@ fn parse_json_target(line: &str, number: usize) -> Result<Target, String> {
         ));
     }
 
-    let text = |key: &str, form: &str| match object.get(key) {
+    let string_at = |key: &str, expected: &str| match object.get(key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text.as_str())),
-        Some(_) => Err(format!("`{key}` must be {form}")),
+        Some(_) => Err(format!("`{key}` must be {expected}")),
     };
-    let method = text("method", "a string")?;
-    let url = text("url", "a string")?;
-    let target = target(number, method.unwrap_or("GET"), url.unwrap_or_default());
+    let method = string_at("method", "a string")?;
+    let url = string_at("url", "a string")?;
+    let target = target(line_number, method.unwrap_or("GET"), url.unwrap_or_default());
     let mut target = target.ok_or("an object needs a valid `method` and `url`")?;
 
-    if let Some(body) = text("body", "a string in base64")?.filter(|body| !body.is_empty()) {
+    if let Some(body) = string_at("body", "a string in base64")?.filter(|body| !body.is_empty()) {
         let bytes = STANDARD
             .decode(body)
             .map_err(|_| "`body` must be a string in base64")?;
         set_body(&mut target.request, bytes);
     }
 
-    let wrong = "`header` must map header names to lists of strings";
-    let headers = object.get("header").filter(|headers| !headers.is_null());
-    let headers = headers
-        .map(|headers| headers.as_object().ok_or(wrong))
-        .transpose()?;
-    for (name, values) in headers.into_iter().flatten() {
-        for value in values
-            .as_array()
-            .map_or(std::slice::from_ref(values), Vec::as_slice)
-        {
+    let invalid_headers = "`header` must map header names to lists of strings";
+    let headers = match object.get("header") {
+        None | Some(Value::Null) => return Ok(target),
+        Some(headers) => headers.as_object().ok_or(invalid_headers)?,
+    };
+    for (name, values) in headers {
+        let values = match values {
+            Value::Array(list) => list.as_slice(),
+            single => std::slice::from_ref(single),
+        };
+        for value in values {
             if !is_header_name(name) {
-                return Err(wrong.to_owned());
+                return Err(invalid_headers.to_owned());
             }
-            let value = value.as_str().ok_or(wrong)?;
+            let value = value.as_str().ok_or(invalid_headers)?;
             target
                 .request
                 .headers

@@ -25,7 +25,7 @@ const MAX_PLACEHOLDERS: usize = 250_000;
 /// The limit on filters in a placeholder, since each may multiply the length of the value.
 const MAX_FILTERS: usize = 8;
 /// The most characters that all `text(...)` of a template generate: as many as a body may have.
-const MAX_GENERATED: i64 = 64 << 20;
+const MAX_GENERATED_CHARACTERS: i64 = 64 << 20;
 
 /// The context of a template, which decides how values are escaped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +64,7 @@ enum Part {
     Value {
         name: Name,
         filters: Vec<Filter>,
+        /// `start..end` is the byte range of the name in the template.
         start: usize,
         end: usize,
     },
@@ -122,13 +123,13 @@ impl Template {
     /// The first mistake in it.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut parts = Vec::new();
-        let mut at = 0;
-        let mut placeholders = 0;
+        let mut parsed_up_to = 0;
+        let mut placeholder_count = 0;
         let mut generated_length = 0;
-        while let Some(found) = text[at..].find("{{") {
-            let open = at + found;
-            placeholders += 1;
-            if placeholders > MAX_PLACEHOLDERS {
+        while let Some(found) = text[parsed_up_to..].find("{{") {
+            let open = parsed_up_to + found;
+            placeholder_count += 1;
+            if placeholder_count > MAX_PLACEHOLDERS {
                 let message = format!("a template has at most {MAX_PLACEHOLDERS} placeholders");
                 return Err(ParseError::new(
                     open,
@@ -138,12 +139,12 @@ impl Template {
                 ));
             }
 
-            if open > at {
-                parts.push(Part::literal(&text[at..open]));
+            if open > parsed_up_to {
+                parts.push(Part::literal(&text[parsed_up_to..open]));
             }
 
-            let inner = open + 2;
-            let Some(length) = text[inner..].find("}}") else {
+            let content_start = open + 2;
+            let Some(length) = text[content_start..].find("}}") else {
                 return Err(ParseError::new(
                     open,
                     text.len(),
@@ -151,12 +152,12 @@ impl Template {
                     "end the value with `}}`",
                 ));
             };
-            let inside = &text[inner..inner + length];
-            parts.push(match quoted(inside.trim()) {
+            let content = &text[content_start..content_start + length];
+            parts.push(match quoted(content.trim()) {
                 Some(literal) => Part::literal(literal),
-                None => parse_placeholder(inside, inner)?,
+                None => parse_placeholder(content, content_start)?,
             });
-            at = inner + length + 2;
+            parsed_up_to = content_start + length + 2;
 
             if let Some(Part::Value {
                 name: Name::Generated(Generator::Text(_, max_length) | Generator::Characters(max_length, _)),
@@ -165,14 +166,19 @@ impl Template {
             {
                 generated_length += max_length;
             }
-            if generated_length > MAX_GENERATED {
+            if generated_length > MAX_GENERATED_CHARACTERS {
                 let message = "a template generates at most 64 MiB of text";
-                return Err(ParseError::new(open, at, message, "give `text` a shorter length"));
+                return Err(ParseError::new(
+                    open,
+                    parsed_up_to,
+                    message,
+                    "give `text` a shorter length",
+                ));
             }
         }
 
-        if at < text.len() {
-            parts.push(Part::literal(&text[at..]));
+        if parsed_up_to < text.len() {
+            parts.push(Part::literal(&text[parsed_up_to..]));
         }
         Ok(Self {
             text: text.into(),
@@ -192,7 +198,7 @@ impl Template {
         })
     }
 
-    /// See [`Self::structured`].
+    /// Whether it stands for a JSON list or object rather than for text.
     pub const fn is_structured(&self) -> bool {
         self.is_structured
     }
@@ -258,6 +264,7 @@ impl Template {
         let field = |(name, value): &(String, Self)| {
             let parts = value.parts.iter().map(|part| match part {
                 Part::Literal(text) => encode_value(text).into_owned(),
+                // Copies the placeholder as written, with its filters.
                 Part::Value { start, .. } => format!(
                     "{{{{ {}}}}}",
                     value.text[*start..].split("}}").next().unwrap_or_default()
@@ -342,6 +349,7 @@ fn quoted(inside: &str) -> Option<&str> {
 
 /// Parses `inner`, the text between the braces of a placeholder, which is at the offset `start` of the template.
 fn parse_placeholder(inner: &str, start: usize) -> Result<Part, ParseError> {
+    // The name and then each filter, with their offsets in the template.
     let mut words = Vec::new();
     let mut at = start;
     for word in inner.split('|') {
@@ -362,12 +370,13 @@ fn parse_placeholder(inner: &str, start: usize) -> Result<Part, ParseError> {
             "write a value such as `{{ id }}`",
         ));
     }
-    let (word, path) = Name::split_field(word);
+    let (word, field_path) = Name::split_field(word);
     let name = match quoted(word) {
         Some(text) => Name::Quoted(text.to_owned()),
         None => Name::parse(word, offset)?,
     };
-    let mut filters = Vec::from_iter(path.map(Filter::field));
+    // In `item.owner.id`, selecting `owner.id` is the first filter.
+    let mut filters = Vec::from_iter(field_path.map(Filter::field));
     for (offset, word) in &words[1..] {
         filters.push(Filter::parse(word, *offset)?);
     }
@@ -381,10 +390,10 @@ fn parse_placeholder(inner: &str, start: usize) -> Result<Part, ParseError> {
         ));
     }
     // A part of `id` or `n` would not be unique either, and a part of a secret would not be masked.
-    let is_cut = filters
+    let keeps_only_part = filters
         .iter()
         .any(|filter| matches!(filter.operation, Operation::Slice(..) | Operation::Date));
-    if is_cut && matches!(name, Name::Id | Name::Number | Name::Environment(_)) {
+    if keeps_only_part && matches!(name, Name::Id | Name::Number | Name::Environment(_)) {
         return Err(ParseError::new(
             offset,
             offset + word.len(),

@@ -1,36 +1,44 @@
 //! Recognizes formats that users try to import and that are not supported, so that the error can name them.
 
-const FROM_CURL: &str = "export the requests as curl commands or record them as a HAR file, and import that";
+const EXPORT_ADVICE: &str =
+    "export the requests as curl commands or record them as a HAR file, and import that";
 
 /// The name of the format that a text begins in, and what to do instead; none if it is not a known unsupported one.
-pub fn unsupported_format(start: &str) -> Option<(&'static str, &'static str)> {
-    let is_json_with =
-        |marks: &[&str]| start.trim_start().starts_with('{') && marks.iter().any(|mark| start.contains(mark));
-    let has_line_starting = |marks: &[&str]| {
-        start
+pub fn unsupported_format(file_start: &str) -> Option<(&'static str, &'static str)> {
+    let is_json_with = |markers: &[&str]| {
+        file_start.trim_start().starts_with('{') && markers.iter().any(|marker| file_start.contains(marker))
+    };
+    let has_line_starting = |markers: &[&str]| {
+        file_start
             .lines()
-            .any(|line| marks.iter().any(|mark| line.starts_with(mark)))
+            .any(|line| markers.iter().any(|marker| line.starts_with(marker)))
     };
 
-    // A recording or a curl command may carry any of these as a body.
-    let is_har = super::is_har(start) && start.contains("\"entries\"");
-    Some(if is_har {
+    // A HAR file may contain any of the markers below in a request body.
+    if super::is_har(file_start) && file_start.contains("\"entries\"") {
         return None;
-    } else if is_json_with(&["\"openapi\"", "\"swagger\""]) || has_line_starting(&["openapi:", "swagger:"]) {
-        ("an OpenAPI description", FROM_CURL)
+    }
+    let name_and_advice = if is_json_with(&["\"openapi\"", "\"swagger\""])
+        || has_line_starting(&["openapi:", "swagger:"])
+    {
+        ("an OpenAPI description", EXPORT_ADVICE)
     } else if is_json_with(&["\"_postman_id\"", "schema.getpostman.com", "schema.postman.com"]) {
-        ("a Postman collection", FROM_CURL)
+        ("a Postman collection", EXPORT_ADVICE)
     } else if is_json_with(&["\"__export_format\""]) || has_line_starting(&["type: collection.insomnia.rest"])
     {
-        ("an Insomnia export", FROM_CURL)
-    } else if super::is_curl(start) {
+        ("an Insomnia export", EXPORT_ADVICE)
+    } else if super::is_curl(file_start) {
+        // The remaining markers may occur in the body of a curl command.
         return None;
-    } else if ["from 'k6", "from \"k6"].iter().any(|mark| start.contains(mark)) {
-        ("a k6 script", FROM_CURL)
+    } else if ["from 'k6", "from \"k6"]
+        .iter()
+        .any(|marker| file_start.contains(marker))
+    {
+        ("a k6 script", EXPORT_ADVICE)
     } else if has_line_starting(&["<jmeterTestPlan"]) {
-        ("a JMeter test plan", FROM_CURL)
+        ("a JMeter test plan", EXPORT_ADVICE)
     } else if has_line_starting(&["from locust", "import locust"]) {
-        ("a Locust file", FROM_CURL)
+        ("a Locust file", EXPORT_ADVICE)
     } else if has_line_starting(&["fetch(", "await fetch(", "Invoke-WebRequest", "Invoke-RestMethod"]) {
         (
             "a request in JavaScript or PowerShell",
@@ -45,5 +53,6 @@ pub fn unsupported_format(start: &str) -> Option<(&'static str, &'static str)> {
         )
     } else {
         return None;
-    })
+    };
+    Some(name_and_advice)
 }

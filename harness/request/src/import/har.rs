@@ -35,12 +35,12 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
     let file: File<'_> = serde_json::from_str(source).map_err(|error| invalid_har(source, &error))?;
     let mut entries = file.log.entries.0;
     // HAR leaves the order of entries to the reader.
-    if entries.iter().all(|entry| entry.start().is_some()) {
-        entries.sort_by_cached_key(Entry::start);
+    if entries.iter().all(|entry| entry.start_unix_ms().is_some()) {
+        entries.sort_by_cached_key(Entry::start_unix_ms);
     }
-    let mut servers = BTreeMap::new();
-    import_entries(&entries, &mut servers, Pass::CollectSentValues)?;
-    let mut imported = import_entries(&entries, &mut servers, Pass::FindSources)?;
+    let mut issued_by_origin = BTreeMap::new();
+    import_entries(&entries, &mut issued_by_origin, Pass::CollectSentValues)?;
+    let mut imported = import_entries(&entries, &mut issued_by_origin, Pass::FindSources)?;
     if imported.requests.is_empty() {
         let reasons: Vec<&str> = imported.left_out.keys().copied().collect();
         let message = match &reasons[..] {
@@ -50,8 +50,10 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
         let help = "open the developer tools, load the page again, and save then";
         return Err(ParseError::new(0, 0, message, help));
     }
-    for (request, variable, capture) in servers.into_values().flat_map(|issued| issued.captures) {
-        let recorded = &mut imported.requests[request];
+    for (request_index, variable, capture) in
+        issued_by_origin.into_values().flat_map(|issued| issued.captures)
+    {
+        let recorded = &mut imported.requests[request_index];
         recorded.captures.push((variable, capture));
         // A 304 would have nothing to capture.
         recorded.request.headers.retain(|(name, _)| !is_conditional(name));
@@ -69,18 +71,20 @@ enum Pass {
     FindSources,
 }
 
-/// Makes one pass over the entries. `servers` carries the findings for each origin from one pass to the next.
+/// Makes one pass over the entries. `issued_by_origin` carries the findings from one pass to the next.
 fn import_entries(
     entries: &[Entry<'_>],
-    servers: &mut BTreeMap<String, Issued>,
+    issued_by_origin: &mut BTreeMap<String, Issued>,
     pass: Pass,
 ) -> Result<Imported, ParseError> {
-    let (mut imported, mut secrets, mut budget) =
-        (Imported::default(), Secrets::default(), Budget::default());
+    let mut imported = Imported::default();
+    let mut secrets = Secrets::default();
+    let mut budget = Budget::default();
     // A writer that does not measure sizes may put 0 everywhere.
     let has_transfer_sizes = entries.iter().any(|entry| entry.transfer_size() > Some(0));
     for entry in entries {
-        let issued = servers.entry(split_origin(&entry.request.url).0).or_default();
+        let (origin, _) = split_origin(&entry.request.url);
+        let issued = issued_by_origin.entry(origin).or_default();
         issued.begin_request(imported.requests.len());
         // Lends this server's state to `secrets` for one entry.
         secrets.issued = std::mem::take(issued);
@@ -88,7 +92,8 @@ fn import_entries(
         *issued = std::mem::take(&mut secrets.issued);
         match recorded {
             Ok(recorded) => {
-                budget.spend(entry.size(), 0, 0)?;
+                // The position of an entry in the file is not known.
+                budget.spend(entry.request_bytes(), 0, 0)?;
                 imported.requests.push(recorded);
                 if pass == Pass::FindSources
                     && let Some(response) = &entry.response
@@ -104,14 +109,15 @@ fn import_entries(
 }
 
 fn invalid_har(source: &str, error: &serde_json::Error) -> ParseError {
-    let place = byte_offset(source, error.line(), error.column());
+    let offset = byte_offset(source, error.line(), error.column());
     let reason = error.to_string();
     let reason = reason.split(" at line ").next().unwrap_or_default();
     // Serde carries the error of a visitor only as text.
     if reason.starts_with(TOO_LONG) {
-        return ParseError::new(place, place, reason, "record fewer requests");
+        return ParseError::new(offset, offset, reason, "record fewer requests");
     }
     // The parser quotes a string that stands in the wrong place, which may be a secret.
+    // `invalid type: string "abc", expected a list` becomes `invalid type: string, expected a list`.
     let reason = match (reason.split_once(" \""), reason.rsplit_once("\", ")) {
         (Some((before, _)), Some((_, after))) => format!("{before}, {after}"),
         _ => excerpt(reason, 100),
@@ -122,19 +128,19 @@ fn invalid_har(source: &str, error: &serde_json::Error) -> ParseError {
         "save it from the browser again: Network, `Save all as HAR`"
     };
     ParseError::new(
-        place,
-        place,
+        offset,
+        offset,
         format!("this is not a valid HAR file: {reason}"),
         help,
     )
 }
 
 impl Entry<'_> {
-    /// In milliseconds of Unix time.
-    fn start(&self) -> Option<i64> {
+    fn start_unix_ms(&self) -> Option<i64> {
         self.started.0.parse().ok().map(jiff::Timestamp::as_millisecond)
     }
 
+    /// The recorded status, or 0 if the response has none, as for a request that was blocked or aborted.
     fn status(&self) -> Option<i64> {
         self.response
             .as_ref()
@@ -145,12 +151,11 @@ impl Entry<'_> {
         self.response.as_ref()?.transfer_size.integer()
     }
 
-    /// The bytes of its request.
-    fn size(&self) -> usize {
+    fn request_bytes(&self) -> usize {
         let size = |pairs: &[Pair]| {
             pairs
                 .iter()
-                .map(|pair| pair.name.len() + pair.value.0.len() + 2)
+                .map(|pair| pair.name.len() + pair.value.0.len() + ": ".len())
                 .sum::<usize>()
         };
         let body = self.request.post_data.as_ref().map_or(0, |body| {
@@ -161,22 +166,23 @@ impl Entry<'_> {
 
     /// Whether the browser served it without asking the server. A 304 is the server's own response.
     fn is_cached(&self, has_transfer_sizes: bool) -> bool {
-        let is_marked =
+        let is_marked_cached =
             !matches!(self.from_cache.0.as_str(), "" | "false") || self.fetch_type.0.ends_with("Cache");
+        // A service worker may have asked the server even though the entry shows no transferred bytes.
         let is_via_service_worker = self.fetch_type.0 == "Service Worker"
             || self
                 .response
                 .as_ref()
                 .is_some_and(|response| response.worker_source.0 == "network");
-        let is_unsent = has_transfer_sizes
+        let transferred_nothing = has_transfer_sizes
             && self.transfer_size() == Some(0)
             && self.request.method == "GET"
             && !is_via_service_worker;
-        (is_marked || is_unsent) && self.status() != Some(304)
+        (is_marked_cached || transferred_nothing) && self.status() != Some(304)
     }
 
     /// The statuses that are right for a replay. Whether a cached copy is still valid may have changed since the recording.
-    fn statuses(&self) -> Vec<u16> {
+    fn accepted_statuses(&self) -> Vec<u16> {
         let has_condition = self
             .request
             .headers
@@ -219,13 +225,13 @@ impl Response<'_> {
                 });
             }
         }
-        if let Some(text) = self.text() {
+        if let Some(text) = self.searchable_body() {
             in_body(&text, &mut |found: Candidate<'_>| issued.record_source(&found));
         }
     }
 
     /// Its body, unless that is missing, large, binary or a static file.
-    fn text(&self) -> Option<String> {
+    fn searchable_body(&self) -> Option<String> {
         let raw = self
             .content
             .map(RawValue::get)
@@ -265,33 +271,32 @@ fn import_entry(
     has_transfer_sizes: bool,
     secrets: &mut Secrets,
 ) -> Result<Recorded, &'static str> {
-    let sent = &entry.request;
-    let url = parts(&sent.url.as_str().into(), "http").map_err(|_| "not over http")?;
+    let request = &entry.request;
+    let url = parts(&request.url.as_str().into(), "http").map_err(|_| "not over http")?;
     match entry.status() {
         Some(..=0) => return Err("without a response"),
         Some(101) => return Err("a change to another protocol"),
         Some(400..) => return Err("with an error status"),
         _ if entry.is_cached(has_transfer_sizes) => return Err("served from the browser's cache"),
-        _ if entry.size() > MAX_REQUEST_BYTES => return Err("larger than 1 MiB"),
+        _ if entry.request_bytes() > MAX_REQUEST_BYTES => return Err("larger than 1 MiB"),
         _ => {}
     }
 
-    let method = Method::new(&sent.method).ok_or("not over http")?;
+    let method = Method::new(&request.method).ok_or("not over http")?;
     let mut headers = Vec::new();
-    for Pair { name, value } in &sent.headers.0 {
+    for Pair { name, value } in &request.headers.0 {
         let name = name.trim();
         // `:authority` and the like are how HTTP/2 writes the first line.
         if !is_header_name(name) || is_connection_header(name) {
             continue;
         }
-        let is_cookie = name.eq_ignore_ascii_case("cookie");
-        let value = if is_cookie {
-            secrets.issued.without_issued(&value.0)
+        if name.eq_ignore_ascii_case("cookie") {
+            let older_cookies = secrets.issued.without_issued(&value.0);
+            if !older_cookies.is_empty() {
+                merge_header(&mut headers, name, older_cookies.trim().into());
+            }
         } else {
-            value.0.clone()
-        };
-        if !is_cookie || !value.is_empty() {
-            merge_header(&mut headers, name, value.trim().into());
+            merge_header(&mut headers, name, value.0.trim().into());
         }
     }
 
@@ -299,17 +304,23 @@ fn import_entry(
         .iter()
         .any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
     let body = sent.post_data.as_ref();
-    if let Some(body) = body.filter(|body| !has_type && !body.mime_type.0.is_empty()) {
+    if let Some(body) = body
+        && !has_type
+        && !body.mime_type.0.is_empty()
+    {
         merge_header(&mut headers, "Content-Type", body.mime_type.0.as_str().into());
     }
-    let body = body.map(request_body_text).transpose()?.flatten();
+    let body = match body {
+        Some(body) => request_body_text(body)?,
+        None => None,
+    };
     let body = body.map(|body| body.as_str().into());
 
     // Plain text always makes a valid template.
     let recorded = recorded(method, url, headers, body, secrets).map_err(|_| "not readable")?;
     let duration_ms = entry.time.integer().unwrap_or(0).max(0);
     Ok(Recorded {
-        statuses: entry.statuses(),
+        statuses: entry.accepted_statuses(),
         is_static: match entry.response.as_ref().and_then(Response::media_type) {
             Some(kind) if STATIC_MEDIA_TYPES.iter().any(|part| kind.contains(part)) => sent.method == "GET",
             // A page about a file, such as `/src/main.js` of a code host.
@@ -317,7 +328,7 @@ fn import_entry(
             _ => recorded.is_static,
         },
         span: entry
-            .start()
+            .start_unix_ms()
             .map(|start| (start, start.saturating_add(duration_ms))),
         ..recorded
     })
@@ -340,7 +351,10 @@ fn are_encoded(params: &[Pair]) -> bool {
 fn lacks_upload(text: &str) -> bool {
     text.split("; filename=\"").skip(1).any(|part| {
         let content = part.split_once("\r\n\r\n").map(|(_, content)| content);
-        !part.starts_with('"') && content.is_some_and(|content| content.starts_with("\r\n--"))
+        // A file input that was left empty is sent with `filename=""`.
+        let has_file_name = !part.starts_with('"');
+        let is_boundary_next = content.is_some_and(|content| content.starts_with("\r\n--"));
+        has_file_name && is_boundary_next
     })
 }
 
@@ -349,31 +363,33 @@ fn request_body_text(body: &Body) -> Result<Option<String>, &'static str> {
     if !body.encoding.0.is_empty() {
         return Err("a body that is no text");
     }
-    match &body.text {
-        Some(text) if !text.is_empty() => {
-            // Browsers write U+FFFD for bytes that were not text.
-            let is_damaged = text.contains(char::REPLACEMENT_CHARACTER);
-            if is_damaged {
-                Err("a body that is no text")
-            } else if lacks_upload(text) {
-                Err("a form with files")
-            } else {
-                Ok(Some(text.clone()))
-            }
-        }
-        _ if body.params.0.is_empty() => Ok(None),
-        _ if body.mime_type.0.to_ascii_lowercase().starts_with("multipart/") => Err("a form with files"),
-        _ => {
-            let are_encoded = are_encoded(&body.params.0);
-            let field = |Pair { name, value }: &Pair| {
-                if are_encoded {
-                    format!("{name}={}", value.0)
-                } else {
-                    format!("{}={}", encode_value(name), encode_value(&value.0))
-                }
-            };
-            let fields: Vec<String> = body.params.0.iter().map(field).collect();
-            Ok(Some(fields.join("&")))
-        }
+    if let Some(text) = &body.text
+        && !text.is_empty()
+    {
+        // Browsers write U+FFFD for bytes that were not text.
+        let is_damaged = text.contains(char::REPLACEMENT_CHARACTER);
+        return if is_damaged {
+            Err("a body that is no text")
+        } else if lacks_upload(text) {
+            Err("a form with files")
+        } else {
+            Ok(Some(text.clone()))
+        };
     }
+    if body.params.0.is_empty() {
+        return Ok(None);
+    }
+    if body.mime_type.0.to_ascii_lowercase().starts_with("multipart/") {
+        return Err("a form with files");
+    }
+    let are_encoded = are_encoded(&body.params.0);
+    let field = |Pair { name, value }: &Pair| {
+        if are_encoded {
+            format!("{name}={}", value.0)
+        } else {
+            format!("{}={}", encode_value(name), encode_value(&value.0))
+        }
+    };
+    let fields: Vec<String> = body.params.0.iter().map(field).collect();
+    Ok(Some(fields.join("&")))
 }

@@ -12,16 +12,16 @@ use super::candidates::Candidate;
 use crate::decode::url_decode;
 
 /// A shorter value is too likely to occur in a response by chance, unless it is a credential.
-const MIN_LENGTH: usize = 8;
+const MIN_TOKEN_LENGTH: usize = 8;
 /// The most values that are looked up in one response; each may cost a search of its body.
 const MAX_LOOKUPS: usize = 100;
 
 /// The first response that contained a value, and how to capture the value from it.
 #[derive(Debug)]
 struct Source {
-    /// The index of its request.
-    request: usize,
-    /// Set for a hidden form field or a credential. Sent under this name, the value is replaced even if it looks ordinary.
+    request_index: usize,
+    /// The name of the hidden form field or credential that held the value, if any. Sent under this name, the value is
+    /// replaced even if it looks ordinary.
     field: Option<String>,
     variable: String,
     capture: String,
@@ -32,18 +32,17 @@ struct Source {
 /// What one server was sent, and what it has issued so far.
 #[derive(Debug, Default)]
 pub(super) struct Issued {
-    /// The index of the current request.
-    request: usize,
+    current_request_index: usize,
     /// The first and the last request that send each value.
-    sent: BTreeMap<String, (usize, usize)>,
+    senders_by_value: BTreeMap<String, (usize, usize)>,
     /// The value of each cookie.
     cookies: BTreeMap<String, String>,
-    /// The name of the cookie for each value, as set and decoded.
-    cookie_names: BTreeMap<String, String>,
+    /// Each value is listed twice: as it was set, and percent-decoded.
+    cookie_names_by_value: BTreeMap<String, String>,
     /// Where each value came from.
     sources: BTreeMap<String, Source>,
     /// The names of the current response's variables without their numbers: `token` for `token_1`.
-    stems: Vec<String>,
+    variable_stems: Vec<String>,
     /// The captures that later requests need: the index of the request, the variable and the expression.
     pub(super) captures: BTreeSet<(usize, String, String)>,
 }
@@ -51,8 +50,8 @@ pub(super) struct Issued {
 impl Issued {
     /// Moves on to the request with this index, and its response.
     pub(super) fn begin_request(&mut self, request: usize) {
-        self.request = request;
-        self.stems.clear();
+        self.current_request_index = request;
+        self.variable_stems.clear();
     }
 
     /// Notes a `Set-Cookie` header. Some browsers join several with line breaks.
@@ -62,13 +61,13 @@ impl Issued {
             .filter_map(|line| line.split(';').next()?.split_once('='));
         for (name, value) in pairs.map(|(name, value)| (name.trim(), value.trim())) {
             self.cookies.insert(name.to_owned(), value.to_owned());
-            if !name.is_empty()
+            let fits_in_placeholder = !name.is_empty()
                 && name
                     .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-            {
-                for form in [value.to_owned(), url_decode(value)] {
-                    self.cookie_names.insert(form, name.to_owned());
+                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+            if fits_in_placeholder {
+                for spelling in [value.to_owned(), url_decode(value)] {
+                    self.cookie_names_by_value.insert(spelling, name.to_owned());
                 }
             }
         }
@@ -76,27 +75,29 @@ impl Issued {
 
     /// Notes a value of the current response, if a later request sends it.
     pub(super) fn record_source(&mut self, candidate: &Candidate<'_>) {
-        let Some((first_sender, last_sender)) = self.sent.get(candidate.value).copied() else {
+        let Some((first_sender, last_sender)) = self.senders_by_value.get(candidate.value).copied() else {
             return;
         };
         let is_credential = is_credential_field(candidate.name) || is_credential_header(candidate.name);
         // A value that the client sent before this response is the client's own, even if the server repeats it. A
         // credential is followed in any case.
-        let is_issued = is_credential || (first_sender > self.request && candidate.value.len() >= MIN_LENGTH);
+        let is_issued = is_credential
+            || (first_sender > self.current_request_index && candidate.value.len() >= MIN_TOKEN_LENGTH);
         let is_new = !self.sources.contains_key(candidate.value);
-        let is_sent_later = last_sender > self.request;
-        if !is_issued || !is_new || !is_sent_later || self.stems.len() == MAX_LOOKUPS {
+        let is_sent_later = last_sender > self.current_request_index;
+        if !is_issued || !is_new || !is_sent_later || self.variable_stems.len() == MAX_LOOKUPS {
             return;
         }
         let stem = stem(candidate.name);
-        let variable = match self.stems.iter().filter(|other| **other == stem).count() {
-            0 => format!("{stem}_{}", self.request + 1),
-            others => format!("{stem}_{}_{}", self.request + 1, others + 1),
+        // In the third response, the first `token` becomes `token_3` and the next one `token_3_2`.
+        let variable = match self.variable_stems.iter().filter(|other| **other == stem).count() {
+            0 => format!("{stem}_{}", self.current_request_index + 1),
+            others => format!("{stem}_{}_{}", self.current_request_index + 1, others + 1),
         };
-        self.stems.push(stem);
+        self.variable_stems.push(stem);
         if let Some(capture) = (candidate.capture)() {
             let source = Source {
-                request: self.request,
+                request_index: self.current_request_index,
                 field: (candidate.is_hidden || is_credential).then(|| candidate.name.to_owned()),
                 variable,
                 capture,
@@ -107,6 +108,7 @@ impl Issued {
     }
 
     /// A `Cookie` header without the cookies that the jar of a replay will have.
+    #[deprecated = "without_issued_cookies"]
     pub(super) fn without_issued(&self, header: &str) -> String {
         let predates_recording = |pair: &&str| {
             !self
@@ -122,24 +124,29 @@ impl Issued {
     }
 
     /// The placeholder for the `value` that the current request sends as `name`, if the server issued it.
+    /// Also records that the request sends the value, and which capture the placeholder needs.
     pub(super) fn placeholder(&mut self, name: &str, value: &str, is_credential: bool) -> Option<String> {
         if value.is_empty() {
             return None;
         }
-        let request = self.request;
-        let (_, last_sender) = self.sent.entry(value.to_owned()).or_insert((request, request));
+        let request = self.current_request_index;
+        let (_, last_sender) = self
+            .senders_by_value
+            .entry(value.to_owned())
+            .or_insert((request, request));
         *last_sender = request.max(*last_sender);
         // Whether the value is unlikely to equal an issued one by chance.
-        let is_distinctive =
-            is_credential || looks_generated(value) || (is_token_name(name) && value.len() >= MIN_LENGTH);
+        let is_distinctive = is_credential
+            || looks_generated(value)
+            || (is_token_name(name) && value.len() >= MIN_TOKEN_LENGTH);
         if is_distinctive
-            && let Some(cookie) = self.cookie_names.get(value)
+            && let Some(cookie) = self.cookie_names_by_value.get(value)
             && let Some(current) = self.cookies.get(cookie)
         {
             if current == value {
                 return Some(format!("cookie.{cookie}"));
             }
-            // Decoding shrinks a value to a third at most.
+            // `%41` decodes to one byte, so a cookie more than three times as long cannot match and is not decoded.
             if current.len() <= 3 * value.len() && url_decode(current) == value {
                 return Some(format!("cookie.{cookie} | urldecode"));
             }
@@ -148,8 +155,11 @@ impl Issued {
         if !is_distinctive && source.field.as_deref() != Some(name) {
             return None;
         }
-        self.captures
-            .insert((source.request, source.variable.clone(), source.capture.clone()));
+        self.captures.insert((
+            source.request_index,
+            source.variable.clone(),
+            source.capture.clone(),
+        ));
         Some(format!("{}{}", source.variable, source.filter))
     }
 }
@@ -161,11 +171,12 @@ fn looks_generated(value: &str) -> bool {
     let has_digit = count(u8::is_ascii_digit) > 0;
     // Letters with digits, or a long text with many letters of both cases.
     let is_mixed =
-        (has_digit && lower + upper > 0) || (value.len() >= 2 * MIN_LENGTH && lower.min(upper) > 4);
-    is_mixed && value.len() >= MIN_LENGTH && !value.contains([' ', '@', ';']) && !value.contains("://")
+        (has_digit && lower + upper > 0) || (value.len() >= 2 * MIN_TOKEN_LENGTH && lower.min(upper) > 4);
+    is_mixed && value.len() >= MIN_TOKEN_LENGTH && !value.contains([' ', '@', ';']) && !value.contains("://")
 }
 
 /// Whether a name suggests a token against cross-site request forgery.
+#[deprecated = "is_csrf_token_name"]
 pub(super) fn is_token_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["csrf", "xsrf", "nonce", "verificationtoken"]

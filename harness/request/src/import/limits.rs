@@ -25,9 +25,10 @@ impl Budget {
     pub(super) fn spend(&mut self, bytes: usize, start: usize, end: usize) -> Result<(), ParseError> {
         self.requests += 1;
         self.bytes += bytes;
-        let message = if bytes > MAX_REQUEST_BYTES {
+        if bytes > MAX_REQUEST_BYTES {
             return Err(request_too_large(start, end));
-        } else if self.requests > MAX_REQUESTS {
+        }
+        let message = if self.requests > MAX_REQUESTS {
             format!("the file has more than {MAX_REQUESTS} requests")
         } else if self.bytes > MAX_TOTAL_BYTES {
             format!(
@@ -52,8 +53,8 @@ pub(super) fn too_many_words(at: usize) -> ParseError {
 }
 
 /// The beginning of a text of the file, for a message.
-pub(super) fn excerpt(text: &str, characters: usize) -> String {
-    match text.char_indices().nth(characters) {
+pub(super) fn excerpt(text: &str, max_characters: usize) -> String {
+    match text.char_indices().nth(max_characters) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text.to_owned(),
     }

@@ -35,15 +35,18 @@ impl fmt::Debug for Secret {
 /// Finds the fields of a body: the name in group 1, the value in group 2.
 type Pattern = LazyLock<Option<Regex>>;
 
+/// Matches `"name": "value"`.
 static JSON: Pattern =
     LazyLock::new(|| Regex::new(r#""([A-Za-z0-9_.-]{1,60})"\s*:\s*"((?:[^"\\]|\\.)+)""#).ok());
+/// Matches `<name attribute="x">value</`.
 static XML: Pattern =
     LazyLock::new(|| Regex::new(r"<([A-Za-z0-9_.:-]{2,60})(?:\s[^<>]*[^<>/])?>([^<]+)</").ok());
+/// Matches `; name="name"`, any further headers of the part, a blank line, and the first line of the value.
 static MULTIPART: Pattern =
     LazyLock::new(|| Regex::new(r#"; *name="([^"\r\n]+)"(?:\r?\n[^\r\n]+)*\r?\n\r?\n([^\r\n]+)"#).ok());
 
 /// Headers that describe the client or its cache, so that their values are never the session's.
-const DESCRIPTIVE_HEADERS: [&str; 8] = [
+const DESCRIPTIVE_HEADER_PREFIXES: [&str; 8] = [
     "accept",
     "content-",
     "user-agent",
@@ -62,8 +65,9 @@ pub(super) struct Secrets {
     indices: BTreeMap<(String, String), usize>,
     /// For each variable name in use, its highest suffix so far: a second `TOKEN` becomes `TOKEN_2`.
     highest_suffixes: BTreeMap<String, usize>,
-    /// The origin of the current request, and what it has issued.
+    /// The origin of the current request.
     pub(super) server: String,
+    /// The values that this origin has issued so far.
     pub(super) issued: Issued,
     /// See [`super::Recorded::stale_tokens`].
     pub(super) stale_tokens: Vec<String>,
@@ -98,13 +102,7 @@ impl Secrets {
             .or_insert(new_index);
 
         if index == new_index {
-            let mut variable = name.clone();
-            while self.highest_suffixes.contains_key(&variable) {
-                let number = self.highest_suffixes.entry(name.clone()).or_default();
-                *number += 1;
-                variable = format!("{name}_{number}");
-            }
-            self.highest_suffixes.insert(variable.clone(), 1);
+            let variable = self.reserve_variable_name(&name);
             self.known.push(Secret {
                 variable,
                 place,
@@ -116,6 +114,18 @@ impl Secrets {
         let mut text = Text::default();
         text.push_variable(&self.known[index].variable);
         text
+    }
+
+    /// Reserves the first unused one of `NAME`, `NAME_2`, `NAME_3` and so on.
+    fn reserve_variable_name(&mut self, name: &str) -> String {
+        let mut variable = name.to_owned();
+        while self.highest_suffixes.contains_key(&variable) {
+            let suffix = self.highest_suffixes.entry(name.to_owned()).or_default();
+            *suffix += 1;
+            variable = format!("{name}_{suffix}");
+        }
+        self.highest_suffixes.insert(variable.clone(), 1);
+        variable
     }
 
     /// The placeholder for a value that the server issued, which may follow a scheme such as `Bearer`.
@@ -161,54 +171,62 @@ impl Secrets {
     }
 
     /// The value of a header, or what replaces it.
+    #[deprecated = "replace_in_header"]
     pub(super) fn header(&mut self, name: &str, value: Text) -> Text {
-        let (lower, place) = (name.to_ascii_lowercase(), format!("the header `{name}`"));
-        let is_credential = is_credential_header(name);
-        let replaced = match value.plain() {
-            Some(text) if lower == "cookie" => Some(self.replace_in_cookies(name, text, place)),
-            Some(text)
-                if is_credential || !DESCRIPTIVE_HEADERS.iter().any(|start| lower.starts_with(start)) =>
-            {
-                self.replacement(name, text, is_credential, place)
-            }
-            _ => None,
+        let Some(text) = value.plain() else {
+            return value;
         };
+        let lowercase_name = name.to_ascii_lowercase();
+        let place = format!("the header `{name}`");
+        if lowercase_name == "cookie" {
+            return self.replace_in_cookies(name, text, place);
+        }
+        let is_credential = is_credential_header(name);
+        let is_descriptive = DESCRIPTIVE_HEADER_PREFIXES
+            .iter()
+            .any(|prefix| lowercase_name.starts_with(prefix));
+        if is_descriptive && !is_credential {
+            return value;
+        }
+        let replaced = self.replacement(name, text, is_credential, place);
         replaced.unwrap_or(value)
     }
 
     /// A `Cookie` header. A script may have copied an issued token into a cookie; the other cookies are one secret.
     fn replace_in_cookies(&mut self, header: &str, pairs: &str, place: String) -> Text {
-        let (mut text, mut others) = (Text::default(), Vec::new());
+        let (mut text, mut secret_pairs) = (Text::default(), Vec::new());
         for pair in pairs.split(';') {
             let (name, value) = pair.trim().split_once('=').unwrap_or_default();
-            let Some(placeholder) = self.issued_placeholder(name, value, false) else {
-                others.push(pair);
+            let Some(placeholder) = self.issued_placeholder(name, value, /* is_credential */ false) else {
+                secret_pairs.push(pair);
                 continue;
             };
             text.push_str(if text.is_empty() { "" } else { "; " });
             text.push_str(&format!("{name}="));
             text.append(placeholder);
         }
-        let others = others.join(";");
-        if !others.trim().is_empty() {
+        let secret_pairs = secret_pairs.join(";");
+        if !secret_pairs.trim().is_empty() {
             text.push_str(if text.is_empty() { "" } else { "; " });
-            text.append(self.environment_variable(header, place, others.trim()));
+            text.append(self.environment_variable(header, place, secret_pairs.trim()));
         }
         text
     }
 
     /// `name:password` as the value of `Authorization`; none if only a part of it is a variable.
+    #[deprecated = "basic_authorization"]
     pub(super) fn login(&mut self, login: &Text) -> Option<Text> {
-        let inside = match login.plain() {
+        let credentials = match login.plain() {
             Some(text) => self.environment_variable("login", "a name and its password".to_owned(), text),
             None => login.clone(),
         };
         let mut value = Text::from("Basic ");
-        value.append(inside.in_base64()?);
+        value.append(credentials.in_base64()?);
         Some(value)
     }
 
     /// The path of a request, with its issued ids and the secrets of its query replaced.
+    #[deprecated = "replace_in_path"]
     pub(super) fn path(&mut self, target: &Text) -> Text {
         let parts = target.split_once('?');
         let path = parts.as_ref().map_or(target, |(path, _)| path);
@@ -224,7 +242,8 @@ impl Secrets {
         let mut text = Text::default();
         for (number, segment) in path.split('/').enumerate() {
             text.push_str(if number > 0 { "/" } else { "" });
-            let placeholder = self.issued_placeholder("", &url_decode(segment), false);
+            let placeholder =
+                self.issued_placeholder("", &url_decode(segment), /* is_credential */ false);
             text.append(placeholder.unwrap_or_else(|| segment.into()));
         }
         text
@@ -250,6 +269,7 @@ impl Secrets {
     }
 
     /// Replaces the secrets and issued values in a body. `content_type` is its header in lower case.
+    #[deprecated = "replace_in_body"]
     pub(super) fn body(&mut self, body: Text, content_type: &str) -> Text {
         // curl labels any body as a form, and `fetch` any string as plain text.
         let guess = Within::guess(body.start());
@@ -273,22 +293,22 @@ impl Secrets {
     /// Replaces the secret and issued fields that `pattern` finds, at any depth, and leaves the rest unchanged.
     fn replace_matches(&mut self, text: &str, pattern: &Pattern, decode: fn(&str) -> Option<String>) -> Text {
         let mut result = Text::default();
-        let mut end = 0;
+        let mut copied_up_to = 0;
         for found in pattern.iter().flat_map(|pattern| pattern.captures_iter(text)) {
             let Some(value) = found.get(2) else {
                 continue;
             };
-            let plain = decode(value.as_str());
+            let decoded = decode(value.as_str());
             let Some(placeholder) =
-                plain.and_then(|plain| self.field_replacement(&found[1], &plain, "a body"))
+                decoded.and_then(|decoded| self.field_replacement(&found[1], &decoded, "a body"))
             else {
                 continue;
             };
-            result.push_str(&text[end..value.start()]);
+            result.push_str(&text[copied_up_to..value.start()]);
             result.append(placeholder);
-            end = value.end();
+            copied_up_to = value.end();
         }
-        result.push_str(&text[end..]);
+        result.push_str(&text[copied_up_to..]);
         result
     }
 }

@@ -29,7 +29,9 @@ struct Shell<'a> {
     source: &'a str,
     characters: Peekable<CharIndices<'a>>,
     commands: Vec<Vec<Word>>,
+    /// The finished words of the current command.
     words: Vec<Word>,
+    /// The word that is being read; none between words.
     word: Option<Word>,
     /// Set after `>`: the next word names an output file, and is no argument.
     skips_next_word: bool,
@@ -62,19 +64,19 @@ impl Shell<'_> {
     fn read_character(&mut self, at: usize, character: char) -> Result<(), ParseError> {
         match character {
             '\n' | ';' | '|' | '(' | ')' => self.end_command(at),
-            '&' => self.ampersand(at)?,
+            '&' => self.read_ampersand(at)?,
             _ if character.is_whitespace() => self.end_word(at),
             '#' if self.word.is_none() => {
                 while self.characters.next_if(|(_, next)| *next != '\n').is_some() {}
             }
-            '<' | '>' => self.redirect(at, character)?,
-            '\\' => self.backslash(at),
+            '<' | '>' => self.read_redirect(at, character)?,
+            '\\' => self.read_backslash(at),
             '\'' => {
-                let text = self.single_quoted(at)?;
+                let text = self.read_single_quoted(at)?;
                 self.current_word(at).push_str(&text);
             }
-            '"' => self.double_quoted(at)?,
-            '$' => self.dollar(at, false)?,
+            '"' => self.read_double_quoted(at)?,
+            '$' => self.read_dollar(at, /* in_double_quotes */ false)?,
             '`' => return Err(substitution_error(at)),
             '\u{2018}'..='\u{201f}' if self.word.is_none() => {
                 return Err(ParseError::new(
@@ -99,10 +101,18 @@ impl Shell<'_> {
         &mut word.text
     }
 
+    /// Skips the characters up to and including the one at the offset `last`.
+    fn skip_through(&mut self, last: usize) {
+        while self.characters.next_if(|(offset, _)| *offset <= last).is_some() {}
+    }
+
     fn end_word(&mut self, at: usize) {
-        if let Some(word) = self.word.take()
-            && !std::mem::take(&mut self.skips_next_word)
-        {
+        let Some(word) = self.word.take() else {
+            return;
+        };
+        if self.skips_next_word {
+            self.skips_next_word = false;
+        } else {
             self.word_count += 1;
             self.words.push(Word { end: at, ..word });
         }
@@ -117,10 +127,10 @@ impl Shell<'_> {
     }
 
     /// `&` ends a command. In the middle of a word it is probably part of an unquoted URL, which is an error.
-    fn ampersand(&mut self, at: usize) -> Result<(), ParseError> {
+    fn read_ampersand(&mut self, at: usize) -> Result<(), ParseError> {
         let next = self.characters.peek().map(|(_, next)| *next);
-        let inside = self.word.is_some() && next.is_some_and(|next| next.is_alphanumeric());
-        if inside {
+        let is_inside_word = self.word.is_some() && next.is_some_and(|next| next.is_alphanumeric());
+        if is_inside_word {
             return Err(ParseError::new(
                 at,
                 at + 1,
@@ -133,7 +143,7 @@ impl Shell<'_> {
     }
 
     /// Skips a redirection such as `> file` or `2>&1`.
-    fn redirect(&mut self, at: usize, sign: char) -> Result<(), ParseError> {
+    fn read_redirect(&mut self, at: usize, sign: char) -> Result<(), ParseError> {
         if sign == '<' {
             return Err(ParseError::new(
                 at,
@@ -148,6 +158,7 @@ impl Shell<'_> {
             self.word = None;
         }
         self.end_word(at);
+        // Skips the rest of `>>`, `>&` or `>|`.
         while self
             .characters
             .next_if(|(_, next)| matches!(next, '>' | '&' | '|'))
@@ -158,22 +169,19 @@ impl Shell<'_> {
     }
 
     /// A backslash at the end of a line continues the line, even with trailing blanks, as in text copied from web pages.
-    fn backslash(&mut self, at: usize) {
+    fn read_backslash(&mut self, at: usize) {
         let rest = &self.source[at + 1..];
         let blank_bytes = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();
         if rest[blank_bytes..].starts_with('\n') {
-            while self
-                .characters
-                .next_if(|(place, _)| *place <= at + 1 + blank_bytes)
-                .is_some()
-            {}
+            let line_break = at + 1 + blank_bytes;
+            self.skip_through(line_break);
         } else if let Some((_, next)) = self.characters.next() {
             self.current_word(at).push(next);
         }
     }
 
     /// Reads up to the closing single quote. The opening quote is at the offset `at`.
-    fn single_quoted(&mut self, at: usize) -> Result<String, ParseError> {
+    fn read_single_quoted(&mut self, at: usize) -> Result<String, ParseError> {
         let mut text = String::new();
         loop {
             match self.characters.next() {
@@ -184,35 +192,35 @@ impl Shell<'_> {
         }
     }
 
-    fn double_quoted(&mut self, at: usize) -> Result<(), ParseError> {
+    fn read_double_quoted(&mut self, opening_quote: usize) -> Result<(), ParseError> {
         // Starts a word even if the quotes are empty.
-        self.current_word(at);
+        self.current_word(opening_quote);
         loop {
-            let Some((place, character)) = self.characters.next() else {
-                return Err(unclosed(at));
+            let Some((at, character)) = self.characters.next() else {
+                return Err(unclosed(opening_quote));
             };
             match character {
                 '"' => return Ok(()),
-                '$' => self.dollar(place, true)?,
-                '`' => return Err(substitution_error(place)),
+                '$' => self.read_dollar(at, /* in_double_quotes */ true)?,
+                '`' => return Err(substitution_error(at)),
                 '\\' => match self.characters.next() {
-                    None => return Err(unclosed(at)),
+                    None => return Err(unclosed(opening_quote)),
                     Some((_, '\n')) => {}
-                    Some((_, next @ ('"' | '\\' | '$' | '`'))) => self.current_word(at).push(next),
+                    Some((_, next @ ('"' | '\\' | '$' | '`'))) => self.current_word(opening_quote).push(next),
                     Some((_, next)) => {
-                        self.current_word(at).push('\\');
-                        self.current_word(at).push(next);
+                        self.current_word(opening_quote).push('\\');
+                        self.current_word(opening_quote).push(next);
                     }
                 },
-                other => self.current_word(at).push(other),
+                other => self.current_word(opening_quote).push(other),
             }
         }
     }
 
     /// `$'...'`, `$NAME`, `${NAME}`, or only a dollar.
-    fn dollar(&mut self, at: usize, quoted: bool) -> Result<(), ParseError> {
+    fn read_dollar(&mut self, at: usize, in_double_quotes: bool) -> Result<(), ParseError> {
         let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        // A variable takes far more memory than its text.
+        // A variable takes far more memory than its text, so the size limit is checked before one is added.
         if self
             .word
             .as_ref()
@@ -223,15 +231,15 @@ impl Shell<'_> {
 
         self.word_count += 1;
         match self.characters.peek().map(|(_, next)| *next) {
-            Some('\'') if !quoted => {
+            Some('\'') if !in_double_quotes => {
                 self.characters.next();
                 let text = ansi::read(&mut self.characters).ok_or_else(|| unclosed(at))?;
                 self.current_word(at).push_str(&text);
             }
             Some('(') => return Err(substitution_error(at)),
             Some('{') => {
-                let inside = self.source[at + 2..].split('}').next().unwrap_or_default();
-                if inside.is_empty() || !inside.chars().all(is_name_char) {
+                let name = self.source[at + 2..].split('}').next().unwrap_or_default();
+                if name.is_empty() || !name.chars().all(is_name_char) {
                     return Err(ParseError::new(
                         at,
                         at + 2,
@@ -239,9 +247,9 @@ impl Shell<'_> {
                         "write `${NAME}`, or the text itself",
                     ));
                 }
-                let end = at + 2 + inside.len();
-                while self.characters.next_if(|(place, _)| *place <= end).is_some() {}
-                self.current_word(at).push_variable(inside);
+                let closing_brace = at + 2 + name.len();
+                self.skip_through(closing_brace);
+                self.current_word(at).push_variable(name);
             }
             Some(first) if first.is_ascii_alphabetic() || first == '_' => {
                 let mut name = String::new();

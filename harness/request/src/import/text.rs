@@ -10,7 +10,7 @@ pub(super) struct Text {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
     Plain(String),
-    /// Its name, and filters behind it: `env.TOKEN`, `env.LOGIN | base64`.
+    /// The text between the braces of a placeholder: `env.TOKEN`, `env.LOGIN | base64`.
     Variable(String),
 }
 
@@ -39,6 +39,7 @@ impl Text {
     }
 
     /// Appends a reference to an environment variable.
+    #[deprecated = "push_environment_variable"]
     pub(super) fn push_variable(&mut self, name: &str) {
         self.push_placeholder(&format!("env.{name}"));
     }
@@ -61,7 +62,7 @@ impl Text {
         self.pieces.is_empty()
     }
 
-    /// About as many bytes as it has as a template.
+    /// Its approximate length in template syntax, in bytes.
     pub(super) fn len(&self) -> usize {
         let size = |piece: &Piece| match piece {
             Piece::Plain(text) => text.len(),
@@ -71,6 +72,7 @@ impl Text {
     }
 
     /// The text, if no part of it is a variable.
+    #[deprecated = "as_literal"]
     pub(super) fn plain(&self) -> Option<&str> {
         match &self.pieces[..] {
             [] => Some(""),
@@ -80,6 +82,7 @@ impl Text {
     }
 
     /// The literal text before the first variable.
+    #[deprecated = "literal_prefix"]
     pub(super) fn start(&self) -> &str {
         match self.pieces.first() {
             Some(Piece::Plain(text)) => text,
@@ -106,10 +109,14 @@ impl Text {
     }
 
     /// A copy without the first `count` bytes, which must lie within [`Self::start`].
+    #[deprecated = "without_prefix"]
     pub(super) fn without_start(&self, count: usize) -> Self {
         let mut rest = Self::from(&self.start()[count..]);
-        let from = usize::from(matches!(self.pieces.first(), Some(Piece::Plain(_))));
-        rest.pieces.extend_from_slice(&self.pieces[from..]);
+        let later_pieces = match &self.pieces[..] {
+            [Piece::Plain(_), later @ ..] => later,
+            all => all,
+        };
+        rest.pieces.extend_from_slice(later_pieces);
         rest
     }
 
@@ -160,6 +167,7 @@ impl Text {
     }
 
     /// Converts to template syntax: variables become `{{ env.NAME }}`, and literal braces are quoted.
+    #[deprecated = "to_template"]
     pub(super) fn template(&self) -> String {
         let mut out = String::new();
         for (index, piece) in self.pieces.iter().enumerate() {
@@ -177,13 +185,15 @@ impl Text {
 
 /// Appends `text`, and quotes the braces that a template would take for a placeholder: two or more in a row, or a final one
 /// that a variable follows.
-fn quote_braces(text: &str, is_last: bool, out: &mut String) {
+fn quote_braces(text: &str, is_last_piece: bool, out: &mut String) {
     let mut rest = text;
     while let Some(at) = rest.find('{') {
-        let run = rest[at..].len() - rest[at..].trim_start_matches('{').len();
-        let end = at + run;
+        let brace_count = rest[at..].len() - rest[at..].trim_start_matches('{').len();
+        let end = at + brace_count;
         out.push_str(&rest[..at]);
-        if run > 1 || (end == rest.len() && !is_last) {
+        let precedes_variable = end == rest.len() && !is_last_piece;
+        if brace_count > 1 || precedes_variable {
+            // `{{` becomes `{{ "{{" }}`.
             out.push_str(&format!("{{{{ \"{}\" }}}}", &rest[at..end]));
         } else {
             out.push('{');

@@ -20,16 +20,26 @@ pub(super) struct Parts {
 pub(super) enum UrlProblem {
     /// Its scheme is neither http nor https.
     Scheme,
-    /// Its host is no plain text.
+    /// Its host is missing or contains a variable.
     Host,
 }
 
 /// Takes a URL apart. `default_scheme` applies if it has no scheme.
 pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProblem> {
-    let start = url.start();
-    let (scheme, host_start) = match start.find("://").filter(|at| !start[..*at].contains(['/', '?'])) {
-        Some(scheme_end) => (start[..scheme_end].to_ascii_lowercase(), scheme_end + 3),
-        None if start.starts_with("data:") || start.starts_with("blob:") || start.starts_with("about:") => {
+    let prefix = url.start();
+    // A `://` in the path or query belongs to another URL, as in `host/login?next=http://other`.
+    let (scheme, host_start) = match prefix
+        .find("://")
+        .filter(|at| !prefix[..*at].contains(['/', '?']))
+    {
+        Some(scheme_end) => (
+            prefix[..scheme_end].to_ascii_lowercase(),
+            scheme_end + "://".len(),
+        ),
+        None if prefix.starts_with("data:")
+            || prefix.starts_with("blob:")
+            || prefix.starts_with("about:") =>
+        {
             return Err(UrlProblem::Scheme);
         }
         None => (default_scheme.to_ascii_lowercase(), 0),
@@ -37,14 +47,15 @@ pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProble
     if !matches!(scheme.as_str(), "http" | "https") {
         return Err(UrlProblem::Scheme);
     }
-    let authority_end = start[host_start..]
-        .find(['/', '?', '#'])
-        .map(|length| host_start + length)
-        .or_else(|| url.plain().map(str::len))
-        .ok_or(UrlProblem::Host)?;
-    let (login, authority) = match start[host_start..authority_end].rsplit_once('@') {
+    let authority_end = match prefix[host_start..].find(['/', '?', '#']) {
+        Some(length) => host_start + length,
+        None if url.plain().is_some() => prefix.len(),
+        // A variable follows, and may be part of the host.
+        None => return Err(UrlProblem::Host),
+    };
+    let (login, authority) = match prefix[host_start..authority_end].rsplit_once('@') {
         Some((login, authority)) => (Some(url_decode(login)), authority),
-        None => (None, &start[host_start..authority_end]),
+        None => (None, &prefix[host_start..authority_end]),
     };
     if authority.is_empty() {
         return Err(UrlProblem::Host);

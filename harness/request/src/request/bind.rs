@@ -51,16 +51,17 @@ impl Request {
         let content_type = header_text(&headers, "Content-Type").filter(|text| !text.is_empty());
         let body_format = self.body_format(content_type.as_deref());
         let mut authorities = vec![authority.to_owned()];
+        // A server may build the URLs that it returns from the `Host` header, so that name is accepted too.
         authorities.extend(header_text(&headers, "Host"));
         let has_content_length = has_header("Content-Length");
         // If the body is a file chosen per row, or begins with a placeholder, its format is known only when it is sent.
         let starts_with_value = |body: &Template| body.text().trim_start().starts_with("{{");
-        let may_be_json = !has_header("Content-Type")
+        let detects_json_body = !has_header("Content-Type")
             && (self.row_files.is_some() || self.body.as_ref().is_some_and(starts_with_value));
 
         let call = self.grpc_call(scope)?;
-        let is_call = call.is_some();
-        if is_call && (self.binary.is_some() || self.row_files.is_some() || !self.parts.is_empty()) {
+        let is_grpc = call.is_some();
+        if is_grpc && (self.binary.is_some() || self.row_files.is_some() || !self.parts.is_empty()) {
             return Err(ParseError::new(
                 0,
                 0,
@@ -89,7 +90,7 @@ impl Request {
         let message = call.as_ref().map(|call| Message::new(call, body.as_ref()));
 
         let path = path.bind(scope, Within::Url)?;
-        // In `GET {{ captured }}`, the value is a whole URL. `reads_back` repeats this split once the capture is known.
+        // In `GET {{ captured }}`, the value is a whole URL. A read-back repeats this split once the capture is known.
         let leading_url = path.split_leading_url(/* captures_url */ false);
         if leading_url.is_none() && self.path.starts_with_url() {
             return Err(ParseError::new(
@@ -101,7 +102,7 @@ impl Request {
         }
 
         let mut bound = BoundRequest {
-            method: if is_call {
+            method: if is_grpc {
                 Method::post()
             } else {
                 self.method.clone()
@@ -125,7 +126,7 @@ impl Request {
             message: message.transpose()?,
             call,
             has_content_length,
-            may_be_json,
+            detects_json_body,
             is_secure: false,
             is_stream: false,
         };

@@ -23,6 +23,7 @@ thread_local! {
 pub struct BoundRequest {
     pub(super) method: Method,
     pub(super) path: BoundTemplate,
+    /// The arguments of each command; empty for HTTP and gRPC.
     pub(super) commands: Vec<Vec<BoundTemplate>>,
     /// For a path such as `{{ captured }}?full=1`: the value that is a whole path or URL, and the text after it. If set, it
     /// is written in place of `path`.
@@ -40,13 +41,14 @@ pub struct BoundRequest {
     pub(super) binary: Option<Binary>,
     pub(super) row_files: Option<BoundRowFiles>,
     pub(super) multipart: Option<Multipart>,
+    /// The gRPC method, if the request is a gRPC call.
     pub(super) call: Option<Call>,
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     /// Whether the user has set `Content-Length`.
     pub(super) has_content_length: bool,
     /// Whether each body is tested for being JSON, because no `Content-Type` is set and the format depends on the values.
-    pub(super) may_be_json: bool,
+    pub(super) detects_json_body: bool,
     /// Whether it is sent over TLS.
     pub is_secure: bool,
     /// Whether the experiment says that its response is a stream.
@@ -64,7 +66,11 @@ pub(super) enum Message {
 
 impl Message {
     pub(super) fn new(call: &Call, body: Option<&BoundTemplate>) -> Result<Self, ParseError> {
-        let Some(json) = body.map_or(Some(""), BoundTemplate::fixed) else {
+        let fixed_json = match body {
+            Some(body) => body.fixed(),
+            None => Some(""),
+        };
+        let Some(json) = fixed_json else {
             return Ok(Self::PerRequest);
         };
         // An empty body is an empty message.
@@ -137,16 +143,19 @@ impl BoundRequest {
     }
 
     /// Whether the message is encoded per request, so that encoding may fail for some values.
+    #[deprecated = "is_encoded_per_request"]
     pub const fn is_made(&self) -> bool {
         matches!(self.message, Some(Message::PerRequest))
     }
 
     /// Whether the path begins with a value from the user's data, such as `{{ row.path }}`, which may be invalid in some rows.
+    #[deprecated = "has_user_supplied_path"]
     pub fn has_given_path(&self) -> bool {
         self.path.starts_with_given_value()
     }
 
     /// Makes this the read-back of a load with these `requests` and this `capture`.
+    #[deprecated = "make_read_back_of"]
     pub fn reads_back<'a>(
         &mut self,
         requests: impl IntoIterator<Item = &'a Self>,
@@ -161,6 +170,7 @@ impl BoundRequest {
     }
 
     /// Removes each empty header that overrides an `inherited` one. That is how a request turns a common header off.
+    #[deprecated = "drop_emptied_headers"]
     pub fn drop_emptied(&mut self, inherited: &[(String, Template)]) {
         self.headers
             .retain(|(name, value)| value.fixed() != Some("") || !has_nonempty_header(inherited, name));
@@ -178,16 +188,20 @@ impl BoundRequest {
     /// The same request to another server. It must not have a `Host` header of its own.
     #[must_use]
     pub fn readdressed(&self, is_secure: bool, authority: &str) -> Self {
-        let (_host, others) = self.default_header_lines.split_once("\r\n").unwrap_or_default();
+        // `Request::default_headers` puts `Host` first.
+        let (_host_line, other_lines) = self.default_header_lines.split_once("\r\n").unwrap_or_default();
         Self {
-            default_header_lines: format!("Host: {authority}\r\n{others}"),
+            default_header_lines: format!("Host: {authority}\r\n{other_lines}"),
             authorities: vec![authority.to_owned()],
             is_secure,
             ..self.clone()
         }
     }
 
-    /// Appends the request target.
+    /// Appends the request target, which has one of three sources:
+    /// - an ordinary path template, such as `/orders/{{ id }}`;
+    /// - a whole path from the user's data, such as `{{ row.path }}`;
+    /// - a URL from a response, such as `{{ captured }}`.
     fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
         let Some((value, rest)) = &self.leading_url else {
             if self.captures_url && values.captured.contains('/') && self.path.has_captured_segment() {
@@ -200,9 +214,19 @@ impl BoundRequest {
             return Ok(());
         };
         if self.has_given_path() {
-            return self.write_given_path(value, rest, values, out);
+            return self.write_user_supplied_path(value, rest, values, out);
         }
+        self.write_captured_url(value, rest, values, out)
+    }
 
+    /// Appends the path and query of a URL from a response. The URL may be relative, and must be on the same server.
+    fn write_captured_url(
+        &self,
+        value: &BoundTemplate,
+        rest: &BoundTemplate,
+        values: &Values<'_>,
+        out: &mut String,
+    ) -> Result<(), ParseError> {
         let mut captured = String::new();
         value.write(values, &mut captured);
         if captured.trim().is_empty() {
@@ -223,7 +247,7 @@ impl BoundRequest {
 
     /// Appends a path that the user supplied, such as `{{ row.path }}`. It is not normalized: in an access log, `//a` names
     /// no host, and `/a/../b` is what the client sent.
-    fn write_given_path(
+    fn write_user_supplied_path(
         &self,
         value: &BoundTemplate,
         rest: &BoundTemplate,
@@ -260,7 +284,10 @@ impl BoundRequest {
     /// If a captured URL cannot be followed, or a gRPC message does not fit its type.
     pub fn check(&self, values: &Values<'_>) -> Result<(), ParseError> {
         self.write_target(values, &mut String::new())?;
-        let (Some(call), Some(body), true) = (&self.call, &self.body, self.is_made()) else {
+        if !self.is_made() {
+            return Ok(());
+        }
+        let (Some(call), Some(body)) = (&self.call, &self.body) else {
             return Ok(());
         };
         let mut json = String::new();
@@ -277,55 +304,60 @@ impl BoundRequest {
         HEAD_BUFFER.set(head);
     }
 
-    /// `text` is an empty buffer for the head.
-    fn write_with_buffer(&self, values: &Values<'_>, text: &mut String, out: &mut Vec<u8>) {
-        text.push_str(self.method.name());
-        text.push(' ');
-        if self.write_target(values, text).is_err() {
+    /// `head` is an empty buffer for the request line and the headers.
+    fn write_with_buffer(&self, values: &Values<'_>, head: &mut String, out: &mut Vec<u8>) {
+        head.push_str(self.method.name());
+        head.push(' ');
+        if self.write_target(values, head).is_err() {
             return;
         }
-        text.push_str(" HTTP/1.1\r\n");
-        text.push_str(&self.default_header_lines);
+        head.push_str(" HTTP/1.1\r\n");
+        head.push_str(&self.default_header_lines);
         for (name, value) in &self.headers {
-            text.push_str(name);
-            text.push_str(": ");
-            value.write(values, text);
-            text.push_str("\r\n");
+            head.push_str(name);
+            head.push_str(": ");
+            value.write(values, head);
+            head.push_str("\r\n");
         }
         if let Some(jar) = values.cookies {
-            jar.write(text);
+            jar.write(head);
         }
         if let Some(call) = &self.call {
-            return self.write_call(call, values, text, out);
+            return self.write_call(call, values, head, out);
         }
         let mut rendered = String::new();
-        let parts = self
+        let multipart_body = self
             .multipart
             .as_ref()
-            .map(|multipart| multipart.render(values, text));
-        let content = match (&self.binary, &self.body) {
-            _ if parts.is_some() => parts.as_deref(),
-            _ if let Some(files) = &self.row_files => files.choose(values).map(|(_, content)| content),
-            (Some(binary), _) => Some(&*binary.0),
-            (None, Some(body)) if body.fixed().is_some() => body.fixed().map(str::as_bytes),
-            (None, Some(body)) => {
-                body.write(values, &mut rendered);
-                Some(rendered.as_bytes())
-            }
+            .map(|multipart| multipart.render(values, head));
+        let content: Option<&[u8]> = if let Some(multipart_body) = &multipart_body {
+            Some(multipart_body.as_slice())
+        } else if let Some(files) = &self.row_files {
+            files.choose(values).map(|(_, content)| content)
+        } else if let Some(binary) = &self.binary {
+            Some(binary.bytes())
+        } else if let Some(fixed) = self.body.as_ref().and_then(BoundTemplate::fixed) {
+            Some(fixed.as_bytes())
+        } else if let Some(body) = &self.body {
+            body.write(values, &mut rendered);
+            Some(rendered.as_bytes())
+        } else if matches!(self.method.name(), "POST" | "PUT" | "PATCH") {
             // These methods are expected to have a body, so they get `Content-Length: 0`.
-            (None, None) => matches!(self.method.name(), "POST" | "PUT" | "PATCH").then_some(&[][..]),
+            Some(&[])
+        } else {
+            None
         };
 
-        if self.may_be_json && content.is_some_and(is_json_document) {
-            text.push_str("Content-Type: application/json\r\n");
+        if self.detects_json_body && content.is_some_and(is_json_document) {
+            head.push_str("Content-Type: application/json\r\n");
         }
         if let Some(content) = content
             && !self.has_content_length
         {
-            let _ = std::fmt::Write::write_fmt(text, format_args!("Content-Length: {}\r\n", content.len()));
+            let _ = std::fmt::Write::write_fmt(head, format_args!("Content-Length: {}\r\n", content.len()));
         }
-        text.push_str("\r\n");
-        out.extend_from_slice(text.as_bytes());
+        head.push_str("\r\n");
+        out.extend_from_slice(head.as_bytes());
         out.extend_from_slice(content.unwrap_or_default());
     }
 
@@ -334,16 +366,14 @@ impl BoundRequest {
         let start = out.len();
         out.extend_from_slice(head.as_bytes());
         out.extend_from_slice(b"\r\n");
-        match (&self.message, &self.body) {
-            (Some(Message::Fixed(message)), _) => out.extend_from_slice(message),
-            (_, Some(body)) => {
-                let mut json = String::new();
-                body.write(values, &mut json);
-                if call.write(&json, out).is_err() {
-                    out.truncate(start);
-                }
+        if let Some(Message::Fixed(message)) = &self.message {
+            out.extend_from_slice(message);
+        } else if let Some(body) = &self.body {
+            let mut json = String::new();
+            body.write(values, &mut json);
+            if call.write(&json, out).is_err() {
+                out.truncate(start);
             }
-            (_, None) => {}
         }
     }
 }

@@ -17,7 +17,7 @@ pub struct Part {
     pub name: String,
     /// Its content, unless that is a file.
     pub value: Option<Template>,
-    /// The file with its content. Whoever reads it sets `content` or `row_files`.
+    /// The file with its content. The code that loads the file sets `content` or `row_files`.
     pub file: Option<PathBuf>,
     /// The bytes of `file`.
     pub content: Option<Binary>,
@@ -62,6 +62,7 @@ impl Multipart {
                     .as_ref()
                     .map(|files| files.bind(scope))
                     .transpose()?,
+                // The bound `row_files` above already hold the files.
                 part: Part {
                     row_files: None,
                     ..part.clone()
@@ -74,7 +75,7 @@ impl Multipart {
             fixed.chain(per_row.flat_map(|files| files.contents.values()))
         };
         let mut boundary = "tally-7f3a9c51e8d24b60".to_owned();
-        while files().any(|file| memchr::memmem::find(&file.0, boundary.as_bytes()).is_some()) {
+        while files().any(|file| memchr::memmem::find(file.bytes(), boundary.as_bytes()).is_some()) {
             boundary.push('x');
         }
         let parts: Vec<BoundPart> = bound.collect::<Result<_, ParseError>>()?;
@@ -83,8 +84,12 @@ impl Multipart {
 
     /// Returns the body, and appends its `Content-Type` to the `head` of the request.
     pub(super) fn render(&self, values: &Values<'_>, head: &mut String) -> Vec<u8> {
-        let text = |template: Option<&BoundTemplate>| template.map(|template| template.cell(values));
-        let field_values: Vec<_> = self.parts.iter().map(|part| text(part.value.as_ref())).collect();
+        let render_cell = |template: Option<&BoundTemplate>| template.map(|template| template.cell(values));
+        let field_values: Vec<_> = self
+            .parts
+            .iter()
+            .map(|part| render_cell(part.value.as_ref()))
+            .collect();
         // The boundary must not occur in any part. The files were checked when binding; the fields differ per request.
         let mut boundary = self.boundary.clone();
         while field_values
@@ -99,31 +104,31 @@ impl Multipart {
         for (bound, value) in self.parts.iter().zip(&field_values) {
             let part = &bound.part;
             let row_file = bound.row_files.as_ref().and_then(|files| files.choose(values));
-            let filename = match text(bound.filename.as_ref()) {
+            let filename = match render_cell(bound.filename.as_ref()) {
                 Some(given) => Some(escaped(given.text())),
                 None => row_file.and_then(|(file, _)| Some(escaped(&file.file_name()?.to_string_lossy()))),
             };
             let content_type = part
                 .content_type
                 .clone()
-                .or_else(|| Some(media_type(row_file?.0)));
-            let content = row_file
-                .map(|(_, content)| content)
-                .or(part.content.as_ref().map(|file| &*file.0));
+                .or_else(|| row_file.map(|(file, _)| media_type(file)));
+            let file_content = row_file
+                .map(|(_, file_content)| file_content)
+                .or(part.content.as_ref().map(Binary::bytes));
 
-            let mut start = format!(
+            let mut part_text = format!(
                 "--{boundary}\r\nContent-Disposition: form-data; name=\"{}\"",
                 escaped(&part.name)
             );
             if let Some(filename) = filename {
-                start.extend(["; filename=\"", &filename, "\""]);
+                part_text.extend(["; filename=\"", &filename, "\""]);
             }
-            if let Some(kind) = content_type {
-                start.extend(["\r\nContent-Type: ", &kind.replace(['\r', '\n'], " ")]);
+            if let Some(content_type) = content_type {
+                part_text.extend(["\r\nContent-Type: ", &content_type.replace(['\r', '\n'], " ")]);
             }
-            start.extend(["\r\n\r\n", value.as_ref().map_or("", |cell| cell.text())]);
-            body.extend_from_slice(start.as_bytes());
-            body.extend_from_slice(content.unwrap_or_default());
+            part_text.extend(["\r\n\r\n", value.as_ref().map_or("", |cell| cell.text())]);
+            body.extend_from_slice(part_text.as_bytes());
+            body.extend_from_slice(file_content.unwrap_or_default());
             body.extend_from_slice(b"\r\n");
         }
         body.extend_from_slice(format!("--{boundary}--\r\n").as_bytes());

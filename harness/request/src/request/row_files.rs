@@ -41,7 +41,7 @@ impl BoundRowFiles {
         let mut name = String::new();
         self.name.write(values, &mut name);
         let (name, content) = self.contents.get_key_value(&name)?;
-        Some((Path::new(name), &content.0))
+        Some((Path::new(name), content.bytes()))
     }
 }
 
@@ -56,9 +56,9 @@ pub fn media_type(file: &Path) -> String {
     match &*extension.to_string_lossy().to_lowercase() {
         "jpg" => "image/jpeg".to_owned(),
         "txt" => "text/plain".to_owned(),
-        kind @ ("jpeg" | "png" | "gif" | "webp") => format!("image/{kind}"),
-        kind @ ("csv" | "html") => format!("text/{kind}"),
-        kind @ ("json" | "pdf" | "xml" | "zip") => format!("application/{kind}"),
+        subtype @ ("jpeg" | "png" | "gif" | "webp") => format!("image/{subtype}"),
+        subtype @ ("csv" | "html") => format!("text/{subtype}"),
+        subtype @ ("json" | "pdf" | "xml" | "zip") => format!("application/{subtype}"),
         _ => "application/octet-stream".to_owned(),
     }
 }

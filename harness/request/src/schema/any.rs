@@ -56,45 +56,53 @@ pub(super) fn repack_unknown(message: &mut DynamicMessage) {
         .get_message_by_name(PLACEHOLDER)
         .is_some()
     {
-        visit_message(message, 0);
+        repack_in_message(message, 0);
     }
 }
 
-fn visit_message(message: &mut DynamicMessage, depth: usize) {
+fn repack_in_message(message: &mut DynamicMessage, any_depth: usize) {
     let descriptor = message.descriptor();
     if descriptor.full_name() != ANY {
-        message.fields_mut().for_each(|(_, value)| visit(value, depth));
+        message
+            .fields_mut()
+            .for_each(|(_, value)| repack_in_value(value, any_depth));
         return;
     }
     let Ok(any) = message.transcode_to::<Any>() else {
         return;
     };
-    let name = any.type_url.rsplit('/').next().unwrap_or_default();
-    let known = descriptor.parent_pool().get_message_by_name(name);
-    let known = known.filter(|_| depth < MAX_DEPTH && any.type_url.contains('/'));
-    let repacked = match known.and_then(|known| DynamicMessage::decode(known, &*any.value).ok()) {
-        Some(mut inner) => {
-            visit_message(&mut inner, depth + 1);
-            Any {
-                value: inner.encode_to_vec(),
-                ..any
+    // A valid type URL has a slash before the name: `type.googleapis.com/shop.Order`.
+    let type_name = any.type_url.rsplit('/').next().unwrap_or_default();
+    let inner_type = descriptor.parent_pool().get_message_by_name(type_name);
+    let inner_type = inner_type.filter(|_| any_depth < MAX_DEPTH && any.type_url.contains('/'));
+    let repacked =
+        match inner_type.and_then(|inner_type| DynamicMessage::decode(inner_type, &*any.value).ok()) {
+            Some(mut inner) => {
+                repack_in_message(&mut inner, any_depth + 1);
+                Any {
+                    value: inner.encode_to_vec(),
+                    ..any
+                }
             }
-        }
-        None => Any {
-            type_url: format!("type.googleapis.com/{PLACEHOLDER}"),
-            value: any.encode_to_vec(),
-        },
-    };
+            None => Any {
+                type_url: format!("type.googleapis.com/{PLACEHOLDER}"),
+                value: any.encode_to_vec(),
+            },
+        };
     message.clear();
-    // It was just read as the same type.
+    // This cannot fail: the message was read as an `Any` above.
     let _ = message.transcode_from(&repacked);
 }
 
-fn visit(value: &mut Value, depth: usize) {
+fn repack_in_value(value: &mut Value, any_depth: usize) {
     match value {
-        Value::Message(message) => visit_message(message, depth),
-        Value::List(values) => values.iter_mut().for_each(|value| visit(value, depth)),
-        Value::Map(values) => values.values_mut().for_each(|value| visit(value, depth)),
+        Value::Message(message) => repack_in_message(message, any_depth),
+        Value::List(values) => values
+            .iter_mut()
+            .for_each(|value| repack_in_value(value, any_depth)),
+        Value::Map(values) => values
+            .values_mut()
+            .for_each(|value| repack_in_value(value, any_depth)),
         _ => {}
     }
 }

@@ -23,18 +23,18 @@ struct Set {
 #[prost(prost_path = "prost")]
 struct File {
     #[prost(message, repeated, tag = "4")]
-    messages: Vec<DeclaredFeatures>,
+    messages: Vec<MessageType>,
     #[prost(message, optional, tag = "8")]
     options: Option<FileOptions>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 #[prost(prost_path = "prost")]
-struct DeclaredFeatures {
+struct MessageType {
     #[prost(message, repeated, tag = "2")]
     fields: Vec<Field>,
     #[prost(message, repeated, tag = "3")]
-    nested: Vec<DeclaredFeatures>,
+    nested: Vec<MessageType>,
     #[prost(message, optional, tag = "7")]
     options: Option<MessageOptions>,
 }
@@ -106,15 +106,15 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
 /// Marks the fields that can be absent, which is every one unless it, its message or its file says otherwise.
 fn mark_optional_fields(
     messages: &mut [DescriptorProto],
-    declared: &[DeclaredFeatures],
-    presence: Option<i32>,
+    declared: &[MessageType],
+    inherited_presence: Option<i32>,
 ) {
     for (message, declared) in messages.iter_mut().zip(declared) {
         let own_presence = declared
             .options
             .as_ref()
             .and_then(|options| options.features?.presence);
-        let presence = own_presence.or(presence);
+        let message_presence = own_presence.or(inherited_presence);
         for (field, declared) in message.field.iter_mut().zip(&declared.fields) {
             let own_presence = declared
                 .options
@@ -123,9 +123,9 @@ fn mark_optional_fields(
             let is_singular_scalar = field.label() != Label::Repeated
                 && field.oneof_index.is_none()
                 && !matches!(field.r#type(), Type::Message | Type::Group);
-            field.proto3_optional =
-                (is_singular_scalar && own_presence.or(presence) != Some(IMPLICIT_PRESENCE)).then_some(true);
+            let tracks_presence = own_presence.or(message_presence) != Some(IMPLICIT_PRESENCE);
+            field.proto3_optional = (is_singular_scalar && tracks_presence).then_some(true);
         }
-        mark_optional_fields(&mut message.nested_type, &declared.nested, presence);
+        mark_optional_fields(&mut message.nested_type, &declared.nested, message_presence);
     }
 }

@@ -32,6 +32,7 @@ impl Template {
                     end,
                 } => (name, filters, *start, *end),
                 Part::Literal(text) if within == Within::Url => {
+                    // A fragment is never sent, so the template ends at its first `#`.
                     let before_fragment = text.split('#').next().unwrap_or_default();
                     bound.push_literal(Arc::new(encode_illegal(before_fragment).into_owned()));
                     if text.contains('#') {
@@ -48,11 +49,12 @@ impl Template {
 
             // A value that is the whole path or URL is escaped differently, so it stays a slot even if it is constant.
             let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
-            let is_unset = matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
-            let value = if is_unset && has_default(filters) && !scope.any_environment {
+            let is_unset_variable =
+                matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
+            let value = if is_unset_variable && has_default(filters) && !scope.any_environment {
                 // The `default` filter replaces an empty value.
                 Bound::Text(String::new())
-            } else if is_unset && is_whole_url && scope.any_environment {
+            } else if is_unset_variable && is_whole_url && scope.any_environment {
                 // Nothing will be sent, but the stand-in for the unset variable must be a valid path.
                 Bound::Text("/".to_owned())
             } else {
@@ -73,7 +75,7 @@ impl Template {
                 continue;
             }
 
-            if !is_unset && slot.fails_to_decode() {
+            if !is_unset_variable && slot.fails_to_decode() {
                 return Err(ParseError::new(
                     start,
                     end,
@@ -106,7 +108,8 @@ impl QuoteTracker {
         if within == Within::Xml {
             match (text.rfind("<![CDATA["), text.rfind("]]>")) {
                 (None, None) => {}
-                (open, close) => self.quoted = open > close,
+                // The later marker decides; `None` is less than any position.
+                (last_open, last_close) => self.quoted = last_open > last_close,
             }
             return;
         }
@@ -188,6 +191,7 @@ impl BoundTemplate {
                 Operation::Encode(_) | Operation::Url | Operation::Json
             )
         });
+        // Neither an encoded value nor a whole row, which is a JSON object, can be a URL.
         if is_encoded || matches!(slot.value, Bound::Row(_)) {
             return None;
         }
@@ -202,6 +206,7 @@ impl BoundTemplate {
     }
 
     /// Whether it begins with a value that the user gave, and that no response can change.
+    #[deprecated = "starts_with_user_supplied_value"]
     pub(crate) fn starts_with_given_value(&self) -> bool {
         matches!(
             self.pieces.first(),
@@ -214,9 +219,12 @@ impl BoundTemplate {
 
     /// Whether a URL template percent-encodes `{{ captured }}` into a segment of its path.
     pub(crate) fn has_captured_segment(&self) -> bool {
-        let is_path = |piece: &&Piece| !matches!(piece, Piece::Literal(text) if text.contains('?'));
-        let mut path = self.pieces.iter().take_while(is_path);
-        path.any(|piece| matches!(piece, Piece::Slot(slot) if slot.value == Bound::Captured && slot.filters.is_empty()))
+        let starts_query = |piece: &Piece| matches!(piece, Piece::Literal(text) if text.contains('?'));
+        let mut path = self.pieces.iter().take_while(|piece| !starts_query(piece));
+        path.any(|piece| match piece {
+            Piece::Slot(slot) => slot.value == Bound::Captured && slot.filters.is_empty(),
+            Piece::Literal(_) => false,
+        })
     }
 
     /// The text for a request as one argument of a command; none if it is a null cell.

@@ -11,7 +11,8 @@ use crate::scope::{Bound, Name, Scope, Values};
 
 /// By default `append` keeps this many elements, the newest, so that a user's memory does not grow with the length of the run.
 const DEFAULT_LIST_LIMIT: usize = 100;
-const MAX_APPENDED: usize = 10_000;
+/// The highest limit that `append(item, LIMIT)` accepts.
+const MAX_LIST_LIMIT: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -41,6 +42,7 @@ pub(super) enum Operation {
     Field,
 }
 
+/// The filters by name. Parsing replaces the numbers in `Slice` and `Append` with those that the user gives.
 const NAMES: [(&str, Operation); 26] = [
     ("div", Operation::Div),
     ("default", Operation::Default),
@@ -110,24 +112,25 @@ impl Filter {
             )
         };
         let call = word.strip_suffix(')').and_then(|call| call.split_once('('));
-        let (head, inside) = call.unwrap_or((word, ""));
-        let Some((_, mut operation)) = NAMES.into_iter().find(|(name, _)| *name == head) else {
+        let (filter_name, in_parentheses) = call.unwrap_or((word, ""));
+        let Some((_, mut operation)) = NAMES.into_iter().find(|(name, _)| *name == filter_name) else {
             return Err(invalid(
                 "is no filter",
-                suggest(head, &NAMES.map(|(name, _)| name), ""),
+                suggest(filter_name, &NAMES.map(|(name, _)| name), ""),
             ));
         };
 
-        let mut argument = inside.trim();
+        let mut argument = in_parentheses.trim();
         if let Append(kept) = &mut operation
             && let Some((item, count)) = argument.rsplit_once(',')
             && let Ok(count) = count.trim().parse()
         {
-            if !(1..=MAX_APPENDED).contains(&count) {
-                let limit = format!("must keep 1 to {MAX_APPENDED} elements");
+            if !(1..=MAX_LIST_LIMIT).contains(&count) {
+                let limit = format!("must keep 1 to {MAX_LIST_LIMIT} elements");
                 return Err(invalid(&limit, "put a longer list into `data`".into()));
             }
-            (argument, *kept) = (item.trim_end(), count);
+            argument = item.trim_end();
+            *kept = count;
         }
 
         let mut name = None;
@@ -153,15 +156,16 @@ impl Filter {
                     invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
                 })?;
             }
+            // An integer is a constant, so there is no name to resolve.
             Plus | Times | Div | Mod | Append(_) | Without if argument.parse::<i64>().is_ok() => {}
             // The message does not quote the filter, which may have the key in it.
             Hmac(_) if !argument.starts_with(char::is_alphabetic) => {
                 return Err(ParseError::new(
                     start,
-                    start + head.len(),
-                    format!("`{head}` needs the name of its key"),
+                    start + filter_name.len(),
+                    format!("`{filter_name}` needs the name of its key"),
                     format!(
-                        "write `{head}(env.KEY)`, or name a variable or a column; a key that is written here would be stored with the run"
+                        "write `{filter_name}(env.KEY)`, or name a variable or a column; a key that is written here would be stored with the run"
                     ),
                 ));
             }
@@ -169,15 +173,16 @@ impl Filter {
                 if !argument.starts_with(char::is_alphabetic) {
                     return Err(invalid(
                         "needs an integer or a variable",
-                        format!("write `{head}(2)`"),
+                        format!("write `{filter_name}(2)`"),
                     ));
                 }
                 // The offset of the argument, counted back from the closing parenthesis.
-                let at = start + word.len() - 1 - inside.trim_start().len();
-                name = Some((Name::parse(Name::split_field(argument).0, at)?, at));
+                let at = start + word.len() - 1 - in_parentheses.trim_start().len();
+                let (variable, _field_path) = Name::split_field(argument);
+                name = Some((Name::parse(variable, at)?, at));
             }
             _ if argument.is_empty() => {}
-            _ => return Err(invalid("takes no argument", format!("write `{head}`"))),
+            _ => return Err(invalid("takes no argument", format!("write `{filter_name}`"))),
         }
 
         Ok(Self {
@@ -195,7 +200,8 @@ impl Filter {
                 None => Bound::Text(self.argument.clone()),
             },
             field: if self.name.is_some() {
-                Name::split_field(&self.argument).1.map(str::to_owned)
+                let (_variable, field_path) = Name::split_field(&self.argument);
+                field_path.map(str::to_owned)
             } else {
                 None
             },
@@ -215,6 +221,7 @@ impl BoundFilter {
     }
 
     /// Whether it replaces the escaping of its context.
+    #[deprecated = "overrides_escaping"]
     pub(super) const fn escapes(&self) -> bool {
         matches!(self.operation, Operation::Url | Operation::Json | Operation::Raw)
     }
@@ -234,7 +241,9 @@ impl BoundFilter {
 
         let untyped = |text: String| Some(Cell::new(text, CellType::Untyped));
         let calculate = |operation: fn(i128, i128) -> Option<i128>| {
-            untyped(operation(text.parse().ok()?, argument.text().parse().ok()?)?.to_string())
+            let left = text.parse().ok()?;
+            let right = argument.text().parse().ok()?;
+            untyped(operation(left, right)?.to_string())
         };
         let list = |items: &[Cell]| {
             let items: Vec<String> = items.iter().map(Cell::to_json).collect();

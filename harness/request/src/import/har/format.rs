@@ -36,7 +36,7 @@ pub(super) struct Entry<'a> {
     pub(super) response: Option<Response<'a>>,
     #[serde(default, rename = "startedDateTime")]
     pub(super) started: Scalar,
-    /// In milliseconds.
+    /// How long the request took, in milliseconds.
     #[serde(default)]
     pub(super) time: Scalar,
     /// Chromium: `memory` or `disk`.
@@ -57,7 +57,7 @@ pub(super) struct Request {
     pub(super) post_data: Option<Body>,
 }
 
-/// Its larger parts are parsed only while they are searched.
+/// A recorded response. Its headers, cookies and content stay raw JSON until they are needed.
 #[derive(Deserialize)]
 #[serde(expecting = "a response with `status`")]
 pub(super) struct Response<'a> {
@@ -110,6 +110,7 @@ pub(super) struct MediaType {
 pub(super) struct Scalar(pub(super) String);
 
 impl Scalar {
+    /// The value as a number, with any fraction cut off.
     pub(super) fn integer(&self) -> Option<i64> {
         self.0.trim().parse::<f64>().ok().map(|number| number as i64)
     }
@@ -120,6 +121,7 @@ impl<'de> Deserialize<'de> for Scalar {
         let raw = <&RawValue>::deserialize(deserializer)?.get();
         Ok(Self(match raw.as_bytes().first() {
             Some(b'"') => serde_json::from_str(raw).map_err(D::Error::custom)?,
+            // An array, an object or `null`.
             Some(b'[' | b'{' | b'n') => String::new(),
             _ => raw.to_owned(),
         }))
