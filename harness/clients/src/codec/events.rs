@@ -114,8 +114,8 @@ impl Scanner {
         });
         Self {
             syntax,
-            spaced_end_text,
             end,
+            spaced_end_text,
             ..Self::default()
         }
     }

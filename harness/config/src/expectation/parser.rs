@@ -216,8 +216,8 @@ fn unit_mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
 /// Refuses comparisons that no run can change.
 fn refuse_constant_outcome(comparison: &Comparison, span: Span, operator_span: Span) -> Parsed<()> {
     let mut metrics = Vec::new();
-    comparison.left.collect(&mut metrics);
-    comparison.right.collect(&mut metrics);
+    comparison.left.collect_metrics(&mut metrics);
+    comparison.right.collect_metrics(&mut metrics);
     if metrics.is_empty() {
         return Err(Diagnostic::new("F0508", "this compares two constants")
             .at(span)

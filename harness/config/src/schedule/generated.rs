@@ -182,7 +182,7 @@ mod tests {
                 Stream::new(experiment.seed, &own.name, "arrivals"),
             );
             sorted.extend((0..).zip(times).map(|(ordinal, due)| Arrival {
-                next_number: 0,
+                n: 0,
                 load,
                 ordinal,
                 due,

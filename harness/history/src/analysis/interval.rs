@@ -4,8 +4,8 @@
 //! but the log's column of maxima is in milliseconds.
 //! A request is in the interval in which it was due.
 
-use std::time::Duration;
 use std::path::Path;
+use std::time::Duration;
 
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};

@@ -210,7 +210,7 @@ impl Supervisor {
             return;
         }
 
-        let log = Path::new(&self.config.log);
+        let log = &Path::new(&self.config.log).to_owned();
         let doubt = interference::doubt(log, &found);
         // Written as the program's output, because a failed start shows only the last lines of that.
         let lines = format!("[tally] {}\n[tally] {}\n", doubt.cause, doubt.remedy);

@@ -303,7 +303,7 @@ fn import_entry(
     let has_type = headers
         .iter()
         .any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
-    let body = sent.post_data.as_ref();
+    let body = request.post_data.as_ref();
     if let Some(body) = body
         && !has_type
         && !body.mime_type.0.is_empty()
@@ -322,7 +322,9 @@ fn import_entry(
     Ok(Recorded {
         statuses: entry.accepted_statuses(),
         is_static: match entry.response.as_ref().and_then(Response::media_type) {
-            Some(kind) if STATIC_MEDIA_TYPES.iter().any(|part| kind.contains(part)) => sent.method == "GET",
+            Some(kind) if STATIC_MEDIA_TYPES.iter().any(|part| kind.contains(part)) => {
+                request.method == "GET"
+            }
             // A page about a file, such as `/src/main.js` of a code host.
             Some(kind) if kind.contains("html") => false,
             _ => recorded.is_static,
