@@ -22,7 +22,7 @@ fuzz_target!(|text: &str| {
     }
     let scope = Scope {
         columns: vec!["user".to_owned()],
-        any_environment: true,
+        allows_unset_environment: true,
         ..Scope::default()
     };
     let row = [Cell::from("a \"b\"\r\n<\u{e4}>")];

@@ -85,7 +85,7 @@ impl ComparedTrial<'_> {
 
     /// Whether its times may be compared.
     pub(crate) fn is_valid(&self) -> bool {
-        self.trial.validity().counts() && self.unequal_start.is_none()
+        self.trial.validity().is_valid() && self.unequal_start.is_none()
     }
 
     /// Why its timings may not be compared; none if they may.

@@ -1,7 +1,7 @@
 //! The result of a search for the highest rate that holds, and its report.
 
 use serde::Serialize;
-use tally_history::{Quantiles, is_decided};
+use tally_history::{Quantiles, has_enough_samples};
 
 use crate::document::Detail::{Brief, Full};
 use crate::document::Document;
@@ -65,7 +65,7 @@ impl RateRun {
     fn percentiles(&self) -> [Option<f64>; 3] {
         let latency = self.latency.unwrap_or_default();
         [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)]
-            .map(|(share, nanos)| is_decided(latency.count, share).then_some(nanos as f64))
+            .map(|(share, nanos)| has_enough_samples(latency.count, share).then_some(nanos as f64))
     }
 
     /// `held`, `confirmed`, `failed` or `cannot tell`.

@@ -67,10 +67,10 @@ impl ComparedMetric {
 /// The metrics of every trial. The summary starts with the first.
 pub(crate) const METRICS: [ComparedMetric; 3] = [
     ComparedMetric::new("latency_p99", "p99 latency", Unit::Nanoseconds, |trial| {
-        trial.summary.decided(Function::P99, Metric::Latency)
+        trial.summary.reliable_number(Function::P99, Metric::Latency)
     }),
     ComparedMetric::new("latency_p50", "p50 latency", Unit::Nanoseconds, |trial| {
-        trial.summary.decided(Median, Metric::Latency)
+        trial.summary.reliable_number(Median, Metric::Latency)
     }),
     ComparedMetric::new("success_rate", "success rate", Unit::Share, |trial| {
         trial.summary.number(Value, Metric::SuccessRate, "")

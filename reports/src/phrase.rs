@@ -1,6 +1,6 @@
 //! Phrases that several sections and charts share.
 
-use tally_history::{FaultRecord, RecordedKind, RecordedLink, is_decided};
+use tally_history::{FaultRecord, RecordedKind, RecordedLink, has_enough_samples};
 
 use crate::table::Tone;
 use crate::unit;
@@ -41,7 +41,7 @@ pub(crate) fn scope(name: &str) -> String {
 pub(crate) fn percentile(count: u64, share: f64, nanos: u64) -> String {
     match count {
         0 => "none".into(),
-        _ if is_decided(count, share) => unit::nanos(nanos),
+        _ if has_enough_samples(count, share) => unit::nanos(nanos),
         _ => "too few".into(),
     }
 }

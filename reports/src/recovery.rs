@@ -256,7 +256,7 @@ impl RecoveryComparison {
 fn caveats(arm: &Arm) -> Vec<String> {
     let mut notes = Vec::new();
     let all = trials(arm).count();
-    let invalid = trials(arm).filter(|trial| !trial.validity().counts()).count();
+    let invalid = trials(arm).filter(|trial| !trial.validity().is_valid()).count();
     if invalid > 0 {
         notes.push(format!(
             "{invalid} of {all} trials of {} are invalid, so their timings are left out.",

@@ -83,7 +83,7 @@ pub struct TrialReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draw: Option<Draw>,
     /// Why it is invalid, apart from a late generator; see [`TrialReport::validity`].
-    #[serde(default, skip_serializing_if = "TrialValidity::counts")]
+    #[serde(default, skip_serializing_if = "TrialValidity::is_valid")]
     pub void: TrialValidity,
     /// Its time zero, in nanoseconds since the Unix epoch; none in a simulation and in older reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -366,7 +366,7 @@ impl TrialReport {
             self.faults
                 .iter()
                 .all(|fault| fault.effective.is_some() && fault.healed.is_some()),
-            self.validity().counts(),
+            self.validity().is_valid(),
         ]
     }
 
@@ -398,7 +398,7 @@ impl RunReport {
 
     /// The trials whose times may be reported: the valid ones; simulated trials with the same seed and plan count once.
     pub fn valid_trials(&self) -> Vec<&TrialReport> {
-        let valid_trials = self.trials.iter().filter(|trial| trial.validity().counts());
+        let valid_trials = self.trials.iter().filter(|trial| trial.validity().is_valid());
         independent(valid_trials.collect(), |trial| {
             (self.target == SIMULATED).then_some(&trial.draw)
         })

@@ -84,7 +84,7 @@ pub fn read_trace(
 ) -> Result<Recorded, Vec<TableError>> {
     let mut problems = Vec::new();
     let read = if invocations
-        .optional("end_timestamp")
+        .optional_column("end_timestamp")
         .is_ok_and(|found| found.is_some())
     {
         invocations::read(&mut invocations, durations.as_ref(), part, &mut problems)

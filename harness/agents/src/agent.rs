@@ -48,7 +48,7 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
     } = harness;
     let instructions = instructions.into_inner().unwrap_or_else(PoisonError::into_inner);
     if let Err(error) = &result {
-        outbox.status(Status::Error(error.clone()));
+        outbox.emit_status(Status::Error(error.clone()));
     }
     outbox.close();
     // Waits until the harness has read everything: the output may pass through other processes, which drop it when this one
@@ -122,7 +122,7 @@ impl Harness {
         let instructions = self.instructions.lock().unwrap_or_else(PoisonError::into_inner);
         match instructions.recv_timeout(*lease) {
             Err(RecvTimeoutError::Timeout) if is_sending() => {
-                self.outbox.status(Status::Error(format!(
+                self.outbox.emit_status(Status::Error(format!(
                     "it stopped sending, because the addresses of the nodes were not confirmed for {lease:?}"
                 )));
                 None
@@ -148,7 +148,7 @@ impl Harness {
                 self.lease.get_or_init(|| lease);
             }
             Ok(None) => {}
-            Err(error) => self.outbox.status(Status::Error(error)),
+            Err(error) => self.outbox.emit_status(Status::Error(error)),
         }
     }
 
@@ -157,10 +157,10 @@ impl Harness {
     /// # Errors
     /// If the harness is gone, or its instruction came too late.
     pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, String> {
-        self.outbox.status(Status::Ready(plan.hash()));
+        self.outbox.emit_status(Status::Ready(plan.hash()));
         loop {
             match self.next_instruction().ok_or(DISCONNECTED)? {
-                Instruction::Clock => self.outbox.status(Status::Clock(wall())),
+                Instruction::Clock => self.outbox.emit_status(Status::Clock(wall())),
                 Instruction::Update(update) => self.apply_update(update),
                 Instruction::Start(at) => {
                     return Ok(Some(
@@ -192,11 +192,11 @@ impl Harness {
                 Ok(lanes) => {
                     for LaneReport { open, report, .. } in lanes {
                         let report = Box::new(report);
-                        self.outbox.status(Status::Lane { open, report });
+                        self.outbox.emit_status(Status::Lane { open, report });
                     }
-                    self.outbox.status(Status::Sent);
+                    self.outbox.emit_status(Status::Sent);
                 }
-                Err(error) => self.outbox.status(Status::Error(error.to_string())),
+                Err(error) => self.outbox.emit_status(Status::Error(error.to_string())),
             });
             while let Some(instruction) = self.next_within_lease(|| !sending.is_finished()) {
                 match instruction {

@@ -84,7 +84,7 @@ impl AgentGroup {
         }
         let plan_hash = plan.hash();
         for agent in &self.agents {
-            match with_agent_name(agent, agent.next())? {
+            match with_agent_name(agent, agent.next_frame())? {
                 Frame::Status(Status::Ready(agent_hash)) if agent_hash == plan_hash => {}
                 Frame::Status(Status::Ready(_)) => {
                     return Err(format!(
@@ -119,7 +119,7 @@ impl AgentGroup {
             for update in updates {
                 with_agent_name(agent, agent.send(&Instruction::Update(update.clone())))?;
             }
-            with_agent_name(agent, agent.send(&Instruction::Start(start.wall)))?;
+            with_agent_name(agent, agent.send(&Instruction::Start(start.unix_ns)))?;
         }
         Ok(start)
     }
@@ -178,8 +178,7 @@ impl AgentGroup {
     }
 
     /// The agents whose reports are incomplete, each with the reason.
-    #[deprecated = "describe_lost_agents"]
-    pub fn lost(&self) -> Vec<String> {
+    pub fn describe_lost_agents(&self) -> Vec<String> {
         let states = self.states();
         let all = self.agents.iter().zip(states.iter());
         all.filter_map(|(agent, state)| {
@@ -205,15 +204,14 @@ impl AgentGroup {
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[deprecated = "change_state"]
-    fn update(&self, index: usize, change: impl FnOnce(&mut State)) {
+    fn change_state(&self, index: usize, change: impl FnOnce(&mut State)) {
         change(&mut self.states()[index]);
         self.changed.notify_all();
     }
 
     fn mark_lost(&self, index: usize, reason: String) {
         tracing::warn!(agent = index, reason, "an agent is lost");
-        self.update(index, |state| {
+        self.change_state(index, |state| {
             state.has_stopped_sending = true;
             state.lost_reason.get_or_insert(reason);
         });
@@ -236,7 +234,7 @@ impl AgentGroup {
             );
         };
         loop {
-            match agent.next() {
+            match agent.next_frame() {
                 Ok(Frame::Data(data)) => {
                     last_data_ns = now();
                     if !on_data(&data) {
@@ -244,14 +242,14 @@ impl AgentGroup {
                     }
                 }
                 Ok(Frame::Status(status)) => match status {
-                    Status::Lane { open, report } => self.update(index, |state| {
+                    Status::Lane { open, report } => self.change_state(index, |state| {
                         state.reports.push(LaneReport {
                             agent: Some(index as u32),
                             open,
                             report: *report,
                         });
                     }),
-                    Status::Sent => self.update(index, |state| state.has_stopped_sending = true),
+                    Status::Sent => self.change_state(index, |state| state.has_stopped_sending = true),
                     Status::Error(error) => mark_interrupted(last_data_ns, error),
                     Status::Done { held: blocked_ns, .. } => return self.dismiss(index, agent, blocked_ns),
                     Status::Ready(_) | Status::Clock(_) | Status::Alive => {}
@@ -271,7 +269,7 @@ impl AgentGroup {
         }
         // An agent that has already exited need not be dismissed.
         let _ = agent.send(&Instruction::Dismiss);
-        self.update(index, |state| {
+        self.change_state(index, |state| {
             if !state.has_stopped_sending {
                 state.has_stopped_sending = true;
                 state.lost_reason = Some("it exited before it had sent all requests".into());
@@ -306,7 +304,7 @@ fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
     for _ in 0..CLOCK_SAMPLES {
         let sent_at = wall();
         with_agent_name(agent, agent.send(&Instruction::Clock))?;
-        let agent_time = match with_agent_name(agent, agent.next())? {
+        let agent_time = match with_agent_name(agent, agent.next_frame())? {
             Frame::Status(Status::Clock(agent_time)) => agent_time,
             other => return Err(unexpected(agent, &other)),
         };

@@ -123,8 +123,7 @@ pub(crate) enum Status {
 
 impl Frame {
     /// The bytes of the frame.
-    #[deprecated = "encode"]
-    pub(crate) fn bytes(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
         let (kind, body) = match self {
             Self::Status(status) => (STATUS_KIND, &serde_json::to_vec(status).unwrap_or_default()),
@@ -141,8 +140,7 @@ impl Frame {
     ///
     /// # Errors
     /// If the stream breaks, ends within a frame, or holds something else than frames.
-    #[deprecated = "read_from"]
-    pub(crate) fn next(from: &mut impl Read) -> io::Result<Option<(Self, Vec<u8>)>> {
+    pub(crate) fn read_from(from: &mut impl Read) -> io::Result<Option<(Self, Vec<u8>)>> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         from.by_ref().take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
         let (kind, length) = match bytes[..] {
@@ -155,13 +153,12 @@ impl Frame {
         }
         bytes.resize(HEADER_BYTES + length, 0);
         from.read_exact(&mut bytes[HEADER_BYTES..])?;
-        let frame =
-            Self::read(kind, &bytes[HEADER_BYTES..]).ok_or_else(|| invalid("a frame cannot be parsed"))?;
+        let frame = Self::decode_body(kind, &bytes[HEADER_BYTES..])
+            .ok_or_else(|| invalid("a frame cannot be parsed"))?;
         Ok(Some((frame, bytes)))
     }
 
-    #[deprecated = "decode_body"]
-    fn read(kind: u8, body: &[u8]) -> Option<Self> {
+    fn decode_body(kind: u8, body: &[u8]) -> Option<Self> {
         match kind {
             STATUS_KIND => serde_json::from_slice(body).ok().map(Self::Status),
             _ => Some(Self::Data(Data {
@@ -195,14 +192,14 @@ mod tests {
             let mut parts = vec![nanos_histogram(); of as usize];
             for (n, lag) in lags.iter().enumerate() {
                 whole.saturating_record(*lag);
-                parts[Share::holder(n as u64, of) as usize].saturating_record(*lag);
+                parts[Share::part_of_request(n as u64, of) as usize].saturating_record(*lag);
             }
             let mut added = nanos_histogram();
             for part in parts {
                 let report = Report { lag: part, malformed_reason: Some("no status line".into()), ..Report::default() };
                 let report = Box::new(report);
                 let sent = Frame::Status(Status::Lane { open: true, report });
-                let (received, _) = Frame::next(&mut Cursor::new(sent.bytes())).unwrap().unwrap();
+                let (received, _) = Frame::read_from(&mut Cursor::new(sent.encode())).unwrap().unwrap();
                 prop_assert_eq!(&received, &sent);
                 let Frame::Status(Status::Lane { report, .. }) = received else { panic!("{received:?}") };
                 added.add(&report.lag).unwrap();

@@ -48,7 +48,7 @@ impl Outbox {
 
     /// Queues a frame; blocks while the queue is full.
     pub(super) fn emit(&self, frame: &Frame) {
-        if let Err(TrySendError::Full(bytes)) = self.frames.try_send(frame.bytes()) {
+        if let Err(TrySendError::Full(bytes)) = self.frames.try_send(frame.encode()) {
             let blocked_since = Instant::now();
             // This fails only if the writer thread has exited because nobody reads the output.
             let _ = self.frames.send(bytes);
@@ -57,8 +57,7 @@ impl Outbox {
         }
     }
 
-    #[deprecated = "emit_status"]
-    pub(super) fn status(&self, status: Status) {
+    pub(super) fn emit_status(&self, status: Status) {
         self.emit(&Frame::Status(status));
     }
 
@@ -111,7 +110,7 @@ fn write_frames(
         match next {
             Ok(bytes) => write_frame(&mut output, &bytes)?,
             Err(RecvTimeoutError::Timeout) => {
-                write_frame(&mut output, &Frame::Status(Status::Alive).bytes())?;
+                write_frame(&mut output, &Frame::Status(Status::Alive).encode())?;
             }
             Err(RecvTimeoutError::Disconnected) => break,
         }
@@ -121,6 +120,6 @@ fn write_frames(
         hash: checksum.hash(),
         held: longest_wait_ns.load(Ordering::Acquire),
     };
-    output.write_all(&Frame::Status(done).bytes())?;
+    output.write_all(&Frame::Status(done).encode())?;
     output.flush()
 }

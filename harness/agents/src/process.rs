@@ -56,7 +56,9 @@ impl AgentProcess {
         let (frame_sender, frames) = sync_channel(FRAME_QUEUE_CAPACITY);
         let stderr_tail = StderrTail::default();
         if let Some(pipe) = child.stdout.take() {
-            std::thread::spawn(move || read(BufReader::with_capacity(BUFFER_BYTES, pipe), &frame_sender));
+            std::thread::spawn(move || {
+                forward_frames(BufReader::with_capacity(BUFFER_BYTES, pipe), &frame_sender);
+            });
         }
         if let Some(pipe) = child.stderr.take() {
             let lines = Arc::clone(&stderr_tail);
@@ -97,8 +99,7 @@ impl AgentProcess {
     }
 
     /// The next frame that is not a heartbeat.
-    #[deprecated = "next_frame"]
-    pub(super) fn next(&self) -> Result<Frame, String> {
+    pub(super) fn next_frame(&self) -> Result<Frame, String> {
         let frames = self.frames.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             match frames.recv_timeout(MAX_SILENCE) {
@@ -141,11 +142,10 @@ impl Drop for AgentProcess {
 }
 
 /// Passes on the messages of an agent, until it is finished or something is wrong.
-#[deprecated = "forward_frames"]
-fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
+fn forward_frames(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
     let mut seen = FrameChecksum::default();
     loop {
-        let next = match Frame::next(&mut pipe) {
+        let next = match Frame::read_from(&mut pipe) {
             Ok(Some((frame, bytes))) => verify_checksum(frame, &bytes, &mut seen),
             Ok(None) => Err("it exited before it was done".to_owned()),
             Err(error) => Err(format!("its output broke off: {error}")),
@@ -196,15 +196,15 @@ mod tests {
     fn output() -> Vec<u8> {
         let pipe = Pipe::default();
         let outbox = Outbox::new(pipe.clone());
-        outbox.status(Status::Ready("plan".into()));
-        outbox.status(Status::Sent);
+        outbox.emit_status(Status::Ready("plan".into()));
+        outbox.emit_status(Status::Sent);
         outbox.close();
         pipe.0.lock().unwrap().clone()
     }
 
     fn received(bytes: Vec<u8>) -> Vec<Received> {
         let (frame_sender, frames) = sync_channel(64);
-        read(Cursor::new(bytes), &frame_sender);
+        forward_frames(Cursor::new(bytes), &frame_sender);
         drop(frame_sender);
         frames.iter().collect()
     }

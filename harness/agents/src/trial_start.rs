@@ -6,33 +6,31 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Copy, Debug)]
 pub struct TrialStart {
     /// By the monotonic clock.
-    #[deprecated = "instant"]
-    pub start: Instant,
+    pub instant: Instant,
     /// Nanoseconds since 1970.
-    #[deprecated = "unix_ns"]
-    pub wall: u64,
+    pub unix_ns: u64,
 }
 
 impl TrialStart {
     /// A start time that is `delay` from now.
     pub fn after(delay: Duration) -> Self {
         Self {
-            start: Instant::now() + delay,
-            wall: wall() + delay.as_nanos() as u64,
+            instant: Instant::now() + delay,
+            unix_ns: wall() + delay.as_nanos() as u64,
         }
     }
 
     /// Nanoseconds since the start; 0 before it.
     pub fn elapsed(&self) -> u64 {
-        self.start.elapsed().as_nanos() as u64
+        self.instant.elapsed().as_nanos() as u64
     }
 
     /// The start at a time of the wall clock; none if that has passed.
     pub fn at(start_unix_ns: u64) -> Option<Self> {
         let delay = start_unix_ns.checked_sub(wall())?;
         Some(Self {
-            start: Instant::now() + Duration::from_nanos(delay),
-            wall: start_unix_ns,
+            instant: Instant::now() + Duration::from_nanos(delay),
+            unix_ns: start_unix_ns,
         })
     }
 }

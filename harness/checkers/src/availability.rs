@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 
 use tally_history::{
-    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, ReadBack, RequestRecord, Result, SETTLING,
-    Timeline, Unrecovered,
+    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, ReadBack, RequestRecord, Result,
+    SETTLING_TIME, Timeline, Unrecovered,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -119,7 +119,7 @@ impl LatestEvents {
     }
 
     fn record_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
-        let outage = done.outage();
+        let outage = done.outage_cause();
         let gave_up_in_outage = done.timing.gave_up.filter(|_| outage.is_some());
         let end = done.timing.done.or(gave_up_in_outage);
         if let Some((sent, end)) = done.timing.sent.zip(end)
@@ -193,7 +193,7 @@ impl Availability {
             .last
             .unserved_sent_at
             .checked_sub(silent_since)
-            .filter(|tried_for_ns| *tried_for_ns >= SETTLING)?;
+            .filter(|tried_for_ns| *tried_for_ns >= SETTLING_TIME)?;
 
         let is_late = self.deadline.is_some_and(|deadline| {
             self.last.unrefused_sent_at >= last_served_at.max(last_fault_end).saturating_add(deadline)
@@ -267,7 +267,7 @@ impl Availability {
             has_ended,
         } = self.timeline.unrecovered(&self.faults)?;
         // Trials that are older than `promises.json` passed if their load ended this soon, and keep their verdicts.
-        if !self.has_promises && lapse == Lapse::Unobserved && lasted < SETTLING {
+        if !self.has_promises && lapse == Lapse::Unobserved && lasted < SETTLING_TIME {
             return None;
         }
 
@@ -337,7 +337,7 @@ impl Checker for Availability {
         match line {
             Line::Request(record @ RequestRecord { op, done }) => {
                 self.last.record_request(record);
-                if let Some(cause) = done.outage() {
+                if let Some(cause) = done.outage_cause() {
                     let ended = done.timing.done.or(done.timing.gave_up).unwrap_or(op.intended);
                     if cause != Cause::Timeout && !self.has_unexcused_error {
                         self.has_unexcused_error = !self.is_excused(ended);

@@ -126,7 +126,7 @@ impl<'a> Trial<'a> {
             return Ok(lines_by_id);
         }
         read_history(&self.reader.history_path(), self.plugins, |line| {
-            match line.with_overtime() {
+            match line.overtime_as_request() {
                 Line::Request(record) if ids.contains(&record.op.id) => {
                     lines_by_id.entry(record.op.id).or_default().record = Some(record.clone());
                 }
@@ -200,8 +200,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The doubt that a fault tested nothing, if it was due to end before the first write was acknowledged.
-    #[deprecated = "untested_fault_doubt"]
-    pub fn untested_fault(&self, first_acknowledged: u64) -> Option<Doubt> {
+    pub fn untested_fault_doubt(&self, first_acknowledged: u64) -> Option<Doubt> {
         let fault = self.faults_under_load().find(|fault| {
             let end = fault.planned.saturating_add(fault.duration);
             let effective = fault.effective.as_ref();

@@ -175,7 +175,7 @@ impl Checker for Durability {
                 id: op.id as u32,
                 load: op.load,
                 node: op.node.unwrap_or(u16::MAX),
-                request: self.uncovered.number(op),
+                request_number: self.uncovered.assign_number(op),
                 acknowledged,
             });
         }
@@ -196,7 +196,8 @@ impl Checker for Durability {
         }
 
         let mut ledger = std::mem::take(&mut self.ledger);
-        self.uncovered.find_effects(&mut ledger, &trial.contract);
+        self.uncovered
+            .learn_covered_requests(&mut ledger, &trial.contract);
 
         let groups = self.judge_writes(&mut ledger, trial, report);
         let violated = groups
@@ -298,7 +299,7 @@ impl Durability {
     ) -> BTreeMap<State, Group> {
         let mut groups = BTreeMap::<State, Group>::new();
         let mut losses = BTreeMap::new();
-        for (write, mut reads) in ledger.joined() {
+        for (write, mut reads) in ledger.writes_with_reads() {
             // Repeated reads of a write by the same check count as one.
             report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
             // No check can see the effect of such a write, so it counts as unread.
@@ -321,7 +322,7 @@ impl Durability {
             if let (State::Missed(_), Some(read)) = (verdict.state, verdict.read) {
                 let at = verdict.acknowledged;
                 let loss = losses
-                    .entry((verdict.node, read.suspects))
+                    .entry((verdict.node, read.fault_set_index))
                     .or_insert_with(|| Loss {
                         node: trial.contract.nodes.get(usize::from(verdict.node)).cloned(),
                         faults: self.suspects_of(&read),
@@ -343,7 +344,7 @@ impl Durability {
         let found = self
             .suspects
             .iter()
-            .find(|(_, index)| Some(**index) == read.suspects);
+            .find(|(_, index)| Some(**index) == read.fault_set_index);
         found.map(|(names, _)| names.clone()).unwrap_or_default()
     }
 
@@ -371,7 +372,7 @@ impl Durability {
                 provisional: read.provisional,
                 early: read.early,
                 overwritten: read.overwritten,
-                suspects,
+                fault_set_index: suspects,
             },
         );
     }
@@ -388,7 +389,7 @@ impl Durability {
         )];
 
         let verdicts = ledger
-            .joined()
+            .writes_with_reads()
             .map(|(write, reads)| Verdict::judge(write, &reads, trial, |_, _| {}));
         let witnessed_writes =
             verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.last_found_at?)));
@@ -475,7 +476,7 @@ impl Durability {
                 "the check itself may be wrong: compare it with the responses in the evidence",
             ));
         }
-        trial.untested_fault(*self.first_acknowledged_by_load.values().min()?)
+        trial.untested_fault_doubt(*self.first_acknowledged_by_load.values().min()?)
     }
 }
 
@@ -593,7 +594,7 @@ mod tests {
                 provisional: false,
                 early: false,
                 overwritten: false,
-                suspects: None,
+                fault_set_index: None,
             });
         }
         judge_reads(&reads, read_your_writes).0

@@ -230,7 +230,7 @@ fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let load = &recorded.load;
     let acknowledged_writes = || ops.iter().filter(|op| op.is_acknowledged_write());
     let first_write = acknowledged_writes().map(|op| op.end as u64).min()?;
-    if let Some(doubt) = trial.untested_fault(first_write) {
+    if let Some(doubt) = trial.untested_fault_doubt(first_write) {
         return Some(doubt);
     }
 
@@ -283,7 +283,7 @@ pub(crate) fn histories(
     let mut recordings = Recordings::open(reader, &contract)?;
     let mut declared = declared::empty();
     let tail = read_history(&reader.history_path(), plugins, |line| {
-        if let Line::Request(record) = line.with_overtime() {
+        if let Line::Request(record) = line.overtime_as_request() {
             recordings.add(record);
             declared::add(&mut declared, record, str::to_owned);
         }

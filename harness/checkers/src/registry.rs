@@ -112,7 +112,11 @@ impl Registry {
         let (result, is_torn) = read(&mut |line| {
             for checker in &mut checkers {
                 let counts_load = checker.counts_load();
-                checker.observe(if counts_load { line } else { line.with_overtime() });
+                checker.observe(if counts_load {
+                    line
+                } else {
+                    line.overtime_as_request()
+                });
             }
         })?;
 

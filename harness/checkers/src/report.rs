@@ -285,8 +285,7 @@ impl CheckReport {
     }
 
     /// Whether there is a violation that missing lines cannot explain, in a record whose writer was killed.
-    #[deprecated = "has_violation_despite_gaps"]
-    pub fn is_unsafe_in_part(&self) -> bool {
+    pub fn has_violation_despite_gaps(&self) -> bool {
         self.has_proven_violation()
             || self.wrong.count + self.duplicated.count + self.conflicting.count > 0
             || self.occurred_anomalies().any(|anomaly| anomaly.is_proven)

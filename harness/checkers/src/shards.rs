@@ -54,10 +54,9 @@ impl Checker for Shards {
             loads.filter(|(_, load)| load.model.is_some() || load.reads_keys || !load.read_backs.is_empty());
         let doubt = loads_with_data_checks.find_map(|(index, load)| {
             // A fault that is a step is skipped: it may run on one node and change others.
-            let fault = trial
-                .faults
-                .iter()
-                .find(|fault| !fault.is_step() && self.hit_only_unused_shards(index, fault, trial))?;
+            let fault = trial.faults.iter().find(|fault| {
+                !fault.is_operator_action() && self.hit_only_unused_shards(index, fault, trial)
+            })?;
             Some(Doubt::new(
                 format!(
                     "the fault `{}` hit a shard that had no key of the load `{}`",

@@ -84,8 +84,7 @@ pub(crate) struct Arrivals {
 impl Arrivals {
     /// When the bytes with this kernel `timestamp`, read at `now`, became readable. `run_delay` returns how long the
     /// thread has waited for a CPU in total; it costs a system call, so it is called only if needed.
-    #[deprecated = "readable_at"]
-    pub(crate) fn time(&self, timestamp: i64, now: Moment, run_delay: impl FnOnce() -> u64) -> u64 {
+    pub(crate) fn readable_at(&self, timestamp: i64, now: Moment, run_delay: impl FnOnce() -> u64) -> u64 {
         let Polls {
             previous,
             latest,
@@ -135,7 +134,7 @@ mod tests {
             0,
         );
         arrivals.polls.push(now, slept + run_delay);
-        arrivals.time(ORIGIN + stamped, now, || 7_000_000 + run_delay)
+        arrivals.readable_at(ORIGIN + stamped, now, || 7_000_000 + run_delay)
     }
 
     fn durations() -> impl Strategy<Value = u64> {

@@ -36,7 +36,7 @@ impl Cancellations {
         endpoint: &'scope Endpoint,
         connections: usize,
     ) -> io::Result<Option<Self>> {
-        if !endpoint.codec.cancels {
+        if !endpoint.codec.sends_cancellations {
             return Ok(None);
         }
         // A queued or running cancellation needs up to two sockets: the abandoned one and its own.

@@ -118,8 +118,7 @@ pub struct CodecFactory {
     /// The current addresses of servers that have moved. All clones of the factory share them.
     pub moves: Arc<crate::moves::Moves>,
     /// Whether its codecs may have a [`Codec::cancellation`].
-    #[deprecated = "sends_cancellations"]
-    pub(crate) cancels: bool,
+    pub(crate) sends_cancellations: bool,
     /// The `Host` header of each node, if the nodes have names of their own.
     pub(crate) hosts: Option<Arc<crate::named::Hosts>>,
     /// Sent first on every connection.
@@ -141,7 +140,7 @@ impl CodecFactory {
             start_tls: None,
             via: None,
             moves: Arc::default(),
-            cancels: false,
+            sends_cancellations: false,
             hosts: None,
             preamble: Arc::default(),
             fatal: Arc::default(),
@@ -174,7 +173,7 @@ impl CodecFactory {
         let server = Arc::default();
         Self {
             start_tls: Some(postgres::START_TLS),
-            cancels: true,
+            sends_cancellations: true,
             ..Self::new(None, move |link| {
                 postgres::Postgres::new(link.response_limit, Arc::clone(&account), Arc::clone(&server))
             })
@@ -233,7 +232,7 @@ impl Debug for CodecFactory {
 pub enum Event {
     /// A part of its response has arrived. It is reported for the first part, and for every part of a stream.
     Partial,
-    /// Its response is complete; see [`Decoded::response`].
+    /// Its response is complete; see [`Decoded::push_response`].
     Response(Message),
     /// The server guarantees that it did not process the request, so it is resent.
     Unprocessed,
@@ -254,36 +253,33 @@ pub struct Decoded {
 
 impl Decoded {
     /// Reports an event of request `id`.
-    #[deprecated = "push_event"]
-    pub fn event(&mut self, id: u32, event: Event) {
+    pub fn push_event(&mut self, id: u32, event: Event) {
         self.events.push((id, event));
     }
 
     /// Reports the result of commands that succeeded.
-    #[deprecated = "push_response"]
-    pub fn response(&mut self, id: u32, body: &[u8]) {
+    pub fn push_response(&mut self, id: u32, body: &[u8]) {
         let message = Message {
             end: body.len(),
             keep_alive: true,
             ..Message::default()
         };
-        self.message(id, body, message);
+        self.push_message(id, body, message);
     }
 
     /// Reports a complete response that is located in `bytes`.
-    #[deprecated = "push_message"]
-    fn message(&mut self, id: u32, bytes: &[u8], message: Message) {
+    fn push_message(&mut self, id: u32, bytes: &[u8], message: Message) {
         let message = message.copy(bytes, &mut self.bytes);
-        self.event(id, Event::Response(message));
+        self.push_event(id, Event::Response(message));
     }
 
     /// Like `push_message`, but takes the buffer instead of copying from it if that is possible. Leaves `bytes` empty.
     fn take_message(&mut self, id: u32, bytes: &mut Vec<u8>, message: Message) {
         if self.bytes.is_empty() {
             std::mem::swap(&mut self.bytes, bytes);
-            self.event(id, Event::Response(message));
+            self.push_event(id, Event::Response(message));
         } else {
-            self.message(id, bytes, message);
+            self.push_message(id, bytes, message);
             bytes.clear();
         }
     }
@@ -303,13 +299,11 @@ pub struct Message {
     /// Where its head begins, after any informational (1xx) responses.
     pub(crate) start: usize,
     /// Where its body begins.
-    #[deprecated = "body_start"]
-    pub(crate) body: usize,
+    pub(crate) body_start: usize,
     /// Where the message ends.
     pub(crate) end: usize,
     /// The length of the trailers at the end of the message.
-    #[deprecated = "trailers_length"]
-    pub(crate) trailers: usize,
+    pub(crate) trailers_length: usize,
     /// Whether the body is in chunks.
     pub(crate) chunked: bool,
     /// Whether a header names a content or transfer coding.
@@ -319,8 +313,7 @@ pub struct Message {
     /// `Retry-After` in seconds; its date form reads as none.
     pub(crate) retry_after: Option<u32>,
     /// The size of a body that was too large to keep; otherwise 0.
-    #[deprecated = "discarded_bytes"]
-    pub(crate) discarded: usize,
+    pub(crate) discarded_bytes: usize,
     /// The kind of stream that its media type announces.
     pub(crate) syntax: Option<StreamSyntax>,
     pub(crate) coding: Coding,
@@ -348,7 +341,7 @@ impl Message {
         to.extend_from_slice(&from[self.start..self.end]);
         Self {
             start,
-            body: start + self.body - self.start,
+            body_start: start + self.body_start - self.start,
             end: to.len(),
             ..self
         }

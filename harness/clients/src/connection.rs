@@ -35,11 +35,9 @@ pub(crate) enum Phase {
 pub(crate) struct InFlight {
     pub(crate) id: u32,
     /// When the attempt began.
-    #[deprecated = "started_at"]
-    pub(crate) started: u64,
+    pub(crate) started_at: u64,
     /// When its response began.
-    #[deprecated = "first_byte_at"]
-    pub(crate) first_byte: Option<u64>,
+    pub(crate) first_byte_at: Option<u64>,
     /// When the latest part of the response arrived; until then, when the attempt began.
     pub(crate) last_progress: u64,
     /// When the client ends its stream of events.
@@ -54,8 +52,8 @@ impl InFlight {
     pub(crate) const fn new(id: u32, started: u64, idle_before_ns: Option<u64>) -> Self {
         Self {
             id,
-            started,
-            first_byte: None,
+            started_at: started,
+            first_byte_at: None,
             last_progress: started,
             stream_ends_at: None,
             idle_before_ns,
@@ -96,16 +94,13 @@ pub(crate) struct Connection {
     /// Counts uses of the slot, so that an event of an earlier connection is recognised.
     pub(crate) generation: u32,
     /// When connecting began.
-    #[deprecated = "opened_at"]
-    pub(crate) opened: u64,
+    pub(crate) opened_at: u64,
     /// When the server last sent anything.
-    #[deprecated = "last_read_at"]
-    pub(crate) last_read: u64,
+    pub(crate) last_read_at: u64,
     /// When it last became idle.
     pub(crate) idle_since: u64,
     /// How long connecting took: an estimate of the round-trip time.
-    #[deprecated = "round_trip_ns"]
-    pub(crate) round_trip: u64,
+    pub(crate) round_trip_ns: u64,
 }
 
 impl Connection {
@@ -147,7 +142,9 @@ impl Connection {
     /// Says where the stream of the newest request ends.
     pub(crate) fn end_stream_at(&mut self, end: StreamEnd) {
         if let (Some(codec), Some(request)) = (&mut self.codec, self.in_flight.back_mut()) {
-            request.stream_ends_at = end.after.map(|after| request.started + after.as_nanos() as u64);
+            request.stream_ends_at = end
+                .after
+                .map(|after| request.started_at + after.as_nanos() as u64);
             codec.end_stream_at(end);
         }
     }
@@ -169,7 +166,7 @@ impl Connection {
     /// reset from the server show that the request was not read.
     pub(crate) fn is_last_and_unanswered(&self, request: &InFlight) -> bool {
         let end = self.flushed + self.out.len() as u64;
-        request.first_byte.is_none() && request.output.as_ref().is_some_and(|output| output.end == end)
+        request.first_byte_at.is_none() && request.output.as_ref().is_some_and(|output| output.end == end)
     }
 
     /// Whether the server closed the connection before the last bytes arrived, so that it never read them.

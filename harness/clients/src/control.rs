@@ -1,7 +1,7 @@
 //! What other threads may tell a running generator: stop, and (closed loop only) that a request has its result.
 //!
 //! Results matter for a server that accepts a request and completes it later. It identifies such a request by a
-//! *ticket*; see [`crate::Options::ticket`].
+//! *ticket*; see [`crate::Options::extract_ticket`].
 
 use std::fmt;
 use std::io;
@@ -34,7 +34,7 @@ struct Shared {
 impl fmt::Debug for Control {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Control")
-            .field("stopped", &self.stopped())
+            .field("stopped", &self.is_stopped())
             .finish()
     }
 }
@@ -95,14 +95,12 @@ impl Control {
         self.shared.started_requests.fetch_add(1, Ordering::Relaxed);
     }
 
-    #[deprecated = "is_stopped"]
-    pub(crate) fn stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.shared.is_stopped.load(Ordering::Acquire)
     }
 
     /// Moves the results reported since the last call to `into`, which must have capacity for them.
-    #[deprecated = "take_results"]
-    pub(crate) fn take(&self, into: &mut Vec<u128>) {
+    pub(crate) fn take_results(&self, into: &mut Vec<u128>) {
         let mut results = self.shared.results.lock().unwrap_or_else(PoisonError::into_inner);
         into.append(&mut results);
     }

@@ -56,8 +56,7 @@ pub(crate) struct Crowding {
     thread_saturated_ns: u64,
     machine_saturated_ns: u64,
     /// The least time between two batches of scheduled requests, in nanoseconds; usually zero.
-    #[deprecated = "batch_interval_ns"]
-    pub(crate) batch_ns: u64,
+    pub(crate) batch_interval_ns: u64,
 }
 
 impl Crowding {
@@ -114,10 +113,10 @@ impl Crowding {
         if used_percent > DEMOTE_ABOVE_PERCENT {
             self.demoted_until = now.at + DEMOTION_NS;
         }
-        self.batch_ns = if used_percent > BATCH_ABOVE_PERCENT * self.cpus {
-            (self.batch_ns + BATCH_STEP_NS).min(MAX_BATCH_NS)
+        self.batch_interval_ns = if used_percent > BATCH_ABOVE_PERCENT * self.cpus {
+            (self.batch_interval_ns + BATCH_STEP_NS).min(MAX_BATCH_NS)
         } else {
-            self.batch_ns.saturating_sub(BATCH_STEP_NS)
+            self.batch_interval_ns.saturating_sub(BATCH_STEP_NS)
         };
     }
 
@@ -167,7 +166,7 @@ mod tests {
             now = Reading::new(now.at + ms * MS, now.cpu_ns + ms * MS * used / 100);
             crowding.observe_thread(now);
             let found = (
-                crowding.batch_ns,
+                crowding.batch_interval_ns,
                 crowding.is_demoted(now.at),
                 crowding.crowded_ns(),
             );

@@ -82,14 +82,12 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
 
 impl Delivery {
     /// Notes where redirects led the request that is resolved next.
-    #[deprecated = "record_trail"]
-    pub(crate) fn redirected(&mut self, trail: Vec<String>) {
+    pub(crate) fn record_trail(&mut self, trail: Vec<String>) {
         self.open_batch.trails.insert(self.open_batch.items.len(), trail);
     }
 
     /// Records a resolved request, with its response and the buffer that holds it.
-    #[deprecated = "record_resolved"]
-    pub(crate) fn resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
+    pub(crate) fn record_resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
         if self.open_batch.items.is_empty() {
             self.opened_at = now;
         }

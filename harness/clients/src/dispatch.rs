@@ -57,7 +57,7 @@ struct ThreadUsage {
 /// for the rest, because a sleep may end late.
 fn warm_up_until_start(sender: &mut Sender<'_>, inbox: &mut Inbox) {
     sender.open_initial_connections();
-    while sender.is_warming() && !sender.control.stopped() {
+    while sender.is_warming() && !sender.control.is_stopped() {
         let until_start_ns = sender.clock.until_start();
         // Warming up ends 1 to 2 ms before the start.
         if until_start_ns < 2_000_000 {
@@ -66,7 +66,7 @@ fn warm_up_until_start(sender: &mut Sender<'_>, inbox: &mut Inbox) {
         inbox.poll(until_start_ns - 1_000_000);
         sender.handle_events(inbox, None);
     }
-    while !sender.control.stopped() && sender.clock.until_start() > 200_000 {
+    while !sender.control.is_stopped() && sender.clock.until_start() > 200_000 {
         inbox.poll(sender.clock.until_start() - 100_000);
         sender.handle_events(inbox, None);
     }
@@ -121,7 +121,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
     };
 
     while !sender.is_over() {
-        if sender.control.stopped() || (sender.is_finishing() && sender.in_flight == 0) {
+        if sender.control.is_stopped() || (sender.is_finishing() && sender.in_flight == 0) {
             sender.abandon();
             break;
         }
@@ -147,11 +147,11 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::No | IdleWait::Spin(_) => {}
                 IdleWait::Poll => sender.read_arrived(inbox),
                 IdleWait::Sleep(_) | IdleWait::CoarseSleep(_) => {
-                    sender.woke(inbox, began, idle_wait);
+                    sender.on_wake(inbox, began, idle_wait);
                     sender.read_arrived(inbox);
                 }
                 IdleWait::SleepThrough(_) => {
-                    sender.woke(inbox, began, idle_wait);
+                    sender.on_wake(inbox, began, idle_wait);
                     sender.read_deferred(inbox);
                 }
             }

@@ -46,8 +46,7 @@ impl Endpoint {
     }
 
     /// `request` with the `Host` header of `server`; none if it needs no change.
-    #[deprecated = "with_host_header"]
-    pub(crate) fn addressed(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
+    pub(crate) fn with_host_header(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
         self.codec.hosts.as_ref()?.rewrite(request, server)
     }
 

@@ -9,7 +9,7 @@ use thiserror::Error;
 use crate::codec::{Codec, Decoded, Event};
 use crate::endpoint::{Endpoint, connect};
 use crate::response::{BODY_LIMIT, Response};
-use crate::tls::{cause, explain};
+use crate::tls::{explain, explain_io_error};
 
 /// The longest that a cancellation keeps its socket open, and delays the end of a run.
 pub(crate) const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     let mut stream =
         open(endpoint, address, timeout).map_err(|reason| FetchError::Refused { address, reason })?;
     let mut session = Session::new(endpoint);
-    let addressed = endpoint.addressed(request, address);
+    let addressed = endpoint.with_host_header(request, address);
     session
         .exchange(&mut stream, addressed.as_deref().unwrap_or(request))
         .map_err(|error| {
@@ -56,7 +56,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
             }
             FetchError::Lost {
                 address,
-                reason: cause(&error),
+                reason: explain_io_error(&error),
             }
         })
 }
@@ -100,7 +100,7 @@ pub(crate) fn open(
     while connection.is_handshaking() {
         connection
             .complete_io(&mut stream)
-            .map_err(|error| cause(&error))?;
+            .map_err(|error| explain_io_error(&error))?;
     }
     match security.alpn_mismatch(&connection) {
         Some(reason) => Err(reason.to_owned()),

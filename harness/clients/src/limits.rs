@@ -106,8 +106,7 @@ impl Limits {
     }
 
     /// Registers a pool, whose thread `control` wakes.
-    #[deprecated = "register_pool"]
-    pub(crate) fn quota(&self, control: &Control) -> Quota {
+    pub(crate) fn register_pool(&self, control: &Control) -> Quota {
         let waits = Arc::new(AtomicBool::new(false));
         self.shared.pools().push(PoolAccount {
             waits: Arc::clone(&waits),
@@ -288,7 +287,7 @@ mod tests {
     #[test]
     fn a_connection_goes_to_the_pool_that_waits() {
         let (limits, control) = (Limits::new(1.0, 1), Control::new(0).unwrap());
-        let (mut first, mut second) = (limits.quota(&control), limits.quota(&control));
+        let (mut first, mut second) = (limits.register_pool(&control), limits.register_pool(&control));
         assert!(first.acquire(true) && !first.acquire(true) && !first.should_yield(false));
         assert!(!second.acquire(true) && first.should_yield(true));
         first.release();

@@ -31,18 +31,14 @@ pub struct RetryPolicy {
     /// An attempt without a complete response after this long is cancelled; in HTTP/1.1 that closes its connection.
     pub attempt_timeout: Duration,
     /// The backoff before the second attempt, doubled for each later one. Jitter scales it by 0.5 to 1.5.
-    #[deprecated = "initial_backoff"]
-    pub base: Duration,
+    pub initial_backoff: Duration,
     /// The longest pause before jitter, which can add half of it.
-    #[deprecated = "max_backoff"]
-    pub cap: Duration,
+    pub max_backoff: Duration,
     /// Whether 429 and 503 are tried again (after `Retry-After`) rather than being the outcome.
-    #[deprecated = "retries_429_and_503"]
-    pub busy: bool,
+    pub retries_429_and_503: bool,
     /// Whether 503 is retried even if 429 is not. This suits a server that may have taken a request despite a 503, and
     /// that honours idempotency keys.
-    #[deprecated = "retries_503"]
-    pub unavailable: bool,
+    pub retries_503: bool,
 }
 
 impl RetryPolicy {
@@ -50,10 +46,10 @@ impl RetryPolicy {
     pub const ONCE: Self = Self {
         attempts: 1,
         attempt_timeout: Duration::from_secs(30),
-        base: Duration::from_millis(10),
-        cap: Duration::from_millis(500),
-        busy: false,
-        unavailable: false,
+        initial_backoff: Duration::from_millis(10),
+        max_backoff: Duration::from_millis(500),
+        retries_429_and_503: false,
+        retries_503: false,
     };
 }
 
@@ -62,10 +58,10 @@ impl Default for RetryPolicy {
         Self {
             attempts: 64,
             attempt_timeout: Duration::from_secs(5),
-            base: Duration::from_millis(10),
-            cap: Duration::from_millis(500),
-            busy: false,
-            unavailable: false,
+            initial_backoff: Duration::from_millis(10),
+            max_backoff: Duration::from_millis(500),
+            retries_429_and_503: false,
+            retries_503: false,
         }
     }
 }
@@ -106,8 +102,7 @@ pub struct Options {
     /// Whether each user of a script has connections of its own. At the limit, the one that has been idle longest is closed.
     pub connects_per_user: bool,
     /// Whether waiting for a connection is latency, because the limit models the client. Otherwise it is lag of the generator.
-    #[deprecated = "connection_wait_is_latency"]
-    pub queues: bool,
+    pub connection_wait_is_latency: bool,
     /// The limits that this run shares with others against the same server.
     pub limits: Limits,
     /// Whether the server competes with the generator for CPUs. Then a busy sending thread sends in small batches and gives up
@@ -118,8 +113,7 @@ pub struct Options {
     /// Behind a load balancer that distributes connections, reconnecting lets new servers get load too. Each connection
     /// lasts 0.5 to 1.5 times this long, so that they do not all end at once. With a lifetime, requests share a
     /// connection only when no further one may be opened.
-    #[deprecated = "connection_lifetime"]
-    pub life: Option<Duration>,
+    pub connection_lifetime: Option<Duration>,
     /// A request that warms up each connection opened before the run.
     pub warm_up: Option<Vec<u8>>,
     /// See [`Spin`].
@@ -143,29 +137,25 @@ pub struct Options {
     pub mode: Loop,
     /// For a server that accepts a request and completes it later: extracts the request's ticket from the status and body of a
     /// response, if that is such an acceptance. None if every response completes its request.
-    #[deprecated = "extract_ticket"]
-    pub ticket: Option<fn(u16, &[u8]) -> Option<u128>>,
+    pub extract_ticket: Option<fn(u16, &[u8]) -> Option<u128>>,
     /// Gets a copy of every resolved request as it happens. A full channel never delays sending: what does not fit is forwarded
     /// later and counted in [`crate::Report::spilled`]. The run ends when all are forwarded, so the other end has to be emptied
     /// by another thread, or dropped.
-    #[deprecated = "live_records"]
-    pub live: Option<SyncSender<Sent>>,
+    pub live_records: Option<SyncSender<Sent>>,
     /// Gets every resolved request with its response, a few milliseconds after it came. A full channel never delays sending: what
     /// does not fit is forwarded later, in full. Only when more than 64 MiB of responses wait do requests wait, too, and count as
     /// [`crate::Report::starved`]. The channel has to be emptied by another thread, or dropped.
     pub exchanges: Option<SyncSender<Exchange>>,
     /// The most redirects to follow per request, on the same server or to one of `origins`. The response is the last response,
     /// timed from when the first request was due.
-    #[deprecated = "max_redirects"]
-    pub redirects: u8,
+    pub max_redirects: u8,
     /// Makes the cookie jar for the redirects of a request that has no script; none if they get no cookies.
     pub redirect_cookies: Option<fn() -> Box<dyn RedirectCookies>>,
     /// The most bytes of a response as sent, head and body together. Of a longer HTTP response, only the head is kept.
     pub response_limit: usize,
     /// Whether the report lists every request. In a long run that costs more memory than everything else. If this is off and
     /// there is no live channel, the requests that a closed loop never began are only counted.
-    #[deprecated = "keeps_records"]
-    pub keep: bool,
+    pub keeps_records: bool,
 }
 
 impl Options {
@@ -190,10 +180,10 @@ impl Options {
             connections_min: 0,
             connections_max: 1024,
             connects_per_user: false,
-            queues: false,
+            connection_wait_is_latency: false,
             limits: Limits::none(),
             shares_machine: false,
-            life: None,
+            connection_lifetime: None,
             warm_up: None,
             spin: Spin::Adaptive(Duration::from_micros(60)),
             realtime: true,
@@ -203,13 +193,13 @@ impl Options {
             retry: RetryPolicy::default(),
             seed: 0,
             mode: Loop::Open,
-            ticket: None,
-            live: None,
+            extract_ticket: None,
+            live_records: None,
             exchanges: None,
-            redirects: 0,
+            max_redirects: 0,
             redirect_cookies: None,
             response_limit: 1 << 20,
-            keep: true,
+            keeps_records: true,
         }
     }
 }

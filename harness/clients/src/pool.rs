@@ -104,7 +104,7 @@ pub(crate) struct Pool {
     last_address: usize,
     /// The slots without a connection.
     vacant: Vec<u32>,
-    /// [`Options::life`] in nanoseconds.
+    /// [`Options::connection_lifetime`] in nanoseconds.
     lifetime_ns: Option<u64>,
     /// The token of the connection that was last drained for another pool.
     yielded_token: Option<u64>,
@@ -133,7 +133,9 @@ impl Pool {
             codec: options.endpoint.codec.clone(),
             last_address: 0,
             vacant: (0..max_connections as u32).rev().collect(),
-            lifetime_ns: options.life.map(|lifetime| lifetime.as_nanos() as u64),
+            lifetime_ns: options
+                .connection_lifetime
+                .map(|lifetime| lifetime.as_nanos() as u64),
             yielded_token: None,
             connecting: 0,
             handshakes,
@@ -193,7 +195,7 @@ impl Pool {
     /// Takes the right to open a connection. At the limit it closes an idle one for that, or drains the busy ones and fails.
     fn make_room(&mut self) -> bool {
         // The pool waits for other pools only if it has no connection of its own to give up.
-        while self.vacant.is_empty() || !self.quota.acquire(self.room() == 0) {
+        while self.vacant.is_empty() || !self.quota.acquire(self.spare_capacity() == 0) {
             if let Some(slot) = self.oldest(List::Idle) {
                 self.close(slot);
             } else if let Some(slot) = self.oldest(List::Shared) {
@@ -275,8 +277,7 @@ impl Pool {
     }
 
     /// How many requests can be sent at once without opening a connection, at least; a multiplexed connection counts for two.
-    #[deprecated = "spare_capacity"]
-    pub(crate) fn room(&self) -> usize {
+    pub(crate) fn spare_capacity(&self) -> usize {
         let addresses = self.addresses.iter();
         let unowned = addresses.map(|address| address.idle.len() + 2 * address.shared.len());
         unowned.sum::<usize>() + self.owned.with_room
@@ -289,14 +290,14 @@ impl Pool {
 
     /// Gives up connections for other pools that are waiting; `has_due_request` says that a request of this one is due.
     pub(crate) fn yield_connections(&mut self, has_due_request: bool) {
-        while self.room() > 0
+        while self.spare_capacity() > 0
             && self.quota.should_yield(has_due_request)
             && let Some(slot) = self.oldest(List::Idle)
         {
             self.close(slot);
         }
         // A multiplexed connection may never become idle by itself. One is drained at a time.
-        if self.room() > 0
+        if self.spare_capacity() > 0
             && self
                 .yielded_token
                 .is_none_or(|token| self.slot_of(token).is_none())
@@ -310,8 +311,7 @@ impl Pool {
     }
 
     /// No request is waiting for a connection any more.
-    #[deprecated = "stop_waiting"]
-    pub(crate) fn withdraw(&mut self) {
+    pub(crate) fn stop_waiting(&mut self) {
         self.quota.withdraw();
     }
 
@@ -352,9 +352,8 @@ impl Pool {
         }
     }
 
-    /// Whether a connection has outlived [`Options::life`]: each has its own limit, between 0.5 and 1.5 times that.
-    #[deprecated = "is_past_lifetime"]
-    pub(crate) fn is_old(&self, slot: u32, now: u64) -> bool {
+    /// Whether a connection has outlived [`Options::connection_lifetime`]: each has its own limit, between 0.5 and 1.5 times that.
+    pub(crate) fn is_past_lifetime(&self, slot: u32, now: u64) -> bool {
         let Some(lifetime_ns) = self.lifetime_ns else {
             return false;
         };
@@ -364,7 +363,7 @@ impl Pool {
         let hash = (token ^ (token >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         // The top ten bits give a factor from 512/1024 to 1535/1024.
         let factor = (hash >> 54) + 512;
-        now.saturating_sub(connection.opened) >= lifetime_ns / 1_024 * factor
+        now.saturating_sub(connection.opened_at) >= lifetime_ns / 1_024 * factor
     }
 
     /// Begins to connect; `request` is to be sent as soon as that succeeds.
@@ -402,7 +401,7 @@ impl Pool {
         connection.phase = Phase::Connecting;
         connection.stream = Some(stream);
         connection.address = address;
-        connection.opened = now;
+        connection.opened_at = now;
         if let Some(id) = request {
             connection.in_flight.push_back(InFlight::new(id, now, None));
         }
@@ -423,8 +422,7 @@ impl Pool {
     }
 
     /// Takes a socket back after its handshake.
-    #[deprecated = "finish_handshake"]
-    pub(crate) fn secured(
+    pub(crate) fn finish_handshake(
         &mut self,
         slot: u32,
         stream: TcpStream,
@@ -438,12 +436,11 @@ impl Pool {
     }
 
     /// A connection is established; returns the address of its server.
-    #[deprecated = "mark_connected"]
-    pub(crate) fn connected(&mut self, slot: u32, now: u64) -> SocketAddr {
+    pub(crate) fn mark_connected(&mut self, slot: u32, now: u64) -> SocketAddr {
         self.connecting -= 1;
         let connection = &mut self.slots[slot as usize];
         connection.phase = Phase::Open;
-        connection.round_trip = now.saturating_sub(connection.opened);
+        connection.round_trip_ns = now.saturating_sub(connection.opened_at);
         self.addresses[connection.address].socket
     }
 

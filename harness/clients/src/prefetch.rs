@@ -4,7 +4,7 @@
 //! once are kept here and forwarded later, in full. Requests are made, sent and given back block by block, so that memory holds
 //! what is due soon and what is not resolved yet, whatever the length of the schedule.
 //!
-//! A request is *resolved* once it has its final outcome. The *live channel* is [`Options::live`].
+//! A request is *resolved* once it has its final outcome. The *live channel* is [`Options::live_records`].
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};
@@ -29,13 +29,11 @@ pub(crate) struct Slot {
     /// Its record, which is also its state.
     pub(crate) sent: Sent,
     /// Whether it may have reached the server without a response.
-    #[deprecated = "may_have_reached_server"]
-    pub(crate) exposed: bool,
+    pub(crate) may_have_reached_server: bool,
     /// Whether its next sending continues the attempt: after a redirect, or at another address of the server.
     pub(crate) continues_attempt: bool,
     /// Nanoseconds that it queued for a connection. They extend its deadline, so that the server gets its full time.
-    #[deprecated = "queued_ns"]
-    pub(crate) queued: u64,
+    pub(crate) queued_ns: u64,
     /// Whether the live channel took its record.
     pub(crate) forwarded: bool,
     /// Where the request ends in the bytes of its block.
@@ -46,9 +44,9 @@ impl Slot {
     pub(crate) const fn new(sent: Sent) -> Self {
         Self {
             sent,
-            exposed: false,
+            may_have_reached_server: false,
             continues_attempt: false,
-            queued: 0,
+            queued_ns: 0,
             forwarded: false,
             end: 0,
         }
@@ -134,8 +132,7 @@ impl ClaimedRequests {
     }
 
     /// Takes prepared blocks until the block of request `id` is held. Waits if that block is not prepared yet.
-    #[deprecated = "claim_up_to"]
-    pub(crate) fn ensure(&mut self, id: u32) {
+    pub(crate) fn claim_up_to(&mut self, id: u32) {
         while id as usize >> self.block_len_log2 >= self.first_block + self.held.len() {
             let block = match self.ready_blocks.try_recv() {
                 Ok(block) => Some(block),
@@ -154,7 +151,7 @@ impl ClaimedRequests {
 
     /// When `id` is due.
     pub(crate) fn due(&mut self, id: u32) -> u64 {
-        self.ensure(id);
+        self.claim_up_to(id);
         self.slot(id).sent.intended_ns
     }
 
@@ -196,8 +193,7 @@ impl ClaimedRequests {
     }
 
     /// `id` is resolved and will not be touched again. The last one of a block gives the block back.
-    #[deprecated = "mark_resolved"]
-    pub(crate) fn resolved(&mut self, id: u32) {
+    pub(crate) fn mark_resolved(&mut self, id: u32) {
         let held_index = self.held_index(id);
         let entry = &mut self.held[held_index];
         let Some(block) = entry else { return };
@@ -252,7 +248,7 @@ pub(crate) struct Prefetch<'a> {
     source: &'a dyn Source,
     control: &'a Control,
     live: Option<SyncSender<Sent>>,
-    /// See [`Options::keep`].
+    /// See [`Options::keeps_records`].
     keeps_records: bool,
     thread_index: usize,
     thread_count: usize,
@@ -277,8 +273,8 @@ pub(crate) fn prefetch<'a>(
     let prefetch = Prefetch {
         source,
         control,
-        live: options.live.clone(),
-        keeps_records: options.keep,
+        live: options.live_records.clone(),
+        keeps_records: options.keeps_records,
         thread_index,
         thread_count,
         block_len,
@@ -326,7 +322,7 @@ impl Prefetch<'_> {
                 let index = source_index(place);
                 let request = self.source.scheduled(index);
                 // After a stop, records are still needed, but the requests' bytes are not.
-                let needs_bytes = !self.control.stopped() && !self.control.is_finishing();
+                let needs_bytes = !self.control.is_stopped() && !self.control.is_finishing();
                 let sent = Sent::scheduled(request.n, request.due_ns);
                 block.push(sent, |bytes| {
                     if needs_bytes {

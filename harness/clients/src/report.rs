@@ -18,7 +18,7 @@ const LATE_AFTER_NS: u64 = 5_000_000;
 /// The outcome of a run. Times in nanoseconds unless the type says otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// Every request, by `n`; empty unless [`crate::Options::keep`] is set.
+    /// Every request, by `n`; empty unless [`crate::Options::keeps_records`] is set.
     pub requests: Vec<Sent>,
     /// The lag of each first attempt, measured at its first system call. It also holds the time that retries and
     /// redirects waited for the rate limit.
@@ -250,15 +250,13 @@ impl Counters {
     }
 
     /// Counts a malformed response or a failed TLS handshake; the first reason is kept.
-    #[deprecated = "count_malformed"]
-    pub(crate) fn malformed(&mut self, reason: impl Into<Cow<'static, str>>) {
+    pub(crate) fn count_malformed(&mut self, reason: impl Into<Cow<'static, str>>) {
         self.report.malformed += 1;
         self.report.malformed_reason.get_or_insert(reason.into());
     }
 
     /// Counts a finished request; `is_queued` says that requests are waiting under a connection limit that the user chose.
-    #[deprecated = "count_resolved"]
-    pub(crate) fn resolved(&mut self, request: &Sent, is_queued: bool) {
+    pub(crate) fn count_resolved(&mut self, request: &Sent, is_queued: bool) {
         let report = &mut self.report;
         if let Some(sent) = request.sent_ns {
             report.sent += 1;

@@ -69,8 +69,11 @@ pub enum BodyError {
 impl Response {
     /// Copies `message` out of the buffer that holds it.
     pub(crate) fn new(bytes: &[u8], message: &Message) -> Self {
-        let end = message.end - message.trailers;
-        let (head, body) = (&bytes[message.start..message.body], &bytes[message.body..end]);
+        let end = message.end - message.trailers_length;
+        let (head, body) = (
+            &bytes[message.start..message.body_start],
+            &bytes[message.body_start..end],
+        );
         let mut copy = Vec::with_capacity(head.len() + body.len());
         if head.is_ascii() || std::str::from_utf8(head).is_ok() {
             copy.extend_from_slice(head);
@@ -97,7 +100,7 @@ impl Response {
             chunked: message.chunked,
             encoded: message.encoded,
             is_json_lines: message.syntax == Some(StreamSyntax::JsonLines),
-            discarded: message.discarded,
+            discarded: message.discarded_bytes,
             trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
             trail: Box::default(),
@@ -133,7 +136,7 @@ impl Response {
         let mut parser = Parser::default();
         let message = match parser.read(bytes, false, usize::MAX) {
             Parsed::Complete(message) => message,
-            Parsed::Partial => parser.ended(bytes)?,
+            Parsed::Partial => parser.message_at_close(bytes)?,
             Parsed::Refused(_) => return None,
         };
         Some(Self::new(bytes, &message))

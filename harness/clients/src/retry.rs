@@ -44,10 +44,12 @@ impl Retries {
 
     /// Nanoseconds to wait after attempt number `attempts`. The pause doubles with each attempt up to the policy's cap, and
     /// jitter then scales it by 0.5 to 1.5.
-    #[deprecated = "draw_backoff_ns"]
-    pub(crate) fn pause(&mut self, policy: &RetryPolicy, attempts: u16) -> u64 {
+    pub(crate) fn draw_backoff_ns(&mut self, policy: &RetryPolicy, attempts: u16) -> u64 {
         let doublings = u32::from(attempts.saturating_sub(1)).min(20);
-        let pause = policy.base.saturating_mul(1 << doublings).min(policy.cap);
+        let pause = policy
+            .initial_backoff
+            .saturating_mul(1 << doublings)
+            .min(policy.max_backoff);
         let nanos = (pause.as_nanos() as u64).max(1);
         self.draws += 1;
         nanos / 2 + draw(self.seed, self.draws) % nanos
@@ -72,13 +74,15 @@ mod tests {
     #[test]
     fn pauses_double_up_to_the_cap_with_bounded_jitter() {
         let policy = RetryPolicy {
-            base: Duration::from_micros(1),
-            cap: Duration::from_micros(6),
+            initial_backoff: Duration::from_micros(1),
+            max_backoff: Duration::from_micros(6),
             ..RetryPolicy::default()
         };
         let mut retries = Retries::new(0, 7);
         for (attempts, middle) in [(1, 1_000), (2, 2_000), (3, 4_000), (4, 6_000), (60, 6_000)] {
-            let draws: Vec<u64> = (0..200).map(|_| retries.pause(&policy, attempts)).collect();
+            let draws: Vec<u64> = (0..200)
+                .map(|_| retries.draw_backoff_ns(&policy, attempts))
+                .collect();
             assert!(
                 draws.iter().all(|d| (middle / 2..middle * 3 / 2).contains(d)),
                 "{attempts}"

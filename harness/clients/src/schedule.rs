@@ -1,7 +1,7 @@
 //! Which request is due next: read off the schedule, or decided by the responses.
 //!
 //! Times are nanoseconds since the start of the run. A *ticket* identifies a request that the server has accepted and
-//! completes later; see [`crate::Options::ticket`].
+//! completes later; see [`crate::Options::extract_ticket`].
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -88,8 +88,7 @@ impl Schedule {
 
     /// Frees the user of a resolved request, unless it must wait for the result of `ticket`. That wait ends at
     /// `result_deadline` at the latest.
-    #[deprecated = "on_resolved"]
-    pub(crate) fn resolved(
+    pub(crate) fn on_resolved(
         &mut self,
         supply: &mut ClaimedRequests,
         ticket: Option<u128>,
@@ -166,8 +165,7 @@ impl Schedule {
     }
 
     /// Whether nothing is left to send and no waiting user would send more.
-    #[deprecated = "is_exhausted"]
-    pub(crate) fn finished(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.next_id == self.len
             && self
                 .users

@@ -96,8 +96,7 @@ pub(crate) struct Sender<'a> {
     /// What is sent in place of each redirected request, by id.
     redirects: BTreeMap<u32, redirects::Redirected>,
     /// The requests that a Redis Cluster has sent to another node, by id.
-    #[deprecated = "cluster_redirects"]
-    moved: BTreeMap<u32, slots::Moved>,
+    cluster_redirects: BTreeMap<u32, slots::Moved>,
     pub(crate) pool: Pool,
     /// Passes responses on for checking.
     delivery: Option<Delivery>,
@@ -110,11 +109,9 @@ pub(crate) struct Sender<'a> {
     /// A reused buffer for what a codec decodes from one read.
     decoded: Decoded,
     /// The connection whose output is held back, so that the requests of one burst share a system call.
-    #[deprecated = "unflushed_slot"]
-    unflushed: Option<u32>,
+    unflushed_slot: Option<u32>,
     /// When a connection last failed to open; 0 if none has.
-    #[deprecated = "last_connect_failure"]
-    last_refused: u64,
+    last_connect_failure: u64,
     /// Whether the warm-up is over and the run has begun.
     pub(crate) started: bool,
     /// Since when due requests have been waiting for connections without a break.
@@ -126,8 +123,7 @@ pub(crate) struct Sender<'a> {
     /// When the last request was started.
     last_start: u64,
     /// No scheduled request is sent before this time, so that the next ones go in one batch.
-    #[deprecated = "sends_held_until"]
-    next_batch: u64,
+    sends_held_until: u64,
     /// Watches the CPU use of Tally if the server runs on the same machine.
     crowding: Option<Crowding>,
     /// Whether the thread has given up its real-time priority for now.
@@ -150,7 +146,11 @@ impl<'a> Sender<'a> {
         supply: Supply<'a>,
         channels: SenderChannels,
     ) -> io::Result<Self> {
-        let pool = Pool::new(options, options.limits.quota(control), channels.handshakes)?;
+        let pool = Pool::new(
+            options,
+            options.limits.register_pool(control),
+            channels.handshakes,
+        )?;
         control.register(&pool.epoll)?;
         Ok(Self {
             options,
@@ -159,7 +159,7 @@ impl<'a> Sender<'a> {
             in_flight: 0,
             retries: Retries::new(RETRY_QUEUE_CAPACITY, options.seed),
             redirects: BTreeMap::new(),
-            moved: BTreeMap::new(),
+            cluster_redirects: BTreeMap::new(),
             supply,
             pool,
             delivery: channels.delivery,
@@ -168,14 +168,14 @@ impl<'a> Sender<'a> {
             read_buffer: vec![0; 64 * 1024].into_boxed_slice(),
             plain_text: vec![0; if options.has_tls() { PLAIN_TEXT_BYTES } else { 0 }].into_boxed_slice(),
             decoded: Decoded::default(),
-            unflushed: None,
-            last_refused: 0,
+            unflushed_slot: None,
+            last_connect_failure: 0,
             started: false,
             blocked_since: None,
             users_held_until: 0,
             follow_ups_held_until: 0,
             last_start: 0,
-            next_batch: 0,
+            sends_held_until: 0,
             crowding: options.shares_machine.then(Crowding::new),
             demoted: false,
             spin_window: Window::new(options.spin),
@@ -217,11 +217,11 @@ impl<'a> Sender<'a> {
         if !can_send {
             return None;
         }
-        Some(due.max(self.next_batch))
+        Some(due.max(self.sends_held_until))
     }
 
     fn can_send(&self) -> bool {
-        self.can_deliver() && (self.pool.room() > 0 || self.pool.may_grow())
+        self.can_deliver() && (self.pool.spare_capacity() > 0 || self.pool.may_grow())
     }
 
     /// Whether there is room to buffer more responses.
@@ -239,7 +239,7 @@ impl<'a> Sender<'a> {
     /// Before a request opens a connection, reads the responses that have arrived. A thread that is behind would otherwise open
     /// ever more connections, which puts it further behind and floods the server.
     fn free_connections(&mut self, inbox: &mut Inbox) {
-        if self.pool.room() == 0 && self.next_due().is_some_and(|due| due <= self.clock.now()) {
+        if self.pool.spare_capacity() == 0 && self.next_due().is_some_and(|due| due <= self.clock.now()) {
             if inbox.is_empty() {
                 inbox.poll(0);
             }
@@ -331,14 +331,13 @@ impl<'a> Sender<'a> {
     }
 
     /// Called after a sleep that began at `slept_at`.
-    #[deprecated = "on_wake"]
-    pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, sleep: IdleWait) {
+    pub(crate) fn on_wake(&mut self, inbox: &Inbox, slept_at: u64, sleep: IdleWait) {
         let now = self.clock.now();
         let overshoot = match sleep {
             IdleWait::Sleep(wake) | IdleWait::SleepThrough(wake) if inbox.is_empty() => now.checked_sub(wake),
             _ => None,
         };
-        self.spin_window.woke(now - slept_at, overshoot);
+        self.spin_window.on_wake(now - slept_at, overshoot);
     }
 
     /// Reads what has arrived if there is time.
@@ -350,15 +349,16 @@ impl<'a> Sender<'a> {
     /// Opens a connection ahead of need when there is time and the server was not refusing just now.
     fn open_spare_connection(&mut self, due: Option<u64>, now: u64) {
         let has_time = due.is_none_or(|due| due > now + SPARE_MIN_GAP_NS);
-        let is_accepting = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF_NS;
+        let is_accepting =
+            self.last_connect_failure == 0 || now > self.last_connect_failure + SPARE_HOLDOFF_NS;
         let wanted = SPARE_CONNECTIONS.min(self.options.connections_min);
         let may_open = has_time && is_accepting && self.pool.may_grow();
-        if !may_open || self.supply.finished() {
+        if !may_open || self.supply.is_exhausted() {
             return;
         }
-        let enough = self.pool.room() >= wanted || self.pool.connecting >= wanted;
+        let enough = self.pool.spare_capacity() >= wanted || self.pool.connecting >= wanted;
         if !enough && !self.pool.open_ahead(now) {
-            self.last_refused = now;
+            self.last_connect_failure = now;
         }
     }
 
@@ -388,7 +388,7 @@ impl<'a> Sender<'a> {
 
     fn take_ticket_results(&mut self) {
         let mut results = std::mem::take(&mut self.results);
-        self.control.take(&mut results);
+        self.control.take_results(&mut results);
         let now = self.clock.now();
         for ticket in results.drain(..) {
             if let Supply::Planned(planned) = &mut self.supply {

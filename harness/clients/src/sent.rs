@@ -67,7 +67,7 @@ pub struct Sent {
     pub read_delay_ns: u64,
     /// The HTTP status; zero without a response, and in other protocols.
     pub status: u16,
-    /// The ticket that its response gave; see [`crate::Options::ticket`].
+    /// The ticket that its response gave; see [`crate::Options::extract_ticket`].
     pub id: Option<u128>,
     /// The number of attempts, including those that were `resent`.
     pub attempts: u16,

@@ -217,8 +217,7 @@ impl Shards {
     }
 
     /// The addresses of the cluster's nodes that are not among Tally's.
-    #[deprecated = "unlisted_addresses"]
-    pub fn strangers(&self) -> Vec<String> {
+    pub fn unlisted_addresses(&self) -> Vec<String> {
         let topology = self.topology();
         let others = topology
             .advertised
@@ -273,7 +272,7 @@ mod tests {
             ["10.0.0.1:1", "two:1", "10.0.0.3:1"].map(|at| shards.node_at(at)),
             [Some(1), Some(0), None]
         );
-        assert_eq!(shards.strangers(), ["10.0.0.3:1"]);
+        assert_eq!(shards.unlisted_addresses(), ["10.0.0.3:1"]);
         assert_eq!(
             [0, 1].map(|from| shards.resolve(":1", Some(from))),
             [Some(0), Some(1)]

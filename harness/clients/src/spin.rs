@@ -55,8 +55,7 @@ impl Window {
     }
 
     /// A sleep of `slept` ended; `overshoot` is how far past its time, if it was the timer that ended it.
-    #[deprecated = "on_wake"]
-    pub(crate) fn woke(&mut self, slept: u64, overshoot: Option<u64>) {
+    pub(crate) fn on_wake(&mut self, slept: u64, overshoot: Option<u64>) {
         self.asleep_ns += slept;
         if let Some(late) = overshoot {
             // Rises at once, falls by 1/512 per wake-up: about the p99.8 of recent wake-ups.
@@ -117,10 +116,10 @@ mod tests {
     fn the_window_follows_how_late_wake_ups_are() {
         let mut window = Window::new(Spin::Adaptive(Duration::from_micros(60)));
         for _ in 0..5_000 {
-            window.woke(0, Some(20_000));
+            window.on_wake(0, Some(20_000));
         }
         assert!((20_000..30_000).contains(&window.nanos()), "{}", window.nanos());
-        window.woke(0, Some(1_000_000));
+        window.on_wake(0, Some(1_000_000));
         assert_eq!(window.nanos(), 60_000);
     }
 
@@ -131,7 +130,7 @@ mod tests {
         window.end_slice(TIME_SLICE_NS);
         assert_eq!(window.nanos(), 30_000);
         for slice in 2..20u64 {
-            window.woke(TIME_SLICE_NS / 2, None);
+            window.on_wake(TIME_SLICE_NS / 2, None);
             assert_eq!(window.end_slice(slice * TIME_SLICE_NS), None);
         }
         assert_eq!(window.nanos(), 60_000);

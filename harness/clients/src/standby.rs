@@ -147,7 +147,7 @@ pub(crate) fn stand_by(
         alert_until = now + ALERT_PERIOD_NS;
         // Never block on the lock: if the sending thread holds it, that thread is running.
         match shared.try_lock() {
-            Ok(mut sender) if !sender.control.stopped() => {
+            Ok(mut sender) if !sender.control.is_stopped() => {
                 sent += sender.send_due();
                 watch.publish_next_due(sender.next_due());
             }

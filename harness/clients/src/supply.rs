@@ -54,7 +54,7 @@ impl<'a> Supply<'a> {
     /// Waits until the first requests are prepared, so that they are ready before the start.
     pub(crate) fn planned(mut requests: ClaimedRequests, mode: Loop) -> Self {
         if requests.len() > 0 {
-            requests.ensure(0);
+            requests.claim_up_to(0);
         }
         Self::Planned(Box::new(Planned {
             schedule: Schedule::new(&mut requests, mode),
@@ -151,8 +151,7 @@ impl<'a> Supply<'a> {
 
     /// Releases the resolved request `id`. After redirects, `redirected` holds the last request sent and the destinations
     /// visited. If the response gave a ticket, the user waits for its result until `result_deadline`.
-    #[deprecated = "on_resolved"]
-    pub(crate) fn resolved(
+    pub(crate) fn on_resolved(
         &mut self,
         id: u32,
         redirected: Option<(Vec<u8>, Vec<String>)>,
@@ -164,10 +163,10 @@ impl<'a> Supply<'a> {
             Self::Planned(planned) => {
                 let ticket = planned.requests.slot(id).sent.id;
                 planned.unresolved -= 1;
-                planned.requests.resolved(id);
+                planned.requests.mark_resolved(id);
                 planned
                     .schedule
-                    .resolved(&mut planned.requests, ticket, result_deadline, now);
+                    .on_resolved(&mut planned.requests, ticket, result_deadline, now);
             }
             Self::Scripted(scripted) => {
                 let vacant = UserRequest::vacant();
@@ -191,10 +190,9 @@ impl<'a> Supply<'a> {
     }
 
     /// Whether no further request will be due. Unlike with [`Self::is_over`], some may still be in flight.
-    #[deprecated = "is_exhausted"]
-    pub(crate) fn finished(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         match self {
-            Self::Planned(planned) => planned.schedule.finished(),
+            Self::Planned(planned) => planned.schedule.is_exhausted(),
             Self::Scripted(scripted) => scripted.unresolved == 0 && scripted.script.peek().is_none(),
         }
     }
@@ -202,8 +200,8 @@ impl<'a> Supply<'a> {
     /// Whether every request is resolved and none is to come.
     pub(crate) fn is_over(&self) -> bool {
         match self {
-            Self::Planned(planned) => self.finished() && planned.unresolved == 0,
-            Self::Scripted(_) => self.finished(),
+            Self::Planned(planned) => self.is_exhausted() && planned.unresolved == 0,
+            Self::Scripted(_) => self.is_exhausted(),
         }
     }
 

@@ -327,8 +327,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 /// Describes the error; for a TLS error, its underlying cause.
-#[deprecated = "explain_io_error"]
-pub(crate) fn cause(error: &io::Error) -> String {
+pub(crate) fn explain_io_error(error: &io::Error) -> String {
     let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match tls_error {
         Some(error) => explain(error),

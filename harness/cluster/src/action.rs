@@ -93,7 +93,7 @@ impl Action {
             NodeCall::Request(request) => bind_request(request, service)?,
             NodeCall::Http(request) => bind_request(request, &plain_http(service))?,
             NodeCall::Label(label) => Call::Label(label.clone()),
-            NodeCall::Command(words) => Call::Command(scope::words(words, scope, place)?),
+            NodeCall::Command(words) => Call::Command(scope::render_words(words, scope, place)?),
         };
 
         let condition = spec
@@ -178,7 +178,7 @@ impl Action {
                 if !self.condition.as_ref().is_some_and(BoundCheck::asks_status) {
                     let is_starting =
                         error_code(response).is_some_and(|code| STARTING_ERROR_CODES.contains(&code));
-                    request.succeeded(response).map_err(if is_starting {
+                    request.require_success(response).map_err(if is_starting {
                         Failure::Starting
                     } else {
                         Failure::Refused

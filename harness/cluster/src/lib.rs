@@ -14,4 +14,4 @@ pub use member::{Member, PROBE_TIMEOUT};
 pub use nodes::{CommandOutput, Nodes};
 pub use parallel::in_parallel;
 pub use roles::{Observer, Roles};
-pub use startup::{Startup, with_log};
+pub use startup::{Startup, error_with_log};

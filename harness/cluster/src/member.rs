@@ -66,7 +66,7 @@ impl Member {
                 && let Some((action, proof)) = actions_by_node.get(&spec.name)
             {
                 steps.push(BoundStep {
-                    fault: fault.name.clone(),
+                    fault_name: fault.name.clone(),
                     action: bind(action, &fault.name)?,
                     proof: proof.as_ref().map(|proof| bind(proof, &fault.name)).transpose()?,
                     timeout: service.ready_timeout.max(service.connection.timeout),

@@ -128,8 +128,7 @@ impl Roles {
     }
 
     /// Probes the nodes of `program`. Returns those that have `role`, or else why the first node lacks it.
-    #[deprecated = "probe_holders"]
-    pub(crate) fn holders(&self, program: &str, role: &str) -> Result<Vec<usize>, String> {
+    pub(crate) fn probe_holders(&self, program: &str, role: &str) -> Result<Vec<usize>, String> {
         let readings = self.probe_nodes(|index| self.members[index].group == program);
         let holders: Vec<usize> = readings
             .iter()
@@ -307,7 +306,7 @@ impl RoleSource for Roles {
         let step = self.members[index]
             .steps
             .iter()
-            .find(|step| step.fault == fault)
+            .find(|step| step.fault_name == fault)
             .ok_or("there is no such step")?;
         match step.run(&*self.nodes, index, cx) {
             Ok(evidence) => Ok(format!("on `{node}`, {evidence}")),

@@ -29,8 +29,7 @@ pub struct Startup<'a, F> {
 
 impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     /// Runs the readiness probe of the node with this name, if it has one. The error says why it is not ready.
-    #[deprecated = "probe_readiness"]
-    pub fn probe(&self, name: &str) -> Option<Result<(), String>> {
+    pub fn probe_readiness(&self, name: &str) -> Option<Result<(), String>> {
         let node = self.roles.members.iter().position(|member| member.name == name)?;
         let timeout = self.client.service.connection.timeout.max(PROBE_TIMEOUT);
         let ready = self.run(self.roles.members[node].ready.as_ref()?, node, timeout);
@@ -81,7 +80,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
                     String::new()
                 };
                 let message = format!("{place} failed{how_long}: {}", String::from(why));
-                return Err(with_log(&message, name, client));
+                return Err(error_with_log(&message, name, client));
             }
         }
         Ok(())
@@ -106,7 +105,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
                     .any(|fault| fault.selector.node_role.as_ref() == Some(role));
                 if is_followed_by_load || is_selected_by_fault {
                     self.wait_for_holders(first, role)?;
-                } else if let Err(why) = self.roles.holders(&first.group, role) {
+                } else if let Err(why) = self.roles.probe_holders(&first.group, role) {
                     // No error: a role such as `candidate` rarely has a holder.
                     trial.event(&format!("no node has the role `{role}` yet: {why}"));
                 }
@@ -124,7 +123,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
             .status(&format!("waiting for a `{role}` of `{group}`"));
         let poller = Poller::new(timeout, POLL_INTERVAL);
         loop {
-            let why = match self.roles.holders(group, role) {
+            let why = match self.roles.probe_holders(group, role) {
                 Ok(holders) => return Ok(holders),
                 Err(why) => why,
             };
@@ -132,7 +131,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
                 let message = format!(
                     "no node of `{group}` has the role `{role}` after {timeout:?}; `roles.{role}` on `{name}`: {why}"
                 );
-                return Err(with_log(&message, name, self.client));
+                return Err(error_with_log(&message, name, self.client));
             }
         }
     }
@@ -154,8 +153,7 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
 }
 
 /// An error that ends with the last lines of a node's log.
-#[deprecated = "error_with_log"]
-pub fn with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
+pub fn error_with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
     let log = client.logs.join(format!("{node}.log"));
     if !log.exists() {
         return TrialError::Setup(format!(

@@ -16,8 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A step with the values of its node filled in.
 #[derive(Debug)]
 pub(crate) struct BoundStep {
-    #[deprecated = "fault_name"]
-    pub(crate) fault: String,
+    pub(crate) fault_name: String,
     pub(crate) action: Action,
     pub(crate) proof: Option<Action>,
     /// How long the action may take. The proof then gets the same time again.

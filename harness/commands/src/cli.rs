@@ -118,7 +118,7 @@ pub fn parse(
     let matches = cli
         .try_get_matches_from_mut(words)
         .map_err(crate::habits::with_flag_hint)?;
-    match unused_flags::find(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
+    match unused_flags::first_unused(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
         Some(problem) => Err(cli.error(ErrorKind::ArgumentConflict, problem)),
         None => Ok(matches),
     }
@@ -171,18 +171,18 @@ fn dispatch(
         Command::Validate(args) => validate::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
         Command::Report(mut args) => {
-            args.runs = latest::runs(&global.runs_dir, &args.runs, output);
+            args.runs = latest::resolve_runs(&global.runs_dir, &args.runs, output);
             report::run(&args, global, output)
         }
         Command::Compare(mut args) => {
-            args.runs = latest::compared(&global.runs_dir, &args.runs, output);
+            args.runs = latest::resolve_compare_arguments(&global.runs_dir, &args.runs, output);
             compare::run(&args, global, output)
         }
         Command::Export(args) => export::run(&args, global, output),
         // With `--model`, the arguments are files and not names of runs.
         Command::Check(args) if args.history.model.is_some() => check::run(&args, global, output),
         Command::Check(mut args) => {
-            args.runs = latest::runs(&global.runs_dir, &args.runs, output);
+            args.runs = latest::resolve_runs(&global.runs_dir, &args.runs, output);
             check::run(&args, global, output)
         }
         Command::Doctor(args) => {

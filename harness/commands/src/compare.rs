@@ -66,7 +66,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     }
 
     let default_runs = if args.runs.is_empty() {
-        match crate::latest::to_compare(&global.runs_dir) {
+        match crate::latest::default_compare_arguments(&global.runs_dir) {
             Ok(default_runs) => default_runs,
             Err(problem) => {
                 let help = "`tally run FILE --against ARM` runs two arms side by side; `tally compare old=RUN new=RUN` takes any runs";

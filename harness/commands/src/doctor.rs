@@ -163,11 +163,11 @@ fn check_docker(works: bool) -> Finding {
 /// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
 pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, output: &Output) -> Exit {
     if let Some(file) = &args.file {
-        return crate::workload::permissions(file, args.in_cluster, output);
+        return crate::workload::check_permissions(file, args.in_cluster, output);
     }
     if args.target.is_some() {
         let (context, namespace) = (args.context.as_deref(), args.namespace.as_deref());
-        return crate::workload::permissions_in_namespace(context, namespace, args.in_cluster, output);
+        return crate::workload::check_permissions_in_namespace(context, namespace, args.in_cluster, output);
     }
 
     let engine = Engine::detect();
@@ -189,7 +189,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
     if engine.is_some() {
         findings.extend(check_left_over_trials());
     }
-    findings.extend(engine.and_then(Engine::limit));
+    findings.extend(engine.and_then(Engine::limitation));
     findings.extend(check_credential_plugin());
     findings.extend(check_amazon_eks());
     findings.extend(extra());

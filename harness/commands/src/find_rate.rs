@@ -12,7 +12,7 @@ use tally_config::{
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
-use tally_runner::run::{Settings, seed, sets};
+use tally_runner::run::{Settings, seed, set_flags};
 use tally_workloads::{Pattern, Rate};
 use toml::{Table, Value};
 
@@ -177,7 +177,7 @@ pub(crate) fn run(
         .cloned()
         .collect();
     let settings = &Settings {
-        changes: sets(&overrides),
+        changes: set_flags(&overrides),
         ..settings.clone()
     };
 

@@ -35,7 +35,7 @@ use tally_config::{Experiment, Feature, Service, TargetKind};
 use tally_core::Capability;
 use tally_output::{Exit, Output};
 
-use self::allowed::{Allowed, FAIL, POWER_LOSS, STORAGE};
+use self::allowed::{Allowed, DISK_FAIL, POWER_LOSS, STORAGE_KINDS};
 use self::backoff::Backoff;
 use self::case::Case;
 use self::coverage::Coverage;
@@ -117,7 +117,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     );
     let mut coverage = Coverage::of(&original);
     coverage.omitted = unused_fault_kinds(service, &experiment);
-    if coverage.omitted.contains(&POWER_LOSS) && !coverage.omitted.contains(&FAIL) {
+    if coverage.omitted.contains(&POWER_LOSS) && !coverage.omitted.contains(&DISK_FAIL) {
         output.note("add a `power-loss`: without one, what a `disk-fail` lost stays in the page cache, and cannot be checked");
     }
 
@@ -156,7 +156,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         || "No violation was found in what was tried. That does not show that there is none.".to_owned(),
         |why| format!("Cannot tell: {why}."),
     );
-    let kept = std::mem::take(&mut runner.kept);
+    let kept = std::mem::take(&mut runner.kept_unchecked_runs);
     drop(runner);
     output.line(&conclusion);
     output.line(&coverage.to_string());
@@ -181,7 +181,7 @@ fn why_inconclusive(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static
         Some("runs failed only when faults overlapped. Leave more time between the faults of the file")
     } else if coverage.checked == 0 {
         Some("no run could be checked")
-    } else if !runner.kept.is_empty() {
+    } else if !runner.kept_unchecked_runs.is_empty() {
         Some("a run that could not be checked may hide a violation")
     } else if !coverage.untested.is_empty() {
         Some("not every fault of the file was tested")
@@ -194,7 +194,7 @@ fn why_inconclusive(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static
 
 /// The basic kinds of fault that the target supports, and the file does not use.
 fn unused_fault_kinds(service: &Service, experiment: &Experiment) -> Vec<&'static str> {
-    let mut kinds = STORAGE.to_vec();
+    let mut kinds = STORAGE_KINDS.to_vec();
     kinds.push("pause");
     if service.nodes().count() > 1 {
         kinds.push("partition");
@@ -321,7 +321,7 @@ fn shrink_and_print(
         output.line(line);
     }
     if first.directory != latest.directory {
-        if let (Some(before), Some(after)) = (&first.last_line, &latest.last_line) {
+        if let (Some(before), Some(after)) = (&first.last_log_line, &latest.last_log_line) {
             output.line(&format!(
                 "If these last log lines differ in kind, there are two bugs:\n  found:  {before}\n  shrunk: {after}"
             ));

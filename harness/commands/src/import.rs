@@ -171,7 +171,8 @@ fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
         }
         None => "there is nothing in the whole trace".to_owned(),
     };
-    TableError::new("nothing is invoked in these minutes", help).of(Some(&args.file.display().to_string()))
+    TableError::new("nothing is invoked in these minutes", help)
+        .in_file(Some(&args.file.display().to_string()))
 }
 
 fn print(args: &Import, text: &str, output: &Output) -> Exit {

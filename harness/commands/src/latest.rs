@@ -10,8 +10,7 @@ use tally_output::Output;
 ///
 /// # Errors
 /// A message, if there is nothing to compare.
-#[deprecated = "default_compare_arguments"]
-pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
+pub(super) fn default_compare_arguments(root: &Path) -> Result<Vec<String>, String> {
     if let Some(comparison) = newer_comparison(root, "latest") {
         return Ok(vec![comparison.directory().display().to_string()]);
     }
@@ -59,8 +58,7 @@ fn newer_comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
 
 /// Resolves the arguments of a command that takes runs. A name whose newest result is a comparison expands to all of its
 /// runs.
-#[deprecated = "resolve_runs"]
-pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
+pub(super) fn resolve_runs(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
     let mut runs = Vec::new();
     for name in wanted {
         let Some(comparison) = newer_comparison(root, name) else {
@@ -69,7 +67,7 @@ pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<Strin
         };
         let trials = comparison.record().trials.iter();
         let directories: Vec<String> = trials
-            .filter_map(|trial| comparison.run(trial))
+            .filter_map(|trial| comparison.run_directory(trial))
             .map(|directory| directory.display().to_string())
             .collect();
         output.note(&format!(
@@ -84,8 +82,7 @@ pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<Strin
 
 /// Resolves the arguments of `tally compare`. A name such as `latest` can mean both a run and a comparison, and the newer
 /// is taken. A `LABEL=` prefix is kept.
-#[deprecated = "resolve_compare_arguments"]
-pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
+pub(super) fn resolve_compare_arguments(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
     let resolve = |argument: &String| {
         let (label_prefix, name) = match argument.split_once('=') {
             // An existing path may itself contain `=`.

@@ -17,13 +17,13 @@ use tally_config::Experiment;
 use crate::global::Global;
 use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
-use crate::summary::{Entry, table, write_junit};
+use crate::summary::{Entry, print_table, write_junit};
 use crate::validate::{load, validate_files};
 use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
 use tally_runner::comparison::{Arm, ArmError, ComparisonPlan};
 use tally_runner::run::Launcher as _;
-use tally_runner::run::{Interrupt, Settings, execute, sets};
+use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
 /// The flags that mean nothing beside `--once` and `--find-rate`.
 const FULL_RUN_FLAGS: [&str; 8] = [
@@ -171,15 +171,15 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         keep_data: args.keep_data,
         metrics,
         agents,
-        changes: sets(&overrides),
+        changes: set_flags(&overrides),
         ..Settings::new(&global.runs_dir, &Services)
     };
     if args.dry_run {
-        settings.plugin = plugin.map(RunPlugin::preview);
+        settings.plugin_launcher = plugin.map(RunPlugin::preview);
         return if comparisons.is_empty() {
             print_dry_run(&experiments, &settings, output)
         } else {
-            against::explain(&comparisons, &settings, output)
+            against::print_dry_run(&comparisons, &settings, output)
         };
     }
     match &experiments[..] {
@@ -380,7 +380,7 @@ pub fn run_all(
         if output.is_quiet() {
             output.line(&entry.line());
         } else {
-            show(&entry.finished, output);
+            print_finished(&entry.finished, output);
         }
 
         let stop = interrupt.is_set() || (fail_fast && entry.finished.exit != Exit::Pass);
@@ -390,7 +390,7 @@ pub fn run_all(
         }
     }
 
-    table(&entries, output);
+    print_table(&entries, output);
     if let Some(file) = junit {
         exit = exit.worse(write_junit(file, &entries, output));
     }
@@ -409,8 +409,7 @@ pub fn run_all(
 }
 
 /// Prints the summary of a finished experiment.
-#[deprecated = "print_finished"]
-pub fn show(finished: &tally_runner::run::Finished, output: &Output) {
+pub fn print_finished(finished: &tally_runner::run::Finished, output: &Output) {
     if let Some(report) = &finished.report {
         crate::summary::print(report, output);
     }
@@ -420,7 +419,7 @@ pub fn show(finished: &tally_runner::run::Finished, output: &Output) {
 }
 
 fn overrides(args: &Run, output: &Output) -> Option<Vec<(String, String)>> {
-    let mut overrides = pairs(&args.set, output)?;
+    let mut overrides = parse_overrides(&args.set, output)?;
     overrides.extend(args.seed.map(|seed| ("seed".to_owned(), seed.to_string())));
     overrides.extend(
         args.trials
@@ -430,8 +429,7 @@ fn overrides(args: &Run, output: &Output) -> Option<Vec<(String, String)>> {
 }
 
 /// The keys and values of `--set`. Prints an error and returns none if a pair has no `=`.
-#[deprecated = "parse_overrides"]
-pub fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
+pub fn parse_overrides(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
     let mut pairs = Vec::new();
     for pair in set {
         let Some((key, value)) = pair.split_once('=') else {

@@ -93,8 +93,7 @@ pub(crate) fn print(report: &RunReport, output: &Output) {
 }
 
 /// The lines of all experiments, if there are several and they were not printed one by one.
-#[deprecated = "print_table"]
-pub(super) fn table(entries: &[Entry], output: &Output) {
+pub(super) fn print_table(entries: &[Entry], output: &Output) {
     if entries.len() > 1 && !output.is_quiet() {
         output.line("");
         for entry in entries {

@@ -40,8 +40,7 @@ pub fn is_given(matches: &ArgMatches, id: &str) -> bool {
 }
 
 /// The first flag without an effect, and why it has none.
-#[deprecated = "first_unused"]
-pub(crate) fn find(matches: &ArgMatches, cli: &Command, plugin_rules: &[Rule]) -> Option<String> {
+pub(crate) fn first_unused(matches: &ArgMatches, cli: &Command, plugin_rules: &[Rule]) -> Option<String> {
     let (name, matches) = matches.subcommand()?;
     let command = cli.find_subcommand(name)?;
     let mut rules = RULES

@@ -53,8 +53,7 @@ fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Re
 }
 
 /// Prints for everything that the experiment does on its cluster whether the user is permitted to do it.
-#[deprecated = "check_permissions"]
-pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
+pub(super) fn check_permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
     match permissions_of_all_arms(file, in_cluster, output) {
         Ok(permissions) => print(&permissions, &format!("tally run {}", file.display()), output),
         Err(exit) => exit,
@@ -62,8 +61,7 @@ pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exi
 }
 
 /// Like `check_permissions`, but without an experiment, for any Deployment of a namespace.
-#[deprecated = "check_permissions_in_namespace"]
-pub(super) fn permissions_in_namespace(
+pub(super) fn check_permissions_in_namespace(
     context: Option<&str>,
     namespace: Option<&str>,
     in_cluster: bool,

@@ -171,7 +171,7 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
 /// Converts a node to a TOML value without source positions. A date is reported, because no key takes one.
 fn to_toml_value(node: &Node, diagnostics: &mut Diagnostics) -> Option<toml::Value> {
     Some(match &node.value {
-        Value::Text { text, .. } | Value::Beyond(text) => toml::Value::String(text.clone()),
+        Value::Text { text, .. } | Value::HugeInteger(text) => toml::Value::String(text.clone()),
         Value::Integer(number) => toml::Value::Integer(*number),
         Value::Float(number) => toml::Value::Float(*number),
         Value::Boolean(flag) => toml::Value::Boolean(*flag),

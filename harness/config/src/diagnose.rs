@@ -33,8 +33,7 @@ impl Diagnostics {
     }
 
     /// Reports that a table gives one key in two spellings.
-    #[deprecated = "report_duplicate_key"]
-    pub(crate) fn same_key(&mut self, place: &Place, first: &str, second: &str) {
+    pub(crate) fn report_duplicate_key(&mut self, place: &Place, first: &str, second: &str) {
         self.at(
             place,
             "F0209",
@@ -45,8 +44,7 @@ impl Diagnostics {
     }
 
     /// Reports that a name is used twice. `what` is the kind of thing it names, such as "check".
-    #[deprecated = "report_duplicate_name"]
-    pub(crate) fn same_name(&mut self, place: &Place, what: &str, name: &str) {
+    pub(crate) fn report_duplicate_name(&mut self, place: &Place, what: &str, name: &str) {
         self.at(place, "F0302", format!("the name `{name}` is used twice"))
             .label("second use")
             .help(format!("give each {what} a unique name"));

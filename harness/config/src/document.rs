@@ -43,8 +43,7 @@ pub enum Value {
     },
     Integer(i64),
     /// An integer that does not fit `i64`, as written.
-    #[deprecated = "HugeInteger"]
-    Beyond(String),
+    HugeInteger(String),
     Float(f64),
     Boolean(bool),
     Datetime,
@@ -57,7 +56,7 @@ impl Value {
     pub(crate) const fn describe(&self) -> &'static str {
         match self {
             Self::Text { .. } => "a string",
-            Self::Integer(_) | Self::Beyond(_) => "an integer",
+            Self::Integer(_) | Self::HugeInteger(_) => "an integer",
             Self::Float(_) => "a number",
             Self::Boolean(_) => "true or false",
             Self::Datetime => "a date",
@@ -77,13 +76,12 @@ impl Node {
     }
 
     /// This node, with a number or a boolean converted to a string: `5` becomes `"5"`.
-    #[deprecated = "coerced_to_text"]
-    pub(crate) fn as_text(&self) -> std::borrow::Cow<'_, Self> {
+    pub(crate) fn coerced_to_text(&self) -> std::borrow::Cow<'_, Self> {
         let text = match &self.value {
             Value::Integer(number) => number.to_string(),
             // `Debug` keeps the decimal point of `1.0`.
             Value::Float(number) if number.is_finite() => format!("{number:?}"),
-            Value::Beyond(text) => text.clone(),
+            Value::HugeInteger(text) => text.clone(),
             Value::Boolean(flag) => flag.to_string(),
             _ => return std::borrow::Cow::Borrowed(self),
         };
@@ -128,7 +126,7 @@ impl Node {
             .span
             .unwrap_or(Span::new(0, self.text().map_or(0, str::len)));
         let mut draft = diagnostics.at(
-            &self.inside(span.start, span.end),
+            &self.place_of_range(span.start, span.end),
             &diagnostic.code,
             diagnostic.message,
         );
@@ -141,8 +139,7 @@ impl Node {
     }
 
     /// The place of bytes `start..end` of this string, or of the whole string if it has escapes.
-    #[deprecated = "place_of_range"]
-    pub(crate) fn inside(&self, start: usize, end: usize) -> Place {
+    pub(crate) fn place_of_range(&self, start: usize, end: usize) -> Place {
         match &self.value {
             Value::Text {
                 start: Some(content_start),
@@ -230,7 +227,8 @@ fn relocate(node: &mut Node, place: &Place) {
                 relocate(&mut entry.node, place);
             }
         }
-        Value::Integer(_) | Value::Beyond(_) | Value::Float(_) | Value::Boolean(_) | Value::Datetime => {}
+        Value::Integer(_) | Value::HugeInteger(_) | Value::Float(_) | Value::Boolean(_) | Value::Datetime => {
+        }
     }
 }
 
@@ -265,7 +263,7 @@ fn convert_value(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
         }
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
             Ok(number) => Value::Integer(number),
-            Err(_) => Value::Beyond(number.to_string()),
+            Err(_) => Value::HugeInteger(number.to_string()),
         },
         DeValue::Float(number) => Value::Float(number.as_str().parse().unwrap_or(f64::NAN)),
         DeValue::Boolean(flag) => Value::Boolean(*flag),

@@ -97,8 +97,7 @@ impl Expectation {
     }
 
     /// Whether it is about groups of steps as a whole.
-    #[deprecated = "uses_group_duration"]
-    pub fn times_groups(&self) -> bool {
+    pub fn uses_group_duration(&self) -> bool {
         let mut metrics = self.metrics().into_iter().flat_map(MetricRef::metrics);
         metrics.any(|metric| metric == Metric::GroupDuration)
     }

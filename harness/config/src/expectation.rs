@@ -114,7 +114,7 @@ impl Term {
 impl std::fmt::Display for Term {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Constant { value, unit } => f.write_str(&unit.with_digits(*value)),
+            Self::Constant { value, unit } => f.write_str(&unit.format_value(*value)),
             Self::Metric(metric) => write!(f, "{metric}"),
             Self::Arithmetic {
                 sign, left, right, ..

@@ -136,7 +136,7 @@ fn write_explanation(
         )?;
     }
     write_arms(experiment, out)?;
-    write!(out, "\n{}", target.target)?;
+    write!(out, "\n{}", target.target_section)?;
     write_timeline(experiment, plan, format, out)?;
     write_requests(experiment, plan, &target, out)?;
 
@@ -277,10 +277,10 @@ fn inconclusive_reasons(experiment: &Experiment, plan: &Plan, target: Explanatio
     for load in &plan.closed {
         reasons.push(format!(
             "`{}` runs out of requests before the measure phase ends: a closed-loop load has at most {}",
-            load.name, target.max_closed
+            load.name, target.max_closed_requests
         ));
     }
-    reasons.extend(target.inconclusive);
+    reasons.extend(target.inconclusive_reasons);
     for expectation in experiment
         .expectations
         .iter()

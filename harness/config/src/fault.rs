@@ -35,10 +35,9 @@ pub struct Fault {
 impl Fault {
     /// The start of each occurrence, counted from the start of a measure phase of length `measure`. Repetitions must end before
     /// the phase does; the first occurrence is always included.
-    #[deprecated = "start_times"]
-    pub fn times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
+    pub fn start_times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
         let first = self.at;
-        let length = self.span();
+        let length = self.max_duration();
         let every = self.every;
         let next = move |at: &Duration| at.checked_add(every?);
         let fits = move |at: &Duration| *at == first || at.saturating_add(length) <= measure;
@@ -47,8 +46,7 @@ impl Fault {
 
     /// The longest time from the fault's due time to its end: its length, plus any wait for another node to take over
     /// the victim's role (`successor_within`).
-    #[deprecated = "max_duration"]
-    pub(crate) fn span(&self) -> Duration {
+    pub(crate) fn max_duration(&self) -> Duration {
         self.length
             .saturating_add(self.selector.successor_within.unwrap_or_default())
     }
@@ -66,8 +64,8 @@ impl Fault {
         measure: Duration,
     ) -> (Vec<&'a Self>, impl Iterator<Item = Duration> + use<>) {
         let members: Vec<&Self> = all.iter().filter(|other| self.shares_schedule(other)).collect();
-        let longest = members.iter().max_by_key(|member| member.span());
-        let slots = longest.unwrap_or(&self).times(measure);
+        let longest = members.iter().max_by_key(|member| member.max_duration());
+        let slots = longest.unwrap_or(&self).start_times(measure);
         (members, slots)
     }
 

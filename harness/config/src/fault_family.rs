@@ -92,7 +92,7 @@ impl FaultTable<'_> {
     /// Reports `key` if the table lacks it.
     pub fn require(&self, key: &str, help: &str, diagnostics: &mut Diagnostics) {
         if !self.has(key) {
-            self.lacks(
+            self.report_incomplete(
                 format!("`{key}` is missing for `kind = \"{}\"`", self.written_kind()),
                 help,
                 diagnostics,
@@ -101,8 +101,7 @@ impl FaultTable<'_> {
     }
 
     /// Reports that the kind needs a service on Tally's own host.
-    #[deprecated = "report_needs_local_service"]
-    pub fn needs_local_service(&self, diagnostics: &mut Diagnostics) {
+    pub fn report_needs_local_service(&self, diagnostics: &mut Diagnostics) {
         self.invalid(
             "kind",
             "F0701",

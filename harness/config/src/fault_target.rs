@@ -244,7 +244,7 @@ impl FaultTarget for Service {
         };
 
         let among = self.expand_clusters(&names);
-        if !among.is_empty() && keys.pick.of(among.len()) == 0 {
+        if !among.is_empty() && keys.pick.victim_count(among.len()) == 0 {
             table
                 .invalid(
                     "pick",
@@ -278,7 +278,7 @@ impl FaultTarget for Service {
             unknown_name(table, "role", ("role", role), &roles, diagnostics);
         }
 
-        table.only_with(&["successor_within"], "role", diagnostics);
+        table.refuse_without(&["successor_within"], "role", diagnostics);
         let mut selector = Selector {
             node_role,
             successor_within: keys.successor_within,

@@ -189,14 +189,11 @@ pub trait Plugin: Debug + Sync {
 #[derive(Debug, Default)]
 pub struct Explanation {
     /// The section about the target, with its heading.
-    #[deprecated = "target_section"]
-    pub target: String,
+    pub target_section: String,
     /// What each load sends.
     pub loads: Vec<String>,
     /// The maximum number of requests of a closed-loop load.
-    #[deprecated = "max_closed_requests"]
-    pub max_closed: u64,
+    pub max_closed_requests: u64,
     /// What would make a run on this target inconclusive.
-    #[deprecated = "inconclusive_reasons"]
-    pub inconclusive: Vec<String>,
+    pub inconclusive_reasons: Vec<String>,
 }

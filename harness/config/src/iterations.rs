@@ -36,7 +36,7 @@ impl Iterations {
 
     /// Reports limits that exclude each other, or that need users in a load that has none.
     pub(crate) fn check(load: &Reader, pattern: &Pattern, diagnostics: &mut Diagnostics) {
-        load.not_both(
+        load.refuse_together(
             ["iterations", "iterations_per_user"],
             "the number of iterations is given twice",
             "leave one out",

@@ -22,8 +22,7 @@ pub(crate) const MAX_COUNT: u32 = 10_000_000;
 
 /// Names that an experiment cannot have, because the runs directory uses them for the link to the newest run and for
 /// comparisons.
-#[deprecated = "RESERVED_NAMES"]
-pub(crate) const RESERVED: &[&str] = &["latest", "comparisons"];
+pub(crate) const RESERVED_NAMES: &[&str] = &["latest", "comparisons"];
 
 /// Declares a table of the experiment file as a struct with one field per key.
 ///

@@ -225,7 +225,7 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
             "iterations",
         ));
     } else {
-        table.lacks(
+        table.report_incomplete(
             "[[load]] does not say how much to send",
             "add `rate = \"50/s\"`, `users = 10`, `stages` or a `pattern`",
             diagnostics,
@@ -248,7 +248,7 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
             table.no_effect(&[name], &context, &help, diagnostics);
         } else if !table.has(name) && key.default.is_none() {
             let help = format!("add `{name} = {}`", key.kind.example());
-            table.lacks(format!("`{name}` is missing {context}"), help, diagnostics);
+            table.report_incomplete(format!("`{name}` is missing {context}"), help, diagnostics);
         }
     }
     // Diagnostics about the rate point at the pattern's second key, such as `to` or `peak`, or at its only key.

@@ -61,7 +61,7 @@ impl<'a> Scope<'a> {
             let known = self.key(&entry.key);
             let first = known.and_then(|key| entries.iter().find(|first| key.is_called(&first.key)));
             if let Some(first) = first.filter(|first| first.key != entry.key) {
-                diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
+                diagnostics.report_duplicate_key(&entry.key_place, &first.key, &entry.key);
             }
             let below = self.below(&entry.key);
             match (&entry.node.value, known.map(|key| key.kind)) {

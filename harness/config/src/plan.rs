@@ -92,8 +92,7 @@ impl Plan {
     }
 
     /// The responses that the file states, by the number of their request.
-    #[deprecated = "expected_responses"]
-    pub fn expected(&self) -> BTreeMap<u64, String> {
+    pub fn expected_responses(&self) -> BTreeMap<u64, String> {
         let requests = self.schedule.stored();
         requests
             .filter_map(|request| Some((request.n, request.expected?.to_owned())))

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::Format;
-use crate::keys::{Key, Kind, MAX_COUNT, RESERVED, Section, Word};
+use crate::keys::{Key, Kind, MAX_COUNT, RESERVED_NAMES, Section, Word};
 use crate::read::FileKeys;
 
 /// The JSON Schema (draft 2020-12), for editors.
@@ -74,7 +74,7 @@ fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
         Kind::Label => json!({ "type": "string", "minLength": 1, "maxLength": 100 }),
         Kind::Values => json!({ "type": "object", "additionalProperties": {} }),
         Kind::Folder => {
-            json!({ "type": "string", "pattern": "^[A-Za-z0-9][A-Za-z0-9-]{0,39}$", "not": { "enum": RESERVED } })
+            json!({ "type": "string", "pattern": "^[A-Za-z0-9][A-Za-z0-9-]{0,39}$", "not": { "enum": RESERVED_NAMES } })
         }
         Kind::Integer { min, max } => json!({ "type": "integer", "minimum": min, "maximum": max }),
         Kind::Number { min, max } => json!({ "type": "number", "minimum": min, "maximum": max }),

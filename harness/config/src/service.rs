@@ -216,7 +216,7 @@ impl Service {
         self.loads
             .iter()
             .flat_map(|spec| &spec.requests)
-            .any(Request::is_call)
+            .any(Request::is_grpc)
     }
 
     /// The path of a file that the experiment names: in its directory, or among the copies of a stored run.
@@ -303,7 +303,7 @@ impl Service {
         fingerprint.add_fact("arrivals", arrivals);
         for spec in &self.loads {
             // The label is hashed too, so it must stay as it is in stored runs.
-            fingerprint.add_fact("ask", &spec.fingerprinted());
+            fingerprint.add_fact("ask", &spec.fingerprint_json());
         }
         fingerprint.finish()
     }

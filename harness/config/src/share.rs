@@ -29,8 +29,7 @@ impl Share {
     }
 
     /// How many parts there are, at least 1.
-    #[deprecated = "parts"]
-    pub const fn of(self) -> u32 {
+    pub const fn parts(self) -> u32 {
         self.parts
     }
 
@@ -51,8 +50,7 @@ impl Share {
     }
 
     /// The index of the part that has request `n`, if there are `parts` parts (at least 1).
-    #[deprecated = "part_of_request"]
-    pub const fn holder(n: u64, parts: u32) -> u32 {
+    pub const fn part_of_request(n: u64, parts: u32) -> u32 {
         (n % parts as u64) as u32
     }
 }
@@ -73,7 +71,7 @@ mod tests {
             for part in &parts {
                 let numbers: Vec<u64> = (0..part.len(total)).map(|place| part.nth(place)).collect();
                 prop_assert!(numbers.is_sorted());
-                prop_assert!(numbers.iter().all(|n| Share::holder(*n, of) == part.index()));
+                prop_assert!(numbers.iter().all(|n| Share::part_of_request(*n, of) == part.index()));
                 union.extend(numbers);
             }
             union.sort_unstable();

@@ -76,7 +76,7 @@ fn check_unique<'a>(
     let mut seen: Vec<&String> = Vec::new();
     for (name, place) in names.zip(places) {
         if seen.contains(&name) {
-            diagnostics.same_name(&place, what, name);
+            diagnostics.report_duplicate_name(&place, what, name);
         }
         seen.push(name);
     }

@@ -39,7 +39,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
         let name = name.clone();
         plan.faults
             .iter()
-            .filter(move |fault| name.as_ref().is_none_or(|name| fault.is_of(name)))
+            .filter(move |fault| name.as_ref().is_none_or(|name| fault.is_occurrence_of(name)))
     };
 
     let mut windows = match when {

@@ -21,8 +21,7 @@ pub struct Call {
     pub captured: String,
     /// When the operation began, in nanoseconds since the trial's start, if an earlier request began it, as a lock's
     /// `prepare` does.
-    #[deprecated = "began_at"]
-    pub since: Option<u64>,
+    pub began_at: Option<u64>,
     /// How often the service has refused it.
     pub(crate) refusals: u32,
 }
@@ -36,7 +35,7 @@ impl Call {
             operands: [0; 2],
             steps: Vec::new(),
             captured: String::new(),
-            since: None,
+            began_at: None,
             refusals: 0,
         }
     }
@@ -47,8 +46,7 @@ impl Call {
     }
 
     /// The next operation on the same key and value, with what has been captured so far.
-    #[deprecated = "followed_by"]
-    pub(crate) fn then(&self, function: &'static Function, reply: Option<&Reply>) -> Self {
+    pub(crate) fn followed_by(&self, function: &'static Function, reply: Option<&Reply>) -> Self {
         let captured = reply
             .and_then(|reply| reply.captured.as_ref())
             .unwrap_or(&self.captured)
@@ -71,8 +69,7 @@ impl Call {
     }
 
     /// The value that the call writes, or null if its function does not require one.
-    #[deprecated = "written_value"]
-    pub(crate) fn written(&self) -> Value {
+    pub(crate) fn written_value(&self) -> Value {
         if self.function.variables.contains(&"value") {
             self.value.into()
         } else {
@@ -91,7 +88,7 @@ impl Call {
         };
         self.steps
             .iter()
-            .map(|step| json!([name(step), key(step.key), step.written()]))
+            .map(|step| json!([name(step), key(step.key), step.written_value()]))
             .collect()
     }
 }

@@ -20,11 +20,9 @@ pub struct Exposure {
     /// The advice to the user if `retained` is empty.
     pub remedy: &'static str,
     /// What reports call the intervals that span a fault. `FAULT` is a placeholder for the fault.
-    #[deprecated = "across_fault_name"]
-    pub across: &'static str,
+    pub across_fault_name: &'static str,
     /// The advice to the user if no interval spans a fault.
-    #[deprecated = "across_fault_remedy"]
-    pub across_remedy: &'static str,
+    pub across_fault_remedy: &'static str,
     /// What else has to occur.
     pub situations: Vec<Situation>,
 }
@@ -48,8 +46,8 @@ impl Exposure {
             retained: Vec::new(),
             name,
             remedy: LONGER_RUN_REMEDY,
-            across: "writes from before FAULT read after it",
-            across_remedy: "leave more time before and after the fault, or raise `rate`",
+            across_fault_name: "writes from before FAULT read after it",
+            across_fault_remedy: "leave more time before and after the fault, or raise `rate`",
             situations: Vec::new(),
         }
     }
@@ -80,7 +78,7 @@ impl Exposure {
 
     /// Notes that some acknowledged writes prove nothing, because of others with an unknown outcome.
     pub(crate) const fn blame_unknown_outcomes(&mut self) {
-        (self.remedy, self.across_remedy) = (UNKNOWN_OUTCOMES_REMEDY, UNKNOWN_OUTCOMES_REMEDY);
+        (self.remedy, self.across_fault_remedy) = (UNKNOWN_OUTCOMES_REMEDY, UNKNOWN_OUTCOMES_REMEDY);
     }
 
     pub(crate) fn require(&mut self, name: &'static str, count: u64, remedy: &'static str) {

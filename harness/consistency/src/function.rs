@@ -29,8 +29,7 @@ pub struct Function {
     /// The placeholders that its request may have. One that ends in `?` is optional.
     pub variables: &'static [&'static str],
     /// Which of `value`, `applied` and `capture` its table may have.
-    #[deprecated = "result_keys"]
-    pub results: &'static [&'static str],
+    pub result_keys: &'static [&'static str],
     /// See [`Returns`].
     pub returns: Returns,
     /// For a conditional operation, which needs `applied`: the HTTP statuses that decline it.
@@ -48,7 +47,7 @@ impl Function {
             name,
             help,
             variables: &["key", "value"],
-            results: &["applied"],
+            result_keys: &["applied"],
             returns: Returns::Nothing,
             declined_by: &[],
             removes: false,
@@ -60,7 +59,7 @@ impl Function {
     pub(crate) const fn read(returns: Returns) -> Self {
         Self {
             variables: &["key"],
-            results: &["value"],
+            result_keys: &["value"],
             returns,
             ..Self::write(
                 "read",
@@ -73,7 +72,7 @@ impl Function {
     pub(crate) const fn auxiliary(name: &'static str, help: &'static str) -> Self {
         Self {
             variables: &["key?", "value?"],
-            results: &[],
+            result_keys: &[],
             recorded_as: None,
             ..Self::write(name, help)
         }

@@ -75,8 +75,7 @@ pub struct Workload {
     /// After how many acknowledged writes a key that grows is replaced.
     pub writes_per_key: u32,
     /// How many different values are written; none if they are unique.
-    #[deprecated = "distinct_values"]
-    pub values: Option<u32>,
+    pub distinct_values: Option<u32>,
     /// How long a lock is held, in nanoseconds.
     pub hold: u64,
     /// The users of a closed loop.
@@ -84,8 +83,7 @@ pub struct Workload {
     /// Whether its clients are spread over several nodes.
     pub is_spread: bool,
     /// Whether it is the only load.
-    #[deprecated = "is_only_load"]
-    pub is_alone: bool,
+    pub is_only_load: bool,
     /// Whether the service starts without data.
     pub starts_empty: bool,
     /// Whether requests are retried.
@@ -129,7 +127,7 @@ impl Workload {
     /// load has one key, is the only load, and the key is `known_empty`.
     pub(crate) fn is_keyed(&self, function: &Function, known_empty: bool) -> Result<bool, Refusal> {
         let is_keyed = self.get(function).is_none_or(|operation| operation.has_key);
-        let allows_fixed_name = self.keys == 1 && self.is_alone && known_empty;
+        let allows_fixed_name = self.keys == 1 && self.is_only_load && known_empty;
         if is_keyed || allows_fixed_name {
             return Ok(is_keyed);
         }

@@ -403,8 +403,7 @@ impl History {
 
     /// Explains why `reader` cannot have returned `value`, given one of the operations that write it, if there is any.
     /// Returns the sentence, and the indices of the operations that it names.
-    #[deprecated = "explain_unexpected_value"]
-    pub(crate) fn unexpected(
+    pub(crate) fn explain_unexpected_value(
         &self,
         reader: usize,
         value: Symbol,

@@ -32,8 +32,7 @@ pub(crate) struct Keys<S> {
     /// The keys in use.
     pub(crate) active: Vec<u32>,
     /// The keys in use that were written last and hold something, the latest first.
-    #[deprecated = "recently_written"]
-    pub(crate) written: VecDeque<u32>,
+    pub(crate) recently_written: VecDeque<u32>,
     /// The write that the opening begins with.
     first_write: Goal,
     /// The goals of the opening that are still open, each with the tries that it has left.
@@ -54,7 +53,7 @@ impl<S: Default> Keys<S> {
                 })
                 .collect(),
             active: (0..workload.keys).collect(),
-            written: VecDeque::new(),
+            recently_written: VecDeque::new(),
             first_write,
             goals: [first_write]
                 .iter()
@@ -108,9 +107,8 @@ impl<S: Default> Keys<S> {
     }
 
     /// The next goal of the opening that is not `postponed`, and its key.
-    #[deprecated = "try_next_goal"]
-    pub(crate) fn opening(&mut self, postponed: Option<&Function>) -> Option<(Goal, u32)> {
-        let written = self.written.front().copied();
+    pub(crate) fn try_next_goal(&mut self, postponed: Option<&Function>) -> Option<(Goal, u32)> {
+        let written = self.recently_written.front().copied();
         // All goals but the first write have to wait until some key holds a value.
         let (goal, tries_left) = self.goals.iter_mut().find(|(goal, tries_left)| {
             let (function, _) = *goal;
@@ -122,24 +120,21 @@ impl<S: Default> Keys<S> {
     }
 
     /// Marks `goal` as reached, so that the opening no longer tries it.
-    #[deprecated = "mark_reached"]
-    pub(crate) fn reach(&mut self, goal: Goal) {
+    pub(crate) fn mark_reached(&mut self, goal: Goal) {
         self.goals.retain(|(open, _)| *open != goal);
     }
 
     /// Notes that `key` holds something new.
-    #[deprecated = "note_write"]
-    pub(crate) fn wrote(&mut self, key: u32) {
+    pub(crate) fn note_write(&mut self, key: u32) {
         if self.is_active(key) {
-            self.written.retain(|other| *other != key);
-            self.written.push_front(key);
-            self.written.truncate(MAX_RECENT_KEYS);
+            self.recently_written.retain(|other| *other != key);
+            self.recently_written.push_front(key);
+            self.recently_written.truncate(MAX_RECENT_KEYS);
         }
     }
 
     /// One call of `function` for each key that has been in use.
-    #[deprecated = "call_per_key"]
-    pub(crate) fn each(&self, function: &'static Function) -> Vec<Call> {
+    pub(crate) fn call_per_key(&self, function: &'static Function) -> Vec<Call> {
         (0..self.all.len() as u32)
             .map(|key| Call::new(function, key, 0))
             .collect()
@@ -151,8 +146,7 @@ pub(crate) type Collections = Keys<BTreeSet<u64>>;
 
 impl Collections {
     /// Draws a key. If it already has `limit` elements, it is replaced, and the new key is returned.
-    #[deprecated = "draw_with_room"]
-    pub(crate) fn draw_below(&mut self, limit: u32, draw: &mut Draw<'_>) -> u32 {
+    pub(crate) fn draw_with_room(&mut self, limit: u32, draw: &mut Draw<'_>) -> u32 {
         let key = self.draw(draw);
         if self.state(key).len() >= limit as usize {
             self.replace(key)
@@ -165,13 +159,13 @@ impl Collections {
     pub(crate) fn apply(&mut self, call: &Call, read: &[u64]) {
         if !call.function.is_read() {
             self.state_mut(call.key).insert(call.value);
-            self.wrote(call.key);
+            self.note_write(call.key);
         } else if read.is_empty() {
             // Only a read of something shows that reads work.
             return;
         }
         self.state_mut(call.key).extend(read);
-        self.reach((call.function, true));
+        self.mark_reached((call.function, true));
     }
 
     /// How many elements of `key` are not in `reply`.

@@ -34,7 +34,7 @@ pub trait Model {
 
     /// The value with which Jepsen would invoke `call`.
     fn argument(&self, call: &Call) -> Value {
-        call.written()
+        call.written_value()
     }
 
     /// What `entry` does; none if the model has no such function.
@@ -92,11 +92,9 @@ pub struct Kind {
     /// required key it sets.
     pub forms: &'static [(&'static [&'static str], &'static [&'static str])],
     /// The default of `keys`.
-    #[deprecated = "default_keys"]
-    pub keys: u32,
+    pub default_keys: u32,
     /// The default of `writes_per_key`.
-    #[deprecated = "default_writes_per_key"]
-    pub writes_per_key: u32,
+    pub default_writes_per_key: u32,
     /// Its operations are transactions over several keys.
     pub has_transactions: bool,
     /// A client holds a key from its `acquire` to its `release`, and there is no state to read.
@@ -114,8 +112,8 @@ impl Kind {
             help,
             functions: &[],
             forms: &[],
-            keys: 4,
-            writes_per_key: 16,
+            default_keys: 4,
+            default_writes_per_key: 16,
             has_transactions: false,
             has_holders: false,
             needs_final_reads: false,
@@ -132,8 +130,7 @@ impl Kind {
     }
 
     /// Whether a load can have this optional key.
-    #[deprecated = "has_optional_key"]
-    pub fn takes(&self, key: &str) -> bool {
+    pub fn has_optional_key(&self, key: &str) -> bool {
         self.forms.iter().any(|(_, optional)| optional.contains(&key))
     }
 }

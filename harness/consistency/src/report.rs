@@ -179,8 +179,7 @@ impl Report {
     }
 
     /// Notes that the history has nothing that could have violated the model.
-    #[deprecated = "note_untested"]
-    pub(crate) fn untested(&mut self, cause: &str) {
+    pub(crate) fn note_untested(&mut self, cause: &str) {
         if self.counts.is_empty() {
             self.cannot_tell(
                 cause.to_owned(),

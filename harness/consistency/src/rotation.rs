@@ -23,7 +23,7 @@ pub(crate) struct Writes {
 
 /// Numbers the periods of a trial. A new one begins when a fault is announced, and another when it starts.
 fn epoch(at: Moment<'_>) -> usize {
-    at.timeline.announced(at.now) + at.timeline.started(at.now)
+    at.timeline.announced_count(at.now) + at.timeline.started_count(at.now)
 }
 
 impl Writes {

@@ -31,26 +31,22 @@ pub struct Timeline {
 
 impl Timeline {
     /// How many faults have been announced by `now`.
-    #[deprecated = "announced_count"]
-    pub(crate) fn announced(&self, now: u64) -> usize {
+    pub(crate) fn announced_count(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.announced <= now)
     }
 
     /// How many faults have reached their planned start by `now`.
-    #[deprecated = "started_count"]
-    pub(crate) fn started(&self, now: u64) -> usize {
+    pub(crate) fn started_count(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.start <= now)
     }
 
     /// Whether a fault is about to start.
-    #[deprecated = "is_fault_imminent"]
-    pub(crate) fn is_imminent(&self, now: u64) -> bool {
-        self.started(now + FAULT_LEAD_TIME) > self.started(now)
+    pub(crate) fn is_fault_imminent(&self, now: u64) -> bool {
+        self.started_count(now + FAULT_LEAD_TIME) > self.started_count(now)
     }
 
     /// Whether a fault is about to start, or has not ended.
-    #[deprecated = "is_fault_imminent_or_active"]
-    pub(crate) fn is_near(&self, now: u64) -> bool {
-        self.started(now + FAULT_LEAD_TIME) > self.ended
+    pub(crate) fn is_fault_imminent_or_active(&self, now: u64) -> bool {
+        self.started_count(now + FAULT_LEAD_TIME) > self.ended
     }
 }

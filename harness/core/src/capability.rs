@@ -74,14 +74,11 @@ pub struct Capabilities<'a> {
     /// The faults of the plug-in that the deployment belongs to, which it downcasts.
     pub plugin: Option<Arc<dyn Injector<dyn Any> + 'a>>,
     /// The roles of its nodes.
-    #[deprecated = "role_source"]
-    pub nodes: Option<Arc<dyn RoleSource + 'a>>,
+    pub role_source: Option<Arc<dyn RoleSource + 'a>>,
     /// Whether the deployment shares this host's CPUs.
-    #[deprecated = "shares_host_cpus"]
-    pub host: bool,
+    pub shares_host_cpus: bool,
     /// What the fault log calls the victims of a selector that a plug-in resolves.
-    #[deprecated = "role_name_of"]
-    pub role: Option<fn(&Selector) -> String>,
+    pub role_name_of: Option<fn(&Selector) -> String>,
 }
 
 impl std::fmt::Debug for Capabilities<'_> {
@@ -95,8 +92,7 @@ impl Capabilities<'_> {
     ///
     /// # Errors
     /// If the deployment cannot inject it.
-    #[deprecated = "build_primitive"]
-    pub fn primitive<'a>(&'a self, primitive: &Primitive, injection: Injection<'a>) -> Built<'a> {
+    pub fn build_primitive<'a>(&'a self, primitive: &Primitive, injection: Injection<'a>) -> Built<'a> {
         match primitive {
             Primitive::Process(fault) => build(self.processes.as_deref(), fault, injection),
             Primitive::Network(fault) => build(self.network.as_deref(), fault, injection),
@@ -110,8 +106,7 @@ impl Capabilities<'_> {
     ///
     /// # Errors
     /// If the deployment cannot inject it.
-    #[deprecated = "build_plugin_fault"]
-    pub fn of_plugin<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
+    pub fn build_plugin_fault<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
         build(self.plugin.as_deref(), fault, injection)
     }
 }

@@ -66,7 +66,7 @@ impl<'a> Injection<'a> {
             .iter()
             .cycle()
             .skip(first)
-            .take(self.selector.pick.of(candidates.len()));
+            .take(self.selector.pick.victim_count(candidates.len()));
         victims.map(String::as_str).collect()
     }
 
@@ -78,12 +78,11 @@ impl<'a> Injection<'a> {
     /// Notes that the fault is requested now, and starts its duration.
     pub fn begin(&mut self) {
         self.requested = self.cx.now();
-        self.extend();
+        self.restart_duration();
     }
 
     /// Counts the duration from now: for a fault whose timer only starts once the target has received the request.
-    #[deprecated = "restart_duration"]
-    pub fn extend(&mut self) {
+    pub fn restart_duration(&mut self) {
         self.end = Instant::now() + self.duration;
     }
 
@@ -139,8 +138,7 @@ impl<'a> Injection<'a> {
     }
 
     /// The fault's record before anything is done.
-    #[deprecated = "planned_record"]
-    pub fn record(&self) -> FaultRecord {
+    pub fn planned_record(&self) -> FaultRecord {
         let duration = self.duration.as_nanos() as u64;
         FaultRecord::planned(self.name, self.kind, self.selector.name(), self.planned, duration)
     }
@@ -152,7 +150,7 @@ impl<'a> Injection<'a> {
 
     /// Like [`run`](Self::run), and calls `before_injecting` between setting up and injecting.
     pub(crate) fn run_after(&self, fault: &mut dyn Fault, before_injecting: impl FnOnce()) -> FaultRecord {
-        let mut record = self.record();
+        let mut record = self.planned_record();
         // A closure, so that a failed step skips the later ones but not the clean-up.
         let steps = || {
             record.target = fault.set_up()?;

@@ -69,7 +69,7 @@ pub trait FaultAction: Any + Send + Sync {
     /// If the deployment cannot inject it.
     fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
         let primitive = self.primitive().ok_or_else(|| injection.unsupported())?;
-        capabilities.primitive(&primitive, injection)
+        capabilities.build_primitive(&primitive, injection)
     }
 
     /// The values of its keys, for `tally explain`; may be empty.

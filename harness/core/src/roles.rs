@@ -51,7 +51,7 @@ pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Resul
     let count = match selector.pick {
         // With a role, "all" means all of its holders.
         Pick::All => holders.len(),
-        pick => pick.of(selector.among.len()),
+        pick => pick.victim_count(selector.among.len()),
     };
     // The seed decides who comes first in each group, so the same roles give the same victims.
     for names in [&mut holders, &mut others] {

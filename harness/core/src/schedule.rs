@@ -54,8 +54,7 @@ pub struct FaultSpec {
 
 impl FaultSpec {
     /// Whether this is an occurrence of the fault `name` of the experiment file, as `crash#2` is of `crash`.
-    #[deprecated = "is_occurrence_of"]
-    pub fn is_of(&self, name: &str) -> bool {
+    pub fn is_occurrence_of(&self, name: &str) -> bool {
         self.name.split('#').next() == Some(name)
     }
 
@@ -156,7 +155,7 @@ fn run_one(
     let mut injection = spec.injection(cx);
     let mut rendezvous = Some(rendezvous);
     let mut nodes = Vec::new();
-    match &capabilities.nodes {
+    match &capabilities.role_source {
         // The fault is aimed at the next holder of a role, such as the leader that is about to be elected.
         Some(source) if spec.selector.successor_within.is_some() => {
             // Passes the barrier now, so that simultaneous faults do not wait for the successor too.
@@ -181,12 +180,12 @@ fn run_one(
         Ok(mut fault) => injection.run_after(&mut *fault, || drop(rendezvous)),
         Err(FaultError(why)) => FaultRecord {
             problem: Some(why),
-            ..injection.record()
+            ..injection.planned_record()
         },
     };
     record.aftermath.one_way = spec.kind.is_one_way();
     roles::annotate(&mut record, &spec.selector, &nodes);
-    if let Some(role) = capabilities.role {
+    if let Some(role) = capabilities.role_name_of {
         record.role = role(&spec.selector);
     }
     if let Some(problem) = &record.problem {

@@ -32,8 +32,7 @@ impl Pick {
     }
 
     /// How many of `candidates` are hit.
-    #[deprecated = "victim_count"]
-    pub const fn of(self, candidates: usize) -> usize {
+    pub const fn victim_count(self, candidates: usize) -> usize {
         match self {
             Self::One => 1,
             Self::Minority => candidates.saturating_sub(1) / 2,

@@ -17,7 +17,7 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(5);
 pub(crate) fn flush(kernel: &Notifier, volume: &Volume) -> io::Result<()> {
     // The tree is not locked meanwhile, because the kernel may call back.
     // An offset and a length of 0 invalidate the whole file.
-    let inodes = volume.tree().numbers();
+    let inodes = volume.tree().inode_numbers();
     inodes
         .into_iter()
         .try_for_each(|inode| kernel.inval_inode(inode, 0, 0))

@@ -155,7 +155,7 @@ impl Filesystem for Calls {
         reply_with_entry(
             reply,
             self.volume
-                .add(parent, name, |tree| Ok(tree.make(kind, mode, owner))),
+                .add_entry(parent, name, |tree| Ok(tree.new_inode(kind, mode, owner))),
         );
     }
 
@@ -173,8 +173,8 @@ impl Filesystem for Calls {
             reply,
             // Unlike an empty file, a directory needs a block.
             self.volume.health.before_write().and_then(|()| {
-                self.volume.add(parent, name, |tree| {
-                    Ok(tree.make(FileType::Directory, mode, owner))
+                self.volume.add_entry(parent, name, |tree| {
+                    Ok(tree.new_inode(FileType::Directory, mode, owner))
                 })
             }),
         );
@@ -189,8 +189,8 @@ impl Filesystem for Calls {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let attributes = self.volume.add(parent, name, |tree| {
-            let link = tree.make(FileType::Symlink, 0o777, owner);
+        let attributes = self.volume.add_entry(parent, name, |tree| {
+            let link = tree.new_inode(FileType::Symlink, 0o777, owner);
             link.target = target.to_owned();
             Ok(link)
         });
@@ -198,7 +198,10 @@ impl Filesystem for Calls {
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        reply_with_entry(reply, self.volume.add(parent, name, |tree| tree.inode(number)));
+        reply_with_entry(
+            reply,
+            self.volume.add_entry(parent, name, |tree| tree.inode(number)),
+        );
     }
 
     fn create(
@@ -216,11 +219,16 @@ impl Filesystem for Calls {
         let kind = FileType::RegularFile;
         match self
             .volume
-            .add(parent, name, |tree| Ok(tree.make(kind, mode, owner)))
+            .add_entry(parent, name, |tree| Ok(tree.new_inode(kind, mode, owner)))
         {
             Ok(attributes) => {
                 // Handles only serve to track sync errors. Without that tracking, any handle will do.
-                let handle = self.volume.tree().sync_errors.open().unwrap_or(FileHandle(0));
+                let handle = self
+                    .volume
+                    .tree()
+                    .sync_errors
+                    .new_handle()
+                    .unwrap_or(FileHandle(0));
                 reply.created(
                     &REPLY_TTL,
                     &attributes,
@@ -275,7 +283,7 @@ impl Filesystem for Calls {
 
     /// `ENOSYS` tells the kernel to open and close files without asking, and to keep their cached pages.
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let handle = self.volume.tree().sync_errors.open();
+        let handle = self.volume.tree().sync_errors.new_handle();
         match handle {
             Some(handle) => reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE),
             None => reply.error(Errno::ENOSYS),
@@ -326,15 +334,15 @@ impl Filesystem for Calls {
             if is_write_back {
                 inode.unsynced.has_mapped_writes = true;
                 if written.is_err() {
-                    inode.announced.write_back_fails();
+                    inode.announced_syncs.note_failed_write_back();
                 }
             } else if !is_synchronous {
                 inode.unsynced.has_plain_writes = true;
             } else if stored_bytes > 0 {
                 // The kernel follows this write with a sync, which must cover only these bytes.
                 inode
-                    .announced
-                    .write(request.pid(), offset..offset + stored_bytes as u64);
+                    .announced_syncs
+                    .note_synchronous_write(request.pid(), offset..offset + stored_bytes as u64);
             }
         }
         let send_reply = move || match written {
@@ -398,7 +406,7 @@ impl Filesystem for Calls {
             .volume
             .health
             .before_write()
-            .and_then(|()| self.volume.writable());
+            .and_then(|()| self.volume.writable_tree());
         reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.set(name.as_bytes(), value, flags)),
@@ -425,7 +433,7 @@ impl Filesystem for Calls {
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let tree = self.volume.writable();
+        let tree = self.volume.writable_tree();
         reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.remove(name.as_bytes())),

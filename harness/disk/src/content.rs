@@ -37,18 +37,15 @@ pub(crate) struct Content {
     /// The synced length, less what has been truncated since.
     intact_length: u64,
     /// The last length that was set, rather than reached by writing, since the last sync.
-    #[deprecated = "explicit_length"]
-    set_length: Option<u64>,
+    explicit_length: Option<u64>,
     /// The bytes beyond the intact length that have been written.
-    #[deprecated = "appended_bytes"]
-    extension: RangeSet,
+    appended_bytes: RangeSet,
     /// Pages that have a block with data on the disk, as of the last sync.
     allocated: RangeSet,
     /// Pages that have been truncated or punched out whole since the last sync.
     discarded: RangeSet,
     /// Pages whose synced bytes are in the undo file.
-    #[deprecated = "undo_pages"]
-    saved: BTreeSet<u64>,
+    undo_pages: BTreeSet<u64>,
     /// Pages that the next sync writes, with the number of bytes written to each.
     dirty: BTreeMap<u64, u64>,
     /// Pages that a failed sync marked clean without writing them, with the number of bytes written to each.
@@ -66,11 +63,11 @@ impl Content {
             length: 0,
             synced_length: 0,
             intact_length: 0,
-            set_length: None,
-            extension: RangeSet::default(),
+            explicit_length: None,
+            appended_bytes: RangeSet::default(),
             allocated: RangeSet::default(),
             discarded: RangeSet::default(),
-            saved: BTreeSet::new(),
+            undo_pages: BTreeSet::new(),
             dirty: BTreeMap::new(),
             dropped: BTreeMap::new(),
             has_holes: false,
@@ -101,8 +98,7 @@ impl Content {
     }
 
     /// How many pages the next sync writes.
-    #[deprecated = "dirty_page_count"]
-    pub(crate) fn dirty_pages(&self) -> usize {
+    pub(crate) fn dirty_page_count(&self) -> usize {
         self.dirty.len()
     }
 
@@ -112,8 +108,7 @@ impl Content {
     }
 
     /// Whether writing it back changes its metadata: its length, or which of its pages have blocks.
-    #[deprecated = "sync_changes_metadata"]
-    pub(crate) fn needs_metadata(&self) -> bool {
+    pub(crate) fn sync_changes_metadata(&self) -> bool {
         let is_hole = |page: &u64| !self.allocated.contains(*page) || self.discarded.contains(*page);
         self.length != self.synced_length || self.dirty.keys().any(is_hole)
     }
@@ -121,7 +116,7 @@ impl Content {
     /// Whether a power loss would leave it as it is.
     pub(crate) fn is_clean(&self) -> bool {
         self.length == self.synced_length
-            && self.saved.is_empty()
+            && self.undo_pages.is_empty()
             && self.dirty.is_empty()
             && self.dropped.is_empty()
     }
@@ -165,7 +160,7 @@ impl Content {
         self.save_for_undo(&file, offset..end)?;
         file.write_all_at(bytes, offset)?;
         self.length = self.length.max(end);
-        self.extension.insert(offset.max(self.intact_length)..end);
+        self.appended_bytes.insert(offset.max(self.intact_length)..end);
         for page in pages_touched(&(offset..end)) {
             let bytes_in_page = end.min((page + 1) * PAGE) - offset.max(page * PAGE);
             self.make_dirty(page, bytes_in_page);
@@ -227,7 +222,7 @@ impl Content {
         }
         file.set_len(length)?;
         if length < self.length {
-            self.extension.remove(length..u64::MAX);
+            self.appended_bytes.remove(length..u64::MAX);
             let first_removed_page = length.div_ceil(PAGE);
             self.dirty.split_off(&first_removed_page);
             self.dropped.split_off(&first_removed_page);
@@ -238,7 +233,7 @@ impl Content {
             }
         }
         self.length = length;
-        self.set_length = Some(length);
+        self.explicit_length = Some(length);
         self.intact_length = self.intact_length.min(length);
         Ok(())
     }
@@ -252,11 +247,16 @@ impl Content {
         let undo = self.open(&self.undo_name())?;
         let mut unsaved = pages_touched(&(from..to));
         // Each round copies one run of consecutive pages that have no copy yet.
-        while let Some(first) = unsaved.find(|page| !self.saved.contains(page)) {
+        while let Some(first) = unsaved.find(|page| !self.undo_pages.contains(page)) {
             let limit = unsaved.end.min(first + MAX_COPIED_PAGES);
-            let end = self.saved.range(first..limit).next().copied().unwrap_or(limit);
+            let end = self
+                .undo_pages
+                .range(first..limit)
+                .next()
+                .copied()
+                .unwrap_or(limit);
             self.copy(first..end, file, &undo)?;
-            self.saved.extend(first..end);
+            self.undo_pages.extend(first..end);
             unsaved.start = end;
         }
         Ok(())
@@ -280,7 +280,7 @@ impl Content {
         for &page in self.dropped.keys() {
             self.save_intact_prefix(page, self.synced_length)?;
         }
-        self.saved = self.dropped.keys().copied().collect();
+        self.undo_pages = self.dropped.keys().copied().collect();
         self.make_metadata_durable(self.length);
         for (page, written) in std::mem::take(&mut self.dirty) {
             self.note_allocation(page, written);
@@ -298,10 +298,13 @@ impl Content {
         let written_back_end = last_dirty.map_or(0, |(page, _)| bytes.end.min((page + 1) * PAGE));
         // The durable length must reach the last appended byte that this sync writes, but not the zeros after it.
         let needed_length = self
-            .extension
+            .appended_bytes
             .end_within(pages.start * PAGE..written_back_end)
             .unwrap_or(0);
-        let durable_length = self.set_length.unwrap_or(self.synced_length).max(needed_length);
+        let durable_length = self
+            .explicit_length
+            .unwrap_or(self.synced_length)
+            .max(needed_length);
         if durable_length == self.length && self.dirty.keys().all(|page| pages.contains(page)) {
             return self.sync().map(|()| None);
         }
@@ -309,7 +312,7 @@ impl Content {
         self.zero_undo_pages(durable_length)?;
         self.make_metadata_durable(durable_length);
         for (page, written) in self.take_dirty(pages.clone()) {
-            self.saved.remove(&page);
+            self.undo_pages.remove(&page);
             self.note_allocation(page, written);
             // What it holds beyond the durable length can still be lost.
             if self.length.min((page + 1) * PAGE) > durable_length {
@@ -324,8 +327,8 @@ impl Content {
     fn zero_undo_pages(&mut self, length: u64) -> io::Result<()> {
         let first_affected_page = self.intact_length / PAGE;
         let extension = first_affected_page..length.div_ceil(PAGE);
-        let mut zeroed: BTreeSet<u64> = self.saved.range(first_affected_page..).copied().collect();
-        zeroed.extend(self.discarded.iter().flat_map(|hole| self.saved.range(hole)));
+        let mut zeroed: BTreeSet<u64> = self.undo_pages.range(first_affected_page..).copied().collect();
+        zeroed.extend(self.discarded.iter().flat_map(|hole| self.undo_pages.range(hole)));
         zeroed.extend(self.dirty.range(extension.clone()).map(|(page, _)| page));
         zeroed.extend(self.dropped.range(extension).map(|(page, _)| page));
         for page in zeroed {
@@ -337,9 +340,9 @@ impl Content {
                     self.intact_length
                 };
                 self.save_intact_prefix(page, intact)?;
-                self.saved.insert(page);
+                self.undo_pages.insert(page);
             } else {
-                self.saved.remove(&page);
+                self.undo_pages.remove(&page);
             }
         }
         Ok(())
@@ -348,7 +351,7 @@ impl Content {
     /// Makes the undo file's copy of a page its synced bytes below the offset `intact`, and zeros from there on.
     fn save_intact_prefix(&self, page: u64, intact: u64) -> io::Result<()> {
         let intact_bytes = intact.saturating_sub(page * PAGE).min(PAGE) as usize;
-        let is_saved = self.saved.contains(&page);
+        let is_saved = self.undo_pages.contains(&page);
         if is_saved && intact_bytes == PAGE as usize {
             return Ok(());
         }
@@ -364,10 +367,10 @@ impl Content {
         for hole in std::mem::take(&mut self.discarded).iter() {
             self.allocated.remove(hole);
         }
-        self.extension.remove(0..length);
+        self.appended_bytes.remove(0..length);
         self.synced_length = length;
         self.intact_length = length;
-        self.set_length = None;
+        self.explicit_length = None;
     }
 
     /// Notes that a page has been written back. One that was only zeroed stays a hole if it was one.
@@ -393,16 +396,16 @@ impl Content {
         // Moves all dirty pages to `dropped`, where the lost bytes are then counted.
         self.fail_sync(None);
         self.discarded = RangeSet::default();
-        self.extension = RangeSet::default();
+        self.appended_bytes = RangeSet::default();
         self.make_metadata_durable(self.synced_length);
         let lost = std::mem::take(&mut self.dropped).into_values().sum();
-        if self.saved.is_empty() && self.length == self.synced_length {
+        if self.undo_pages.is_empty() && self.length == self.synced_length {
             return Ok(lost);
         }
         let (file, undo) = (self.open(&self.name)?, self.open(&self.undo_name())?);
         file.set_len(self.synced_length)?;
         self.length = self.synced_length;
-        for page in std::mem::take(&mut self.saved) {
+        for page in std::mem::take(&mut self.undo_pages) {
             self.copy(page..page + 1, &undo, &file)?;
         }
         Ok(lost)
@@ -440,7 +443,7 @@ mod tests {
             }
             content.write(FAR / 2, b"new").unwrap();
             // A file system may report its data in units of 2 MiB.
-            assert!(content.saved.len() + content.dirty.len() < 3_000);
+            assert!(content.undo_pages.len() + content.dirty.len() < 3_000);
 
             content.roll_back().unwrap();
             let read = [0, FAR / 2, FAR].map(|offset| content.read(offset, 4).unwrap());

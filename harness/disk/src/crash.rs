@@ -68,7 +68,7 @@ pub(crate) fn crash(
     struck: Option<&StruckCall>,
 ) -> io::Result<(Loss, Vec<Entry>)> {
     let mut loss = Loss {
-        written: tree.written,
+        written: tree.written_bytes,
         struck: struck.map(|struck| struck.path.clone()),
         calls: tree
             .trace
@@ -89,9 +89,9 @@ pub(crate) fn crash(
     // A journal keeps all operations up to one number, and none after it. The undone ones are listed newest first.
     let last_kept = undone_numbers
         .last()
-        .map_or(tree.names.latest, |oldest| oldest - 1);
-    let keeps_all_committed = last_kept >= names_before.committed;
-    let loses_all_later = last_kept + loss.names == tree.names.latest;
+        .map_or(tree.names.latest_operation, |oldest| oldest - 1);
+    let keeps_all_committed = last_kept >= names_before.last_committed;
+    let loses_all_later = last_kept + loss.names == tree.names.latest_operation;
     let is_journal_order = keeps_all_committed && loses_all_later;
 
     let mut name_damage = Vec::new();
@@ -106,7 +106,7 @@ pub(crate) fn crash(
         loss.on_ext4 = OnExt4::Unknown;
     }
 
-    for number in tree.numbers() {
+    for number in tree.inode_numbers() {
         let Some(outcome) = crash_file(tree, number, state, struck, &mut random)? else {
             continue;
         };
@@ -147,7 +147,7 @@ fn crash_file(
     let changes = tree.journal.take(number.0);
     let inode = tree.inode(number)?;
     let history = std::mem::take(&mut inode.unsynced);
-    inode.announced.cancel_all();
+    inode.announced_syncs.cancel_all();
     if inode.attributes.nlink == 0 || inode.content.is_clean() {
         return Ok(None);
     }
@@ -156,7 +156,7 @@ fn crash_file(
     let length_before = content.length();
     let has_dropped_pages = content.has_dropped_pages();
     // The journal also has the writes that a truncation has removed since.
-    let journaled_bytes: u64 = changes.iter().map(|change| change.written() as u64).sum();
+    let journaled_bytes: u64 = changes.iter().map(|change| change.written_bytes() as u64).sum();
     let unsynced_bytes = content.roll_back()?.max(journaled_bytes);
     let synced_length = content.length();
 
@@ -199,7 +199,7 @@ struct FileOutcome {
 
 impl FileOutcome {
     const fn is_intact(&self) -> bool {
-        self.kept.is_all && self.lost_bytes == 0 && self.length_before == self.length_after
+        self.kept.has_all_changes && self.lost_bytes == 0 && self.length_before == self.length_after
     }
 
     fn describe_loss(&self) -> String {
@@ -224,11 +224,11 @@ impl FileOutcome {
         let has_new_length = self.length_after != self.synced_length;
         // The new length survived although an earlier directory operation was lost.
         let has_overtaken_a_name =
-            has_new_length && history.resized.is_some_and(|operation| operation > last_kept);
+            has_new_length && history.resized_at.is_some_and(|operation| operation > last_kept);
 
         // ext4 journals a truncation, preallocation or hole in order with the directory operations.
-        let is_reshaped_in_order = history.reshaped.is_none_or(|(operation, transaction)| {
-            if kept.is_all {
+        let is_reshaped_in_order = history.reshaped_at.is_none_or(|(operation, transaction)| {
+            if kept.has_all_changes {
                 return operation <= last_kept;
             }
             let is_untouched = kept.bytes == 0 && kept.detail.is_none() && !has_new_length;
@@ -236,7 +236,9 @@ impl FileOutcome {
         });
 
         // A rename over another file allocates the blocks (`auto_da_alloc`). They can read as zeros, but the length is there.
-        let has_replaced = history.replaced.is_some_and(|operation| operation <= last_kept);
+        let has_replaced = history
+            .replaced_other_at
+            .is_some_and(|operation| operation <= last_kept);
         let is_short_replacement =
             has_replaced && self.lost_bytes > 0 && self.length_after != self.length_before;
 

@@ -66,8 +66,7 @@ impl Health {
     }
 
     /// Sets or clears the fault. Returns how many calls the previous fault affected.
-    #[deprecated = "replace_fault"]
-    pub(crate) fn set(&self, fault: Option<DiskFault>) -> u64 {
+    pub(crate) fn replace_fault(&self, fault: Option<DiskFault>) -> u64 {
         let mut state = self.state();
         state.fault = fault;
         state.matching_calls = 0;
@@ -96,8 +95,12 @@ impl Health {
     }
 
     /// Counts a call, and says how it fails if the fault is aimed at it.
-    #[deprecated = "count_and_refuse"]
-    pub(crate) fn refusal(&self, call: DiskCall, path: &str, moment: Option<Moment>) -> Option<Refusal> {
+    pub(crate) fn count_and_refuse(
+        &self,
+        call: DiskCall,
+        path: &str,
+        moment: Option<Moment>,
+    ) -> Option<Refusal> {
         let state = &mut *self.state();
         let Some(DiskFault::Calls(selector)) = &state.fault else {
             return None;

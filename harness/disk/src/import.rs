@@ -61,7 +61,7 @@ pub(crate) fn import(directory: &Path) -> io::Result<Tree> {
 /// Makes an inode of `path`, which is gone afterwards unless it is a directory.
 fn adopt(tree: &mut Tree, path: &Path, metadata: &Metadata) -> io::Result<INodeNo> {
     let kind = FileType::from_std(metadata.file_type()).ok_or(io::ErrorKind::Unsupported)?;
-    let inode = tree.make(kind, metadata.mode(), owner(metadata));
+    let inode = tree.new_inode(kind, metadata.mode(), owner(metadata));
     inode.attributes.mtime = metadata.modified()?;
     inode.xattrs = Xattrs::read(path);
     match kind {

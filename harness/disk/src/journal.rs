@@ -37,17 +37,15 @@ impl Change {
     }
 
     /// How many bytes it writes.
-    #[deprecated = "written_bytes"]
-    pub(crate) const fn written(&self) -> usize {
+    pub(crate) const fn written_bytes(&self) -> usize {
         match self {
             Self::Write { bytes, .. } => bytes.len(),
             Self::Punch { .. } | Self::Resize(_) | Self::Allocate(_) => 0,
         }
     }
 
-    #[deprecated = "memory_size"]
-    const fn memory(&self) -> usize {
-        size_of::<Self>() + self.written()
+    const fn memory_size(&self) -> usize {
+        size_of::<Self>() + self.written_bytes()
     }
 }
 
@@ -69,17 +67,16 @@ impl Journal {
     }
 
     pub(crate) fn record(&mut self, file: u64, change: Change) {
-        if change.memory() > self.free_bytes || self.incomplete.contains(&file) {
+        if change.memory_size() > self.free_bytes || self.incomplete.contains(&file) {
             self.incomplete.insert(file);
         } else {
-            self.free_bytes -= change.memory();
+            self.free_bytes -= change.memory_size();
             self.files.entry(file).or_default().push(change);
         }
     }
 
     /// Forgets what a sync of these bytes has made durable: the writes to them, and all truncations and holes.
-    #[deprecated = "forget_synced"]
-    pub(crate) fn settle(&mut self, file: u64, synced: Range<u64>) {
+    pub(crate) fn forget_synced(&mut self, file: u64, synced: Range<u64>) {
         let is_incomplete = self.incomplete.contains(&file);
         let changes = self.take(file);
         if is_incomplete {
@@ -135,7 +132,7 @@ impl Journal {
     pub(crate) fn take(&mut self, file: u64) -> Vec<Change> {
         self.incomplete.remove(&file);
         let changes = self.files.remove(&file).unwrap_or_default();
-        self.free_bytes += changes.iter().map(Change::memory).sum::<usize>();
+        self.free_bytes += changes.iter().map(Change::memory_size).sum::<usize>();
         changes
     }
 }
@@ -146,8 +143,7 @@ pub(crate) struct Kept {
     /// How many of the written bytes were kept.
     pub(crate) bytes: u64,
     /// Whether that is every recorded change.
-    #[deprecated = "has_all_changes"]
-    pub(crate) is_all: bool,
+    pub(crate) has_all_changes: bool,
     /// How the rest was lost, unless it was simply cut off.
     pub(crate) detail: Option<String>,
     /// Whether only some sectors of a page were written.
@@ -171,7 +167,7 @@ mod tests {
         for change in [write(0, 100, 1), Change::Resize(80), write(90, 5, 2)] {
             journal.record(2, change);
         }
-        journal.settle(2, 10..20);
+        journal.forget_synced(2, 10..20);
         assert_eq!(
             journal.take(2),
             [write(0, 10, 1), write(20, 60, 1), write(90, 5, 2)]

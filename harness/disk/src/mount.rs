@@ -123,12 +123,12 @@ impl Disk {
 
     /// Makes the disk fail until it is healed.
     pub fn inject(&self, fault: DiskFault) {
-        self.volume.health.set(Some(fault));
+        self.volume.health.replace_fault(Some(fault));
     }
 
     /// Makes the disk work again. Returns how many calls were refused or delayed.
     pub fn heal(&self) -> u64 {
-        self.volume.health.set(None)
+        self.volume.health.replace_fault(None)
     }
 
     /// Takes a step of a power loss, which ends with [`Disk::lose_power`].
@@ -154,17 +154,17 @@ impl Disk {
 
     /// When a descriptor last got the error of an earlier sync. That can be long after the fault.
     pub fn last_repeated_error(&self) -> Option<Instant> {
-        self.volume.tree().sync_errors.last_repeated
+        self.volume.tree().sync_errors.last_repeated_at
     }
 
     /// Makes the power fail at a call, and then calls `on_strike`, which must not use the disk. That call and all later changes hang
     /// until the power is [`Power::Off`].
     pub fn arm(&self, trigger: Trigger, state: CrashState, on_strike: impl FnOnce() + Send + 'static) {
-        let mut strike = self.volume.strike();
+        let mut strike = self.volume.strike_state();
         strike.keeps_cache = state.data == DataState::Cached;
         strike.armed = Some(Armed {
             trigger,
-            seen: 0,
+            matching_calls: 0,
             on_strike: Box::new(on_strike),
         });
     }
@@ -181,12 +181,16 @@ impl Disk {
 
     /// Whether the trigger has struck.
     pub fn is_struck(&self) -> bool {
-        self.volume.strike().struck.is_some()
+        self.volume.strike_state().struck.is_some()
     }
 
     /// Removes the trigger. Returns how many calls it had counted; none if it has struck.
     pub fn disarm(&self) -> Option<u32> {
-        self.volume.strike().armed.take().map(|armed| armed.seen)
+        self.volume
+            .strike_state()
+            .armed
+            .take()
+            .map(|armed| armed.matching_calls)
     }
 
     /// Leaves the crash state that `seed` draws, and switches the power on again. No process may have a file open.
@@ -197,10 +201,10 @@ impl Disk {
         let kernel = self.session.notifier();
         self.set_power(Power::Off);
         // Wait for a `sync` or `syncfs` that is still running.
-        drop(self.volume.whole_sync());
+        drop(self.volume.lock_file_system_sync());
         // Errors are held back until the power is on again.
         let flushed = flush(&kernel, &self.volume);
-        let struck = self.volume.strike().struck.take();
+        let struck = self.volume.strike_state().struck.take();
         let crashed = crash(&mut self.volume.tree(), state, seed, struck.as_ref());
         self.set_power(Power::On);
         let (mut loss, changed_entries) = flushed.and(crashed)?;

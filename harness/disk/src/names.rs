@@ -47,11 +47,9 @@ pub(crate) struct Names {
     /// Oldest first, each with its sequence number.
     pending: VecDeque<(u64, Operation)>,
     /// The sequence number of the latest operation.
-    #[deprecated = "latest_operation"]
-    pub(crate) latest: u64,
+    pub(crate) latest_operation: u64,
     /// A journaling file system has committed the operations up to this number.
-    #[deprecated = "last_committed"]
-    pub(crate) committed: u64,
+    pub(crate) last_committed: u64,
     /// The number of the journal transaction that is open.
     pub(crate) transaction: u64,
     /// The most pending operations. With the default of 0, each is durable at once.
@@ -61,8 +59,8 @@ pub(crate) struct Names {
 impl Names {
     /// Adds an operation. Returns one that became durable to make room.
     pub(crate) fn record(&mut self, operation: Operation) -> Option<Operation> {
-        self.latest += 1;
-        self.pending.push_back((self.latest, operation));
+        self.latest_operation += 1;
+        self.pending.push_back((self.latest_operation, operation));
         if self.pending.len() <= self.capacity {
             return None;
         }
@@ -71,7 +69,7 @@ impl Names {
 
     /// Commits the running transaction, which holds every operation so far.
     pub(crate) fn commit(&mut self) {
-        self.committed = self.latest;
+        self.last_committed = self.latest_operation;
         self.transaction += 1;
     }
 
@@ -123,7 +121,7 @@ impl Names {
     pub(crate) fn is_durable(&self, number: u64, state: NameState) -> bool {
         match state {
             NameState::Any => self.pending.iter().all(|(pending, _)| *pending != number),
-            NameState::Kept | NameState::Ordered => number <= self.committed,
+            NameState::Kept | NameState::Ordered => number <= self.last_committed,
         }
     }
 
@@ -132,12 +130,12 @@ impl Names {
         // Half of the draws lose as much as possible.
         let keeps_some = dice.chance(0.5);
         let drawn_last_kept = if keeps_some {
-            let uncommitted = (self.latest - self.committed) as usize;
-            self.committed + dice.below(uncommitted + 1) as u64
+            let uncommitted = (self.latest_operation - self.last_committed) as usize;
+            self.last_committed + dice.below(uncommitted + 1) as u64
         } else {
-            self.committed
+            self.last_committed
         };
-        let committed = self.committed;
+        let committed = self.last_committed;
         // `lost_names` asks to lose that many of the newest operations, and overrides the draw.
         let requested_last_kept = state.lost_names.map(|count| {
             let kept = self.pending.iter().nth_back(count as usize);

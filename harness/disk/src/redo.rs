@@ -43,7 +43,7 @@ pub(crate) fn redo(
     }
     if state == DataState::Kept {
         return Ok(Kept {
-            is_all: true,
+            has_all_changes: true,
             ..keep_whole(changes, content)?
         });
     }
@@ -74,7 +74,7 @@ pub(crate) fn redo(
         }
         _ => tear_last_change(&changes[..started_changes], content, unit, dice)?,
     };
-    kept.is_all &= started_changes == changes.len();
+    kept.has_all_changes &= started_changes == changes.len();
     Ok(kept)
 }
 
@@ -147,7 +147,7 @@ fn keep_whole(changes: &[Change], content: &mut Content) -> io::Result<Kept> {
     let mut kept = Kept::default();
     for change in changes {
         change.apply(content)?;
-        kept.bytes += change.written() as u64;
+        kept.bytes += change.written_bytes() as u64;
     }
     Ok(kept)
 }
@@ -180,8 +180,8 @@ fn tear_last_change(
     // The last change cannot be torn, so it is kept whole or lost.
     if dice.chance(0.5) {
         last.apply(content)?;
-        kept.bytes += last.written() as u64;
-        kept.is_all = true;
+        kept.bytes += last.written_bytes() as u64;
+        kept.has_all_changes = true;
     }
     Ok(kept)
 }

@@ -138,7 +138,7 @@ impl<'a> Reordering<'a> {
         let mut stale_pages = stale.iter().map(|block| block * unit / PAGE);
         Kept {
             bytes: self.kept_bytes,
-            is_all: stale.is_empty() && !self.has_lost_metadata,
+            has_all_changes: stale.is_empty() && !self.has_lost_metadata,
             detail: stale.first().map(|first| {
                 format!(
                     "{} block(s) of {unit} bytes are stale or zero, the first at offset {}",

@@ -33,8 +33,7 @@ pub(crate) struct Announced {
 
 impl Announced {
     /// Notes a synchronous write. The kernel delivers a large one in pieces, and then syncs them together.
-    #[deprecated = "note_synchronous_write"]
-    pub(crate) fn write(&mut self, thread: u32, bytes: Range<u64>) {
+    pub(crate) fn note_synchronous_write(&mut self, thread: u32, bytes: Range<u64>) {
         match self.by_thread.entry(thread).or_default().as_mut_slice() {
             [earlier] => *earlier = earlier.start.min(bytes.start)..earlier.end.max(bytes.end),
             _ => {
@@ -44,16 +43,14 @@ impl Announced {
     }
 
     /// Notes the parts of the file that an `msync` covers, in the order of their addresses.
-    #[deprecated = "note_msync"]
-    pub(crate) fn msync(&mut self, thread: u32, mut ranges: Vec<Range<u64>>) {
+    pub(crate) fn note_msync(&mut self, thread: u32, mut ranges: Vec<Range<u64>>) {
         ranges.reverse();
         self.by_thread.insert(thread, ranges);
     }
 
     /// Notes a failed write-back. From then on the kernel fails some syncs without passing them on (`fuse_fsync`).
     /// Their ranges would be mistaken for the ranges of later syncs, so all announced ranges are ignored.
-    #[deprecated = "note_failed_write_back"]
-    pub(crate) fn write_back_fails(&mut self) {
+    pub(crate) fn note_failed_write_back(&mut self) {
         self.has_failed_write_back = true;
     }
 
@@ -88,9 +85,9 @@ mod tests {
     #[test]
     fn a_range_is_for_one_sync_of_its_own_thread() {
         let mut announced = Announced::default();
-        announced.write(1, 10..20);
-        announced.write(1, 20..30);
-        announced.msync(2, vec![0..5, 7..9]);
+        announced.note_synchronous_write(1, 10..20);
+        announced.note_synchronous_write(1, 20..30);
+        announced.note_msync(2, vec![0..5, 7..9]);
 
         let taken = [3, 1, 1, 2, 2, 2].map(|thread| announced.take(thread));
         assert_eq!(taken, [None, Some(10..30), None, Some(0..5), Some(7..9), None]);
@@ -99,8 +96,8 @@ mod tests {
     #[test]
     fn every_sync_is_whole_after_a_write_back_has_failed() {
         let mut announced = Announced::default();
-        announced.write_back_fails();
-        announced.write(1, 10..20);
+        announced.note_failed_write_back();
+        announced.note_synchronous_write(1, 10..20);
         assert_eq!(announced.take(1), None);
     }
 }

@@ -110,8 +110,7 @@ impl Sites {
     }
 
     /// Counts a call at its site. The last three arguments update the [`SiteStats`] fields of the same names.
-    #[deprecated = "count_call"]
-    pub(crate) fn count(
+    pub(crate) fn count_call(
         &mut self,
         on: DiskCall,
         path: &str,
@@ -153,8 +152,7 @@ impl Sites {
 
     /// Notes that `path` was removed or renamed. If that reveals a pattern of temporary names, the sites of those
     /// names are merged.
-    #[deprecated = "note_name_removed"]
-    pub(crate) fn retire(&mut self, path: &str) {
+    pub(crate) fn note_name_removed(&mut self, path: &str) {
         let Some((pattern, replaced)) = self.temporary.retire(path) else {
             return;
         };
@@ -192,8 +190,8 @@ mod tests {
         let mut sites = Sites::default();
         sites.enter(Some(Moment::Load));
         for path in paths {
-            sites.count(DiskCall::Write, path, 0, 0, false);
-            sites.retire(path);
+            sites.count_call(DiskCall::Write, path, 0, 0, false);
+            sites.note_name_removed(path);
         }
         sites.table().sites
     }
@@ -252,7 +250,7 @@ mod tests {
         let mut sites = Sites::default();
         sites.enter(Some(Moment::Load));
         for length in (1..=MAX_SITES + 1).chain([1]) {
-            sites.count(DiskCall::Write, &"x".repeat(length), 0, 0, false);
+            sites.count_call(DiskCall::Write, &"x".repeat(length), 0, 0, false);
         }
 
         let table = sites.table();

@@ -22,8 +22,7 @@ pub(crate) struct SyncErrors {
     /// Whether descriptors get handles. That costs two calls for each file that is opened.
     pub(crate) is_enabled: bool,
     /// When a descriptor was last told of an error that another call had met.
-    #[deprecated = "last_repeated_at"]
-    pub(crate) last_repeated: Option<Instant>,
+    pub(crate) last_repeated_at: Option<Instant>,
     newest_handle: u64,
     /// By inode.
     failures: BTreeMap<u64, Failure>,
@@ -31,8 +30,7 @@ pub(crate) struct SyncErrors {
 
 impl SyncErrors {
     /// The handle of a new descriptor; none unless enabled.
-    #[deprecated = "new_handle"]
-    pub(crate) const fn open(&mut self) -> Option<FileHandle> {
+    pub(crate) const fn new_handle(&mut self) -> Option<FileHandle> {
         if !self.is_enabled {
             return None;
         }
@@ -41,8 +39,7 @@ impl SyncErrors {
     }
 
     /// Notes that pages of `file` were dropped.
-    #[deprecated = "note_failure"]
-    pub(crate) fn fail(&mut self, file: INodeNo) {
+    pub(crate) fn note_failure(&mut self, file: INodeNo) {
         if self.is_enabled {
             let failure = Failure {
                 newest_handle: self.newest_handle,

@@ -57,8 +57,7 @@ impl Trace {
     }
 
     /// Notes the result of a sync of `inode`.
-    #[deprecated = "note_sync_result"]
-    pub(crate) fn settle(&mut self, inode: u64, fate: Fate) {
+    pub(crate) fn note_sync_result(&mut self, inode: u64, fate: Fate) {
         for entry in &mut self.0 {
             let is_partly_synced_write =
                 entry.call == DiskCall::Write && entry.fate == Fate::PartlySynced(inode);
@@ -69,8 +68,7 @@ impl Trace {
     }
 
     /// Notes a sync of `inode` that left some of its pages dirty.
-    #[deprecated = "note_range_sync"]
-    pub(crate) fn settle_range(&mut self, inode: u64) {
+    pub(crate) fn note_range_sync(&mut self, inode: u64) {
         for entry in &mut self.0 {
             if entry.fate == Fate::Unsynced(inode) {
                 entry.fate = match entry.call {

@@ -45,14 +45,11 @@ pub(crate) enum MetadataChange {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unsynced {
     /// The first change of its size.
-    #[deprecated = "resized_at"]
-    pub(crate) resized: Option<u64>,
+    pub(crate) resized_at: Option<u64>,
     /// The first truncation, preallocation or hole, and the journal's transaction that it joined.
-    #[deprecated = "reshaped_at"]
-    pub(crate) reshaped: Option<(u64, u64)>,
+    pub(crate) reshaped_at: Option<(u64, u64)>,
     /// A rename over another file while it had dirty pages.
-    #[deprecated = "replaced_other_at"]
-    pub(crate) replaced: Option<u64>,
+    pub(crate) replaced_other_at: Option<u64>,
     /// Whether the kernel has written back pages of a mapping.
     pub(crate) has_mapped_writes: bool,
     /// Whether it was written by a call.
@@ -78,8 +75,7 @@ pub(crate) struct Inode {
     /// The one that `fdatasync` commits: the last that changed its name, size or blocks (fs/ext4/fsync.c).
     datasync_transaction: Option<u64>,
     /// The byte ranges to which its next syncs are limited.
-    #[deprecated = "announced_syncs"]
-    pub(crate) announced: Announced,
+    pub(crate) announced_syncs: Announced,
     pub(crate) unsynced: Unsynced,
     /// How many pending directory operations refer to it. Undoing one may give it a name again.
     pending_operations: u64,
@@ -111,8 +107,7 @@ pub(crate) struct Tree {
     inodes: BTreeMap<u64, Inode>,
     last_inode_number: u64,
     /// Bytes that were ever written.
-    #[deprecated = "written_bytes"]
-    pub(crate) written: u64,
+    pub(crate) written_bytes: u64,
     pub(crate) journal: Journal,
     /// The directory operations that are not yet durable.
     pub(crate) names: Names,
@@ -135,7 +130,7 @@ impl Tree {
             directory: Arc::new(directory),
             inodes: BTreeMap::new(),
             last_inode_number: 0,
-            written: 0,
+            written_bytes: 0,
             journal: Journal::default(),
             names: Names::default(),
             sites: Sites::default(),
@@ -145,7 +140,7 @@ impl Tree {
             doubtful_sync: None,
             interference: None,
         };
-        tree.make(FileType::Directory, mode, owner).attributes.nlink = 1;
+        tree.new_inode(FileType::Directory, mode, owner).attributes.nlink = 1;
         tree
     }
 
@@ -162,8 +157,7 @@ impl Tree {
     }
 
     /// A new inode, without a name yet.
-    #[deprecated = "new_inode"]
-    pub(crate) fn make(&mut self, kind: FileType, mode: u32, owner: Owner) -> &mut Inode {
+    pub(crate) fn new_inode(&mut self, kind: FileType, mode: u32, owner: Owner) -> &mut Inode {
         self.last_inode_number += 1;
         let (number, now) = (self.last_inode_number, SystemTime::now());
         let attributes = FileAttr {
@@ -194,7 +188,7 @@ impl Tree {
             xattrs: Xattrs::default(),
             sync_transaction: None,
             datasync_transaction: None,
-            announced: Announced::default(),
+            announced_syncs: Announced::default(),
             unsynced: Unsynced::default(),
             pending_operations: 0,
         })
@@ -229,8 +223,7 @@ impl Tree {
     }
 
     /// The numbers of all inodes.
-    #[deprecated = "inode_numbers"]
-    pub(crate) fn numbers(&self) -> Vec<INodeNo> {
+    pub(crate) fn inode_numbers(&self) -> Vec<INodeNo> {
         self.inodes.keys().copied().map(INodeNo).collect()
     }
 
@@ -334,12 +327,12 @@ impl Tree {
         }
         if let Some((parent, name)) = &operation.from {
             let path = self.path(INodeNo(*parent)).join(name);
-            self.sites.retire(&path.display().to_string());
+            self.sites.note_name_removed(&path.display().to_string());
         }
-        let sequence = self.names.latest + 1;
+        let sequence = self.names.latest_operation + 1;
         let inode = self.inode(INodeNo(operation.inode))?;
         if operation.replaced.is_some() && inode.content.has_dirty_pages() {
-            inode.unsynced.replaced = Some(sequence);
+            inode.unsynced.replaced_other_at = Some(sequence);
         }
 
         let durable = self.names.record(operation);
@@ -400,7 +393,7 @@ impl Tree {
                     .map(|(name, child)| (number, name.clone(), *child)),
             );
         }
-        for number in self.numbers() {
+        for number in self.inode_numbers() {
             self.free_if_unused(number);
         }
         Ok(())
@@ -419,7 +412,7 @@ impl Tree {
 
     /// Changes a file. Unless `may_survive`, no power loss keeps the change.
     pub(crate) fn change(&mut self, number: INodeNo, change: Change, may_survive: bool) -> io::Result<()> {
-        let (latest_operation, running_transaction) = (self.names.latest, self.names.transaction);
+        let (latest_operation, running_transaction) = (self.names.latest_operation, self.names.transaction);
         let inode = self.inode(number)?;
         let old_length = inode.content.length();
         change.apply(&mut inode.content)?;
@@ -427,13 +420,13 @@ impl Tree {
 
         let is_resized = inode.content.length() != old_length;
         if is_resized {
-            inode.unsynced.resized.get_or_insert(latest_operation);
+            inode.unsynced.resized_at.get_or_insert(latest_operation);
         }
         let is_write = matches!(change, Change::Write { .. });
         if !is_write && change != Change::Resize(old_length) {
             inode
                 .unsynced
-                .reshaped
+                .reshaped_at
                 .get_or_insert((latest_operation, running_transaction));
         }
         let metadata_change = if is_resized || !is_write {
@@ -443,7 +436,7 @@ impl Tree {
         };
         self.join_transaction(number, metadata_change)?;
 
-        self.written += change.written() as u64;
+        self.written_bytes += change.written_bytes() as u64;
         if may_survive {
             self.journal.record(number.0, change);
         }
@@ -451,10 +444,14 @@ impl Tree {
     }
 
     /// The scope of the sync that `thread` makes now.
-    #[deprecated = "take_sync_scope"]
-    pub(crate) fn scope(&mut self, number: INodeNo, thread: u32, is_data_only: bool) -> io::Result<Scope> {
+    pub(crate) fn take_sync_scope(
+        &mut self,
+        number: INodeNo,
+        thread: u32,
+        is_data_only: bool,
+    ) -> io::Result<Scope> {
         let inode = self.inode(number)?;
-        let bytes = inode.announced.take(thread);
+        let bytes = inode.announced_syncs.take(thread);
         // An `msync` looks like `fdatasync`. It covers the mapped pages that it wrote back, but perhaps not the other writes.
         let is_mixed = inode.unsynced.has_mapped_writes && inode.unsynced.has_plain_writes;
         if bytes.is_none() && is_data_only && is_mixed && !self.sees_msync {
@@ -474,8 +471,9 @@ impl Tree {
             inode.sync_transaction
         };
         // ext4 forces a commit for any directory. It allocates blocks only when it writes pages back, which is now.
-        let must_commit =
-            is_directory || awaited_transaction == running_transaction || inode.content.needs_metadata();
+        let must_commit = is_directory
+            || awaited_transaction == running_transaction
+            || inode.content.sync_changes_metadata();
 
         let changed_file = if inode.content.is_clean() {
             None
@@ -487,12 +485,12 @@ impl Tree {
             None => inode.content.sync().map(|()| None)?,
         };
         if let Some(bytes) = synced_range {
-            inode.unsynced.reshaped = None;
-            self.trace.settle_range(number.0);
-            self.journal.settle(number.0, bytes);
+            inode.unsynced.reshaped_at = None;
+            self.trace.note_range_sync(number.0);
+            self.journal.forget_synced(number.0, bytes);
         } else {
             inode.unsynced = Unsynced::default();
-            self.trace.settle(number.0, Fate::Synced);
+            self.trace.note_sync_result(number.0, Fate::Synced);
             self.journal.take(number.0);
         }
 
@@ -510,7 +508,7 @@ impl Tree {
     pub(crate) fn sync_all(&mut self) -> io::Result<()> {
         let durable = self.names.sync_all();
         self.release(&durable)?;
-        for number in self.numbers() {
+        for number in self.inode_numbers() {
             self.sync(number, &Scope::ALL)?;
         }
         Ok(())

@@ -19,14 +19,13 @@ pub(crate) struct StruckCall {
 pub(crate) struct Armed {
     pub(crate) trigger: Trigger,
     /// The matching calls so far.
-    #[deprecated = "matching_calls"]
-    pub(crate) seen: u32,
+    pub(crate) matching_calls: u32,
     pub(crate) on_strike: Box<dyn FnOnce() + Send>,
 }
 
 impl fmt::Debug for Armed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Armed({}, seen {})", self.trigger, self.seen)
+        write!(f, "Armed({}, seen {})", self.trigger, self.matching_calls)
     }
 }
 
@@ -41,8 +40,8 @@ impl Armed {
         let has_begun = *during != Moment::Shutdown || moment == Some(Moment::Shutdown);
 
         if has_begun && call == self.trigger.call && selects(file.as_deref(), path) {
-            self.seen += 1;
+            self.matching_calls += 1;
         }
-        self.seen >= *nth
+        self.matching_calls >= *nth
     }
 }

@@ -65,15 +65,13 @@ impl Volume {
         self.tree.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[deprecated = "strike_state"]
-    pub(crate) fn strike(&self) -> MutexGuard<'_, Strike> {
+    pub(crate) fn strike_state(&self) -> MutexGuard<'_, Strike> {
         self.strike.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Held during a `sync` or `syncfs`. Unlike a call through FUSE, these do not keep a killed program from exiting, so a power
     /// loss must wait for them itself.
-    #[deprecated = "lock_file_system_sync"]
-    pub(crate) fn whole_sync(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn lock_file_system_sync(&self) -> MutexGuard<'_, ()> {
         self.whole_sync.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -88,7 +86,7 @@ impl Volume {
         fate: Fate,
         tears: usize,
     ) {
-        let mut strike = self.strike();
+        let mut strike = self.strike_state();
         if strike.struck.is_some() {
             return;
         }
@@ -96,9 +94,9 @@ impl Volume {
         let fired = strike
             .armed
             .take_if(|armed| armed.count(call, path, tree.sites.moment));
-        let pending_names = tree.names.latest - tree.names.committed;
+        let pending_names = tree.names.latest_operation - tree.names.last_committed;
         tree.sites
-            .count(call, path, pending_names, tears, fired.is_some());
+            .count_call(call, path, pending_names, tears, fired.is_some());
         tree.trace.record(call, path, fate);
 
         if let Some(armed) = fired {
@@ -115,9 +113,9 @@ impl Volume {
     /// How a call fails, if an error is aimed at it.
     fn refusal(&self, call: DiskCall, path: &str) -> Option<Refusal> {
         let mut tree = self.tree();
-        let refusal = self.health.refusal(call, path, tree.sites.moment)?;
+        let refusal = self.health.count_and_refuse(call, path, tree.sites.moment)?;
         let (pending_names, tears, is_struck) = (0, 0, true);
-        tree.sites.count(call, path, pending_names, tears, is_struck);
+        tree.sites.count_call(call, path, pending_names, tears, is_struck);
         tree.sites.has_failed = true;
         Some(refusal)
     }
@@ -144,7 +142,7 @@ impl Volume {
 
     /// After a trigger has struck, blocks until the program is killed, and fails.
     fn require_unstruck(&self) -> io::Result<()> {
-        let is_struck = self.strike().struck.is_some();
+        let is_struck = self.strike_state().struck.is_some();
         if is_struck {
             self.health.require_power()
         } else {
@@ -153,8 +151,7 @@ impl Volume {
     }
 
     /// The tree, for a change that is not to a file's content.
-    #[deprecated = "writable_tree"]
-    pub(crate) fn writable(&self) -> io::Result<MutexGuard<'_, Tree>> {
+    pub(crate) fn writable_tree(&self) -> io::Result<MutexGuard<'_, Tree>> {
         self.require_unstruck().map(|()| self.tree())
     }
 
@@ -163,8 +160,7 @@ impl Volume {
     }
 
     /// Gives a name to the inode that `inode` makes or finds.
-    #[deprecated = "add_entry"]
-    pub(crate) fn add(
+    pub(crate) fn add_entry(
         &self,
         parent: INodeNo,
         name: &OsStr,
@@ -188,9 +184,9 @@ impl Volume {
         let path = self.tree().path(parent).join(name).display().to_string();
         self.check_injected_error(call, &path)?;
 
-        let mut tree = self.writable()?;
+        let mut tree = self.writable_tree()?;
         let result = operation(&mut tree)?;
-        let fate = Fate::DirectoryOperation(tree.names.latest);
+        let fate = Fate::DirectoryOperation(tree.names.latest_operation);
         // A directory operation is atomic, so it cannot be torn.
         let tears = 0;
         self.record_call(&mut tree, call, parent, &path, fate, tears);
@@ -209,7 +205,7 @@ impl Volume {
         call: Option<(DiskCall, &str)>,
     ) -> io::Result<()> {
         let mut tree = self.tree();
-        let strike = self.strike();
+        let strike = self.strike_state();
         let may_survive = strike.struck.is_none() || strike.keeps_cache;
         drop(strike);
 
@@ -281,9 +277,9 @@ impl Volume {
 
     /// Syncs a file or a directory. Changed data is synced on the real disk too, so that it takes the program a realistic time.
     pub(crate) fn sync(&self, number: INodeNo, thread: u32, is_data_only: bool) -> io::Result<()> {
-        let scope = self.tree().scope(number, thread, is_data_only)?;
+        let scope = self.tree().take_sync_scope(number, thread, is_data_only)?;
         if let Err(error) = self.begin_sync(number, &[number], &scope) {
-            self.tree().inode(number)?.announced.cancel(thread);
+            self.tree().inode(number)?.announced_syncs.cancel(thread);
             return Err(error);
         }
         let changed = self.tree().sync(number, &scope)?;
@@ -302,8 +298,8 @@ impl Volume {
         let mut tree = self.tree();
         // Taken even if this sync failed, so that the descriptor does not get the same failure twice.
         if tree.sync_errors.take_unreported(number, handle) && synced.is_ok() {
-            tree.sync_errors.last_repeated = Some(Instant::now());
-            tree.inode(number)?.announced.cancel(thread);
+            tree.sync_errors.last_repeated_at = Some(Instant::now());
+            tree.inode(number)?.announced_syncs.cancel(thread);
             return Err(Errno::IO.into());
         }
         synced
@@ -311,7 +307,7 @@ impl Volume {
 
     /// Syncs the file system. Faults know it as a sync of the root.
     pub(crate) fn sync_all(&self) -> io::Result<()> {
-        let numbers = self.tree().numbers();
+        let numbers = self.tree().inode_numbers();
         self.begin_sync(INodeNo::ROOT, &numbers, &Scope::ALL)?;
         self.tree().sync_all()
     }
@@ -331,7 +327,7 @@ impl Volume {
             return allowed;
         }
 
-        let tears = tree.inode(number)?.content.dirty_pages();
+        let tears = tree.inode(number)?.content.dirty_page_count();
         self.record_call(
             &mut tree,
             DiskCall::Sync,
@@ -380,12 +376,12 @@ fn drop_dirty_pages(tree: &mut Tree, files: &[INodeNo], scope: &Scope) {
     for &file in files {
         // A removed file may have been freed meanwhile.
         if let Ok(inode) = tree.inode(file) {
-            let dirty_pages = inode.content.dirty_pages();
+            let dirty_pages = inode.content.dirty_page_count();
             inode.content.fail_sync(scope.bytes.as_ref());
-            if inode.content.dirty_pages() < dirty_pages {
-                tree.sync_errors.fail(file);
+            if inode.content.dirty_page_count() < dirty_pages {
+                tree.sync_errors.note_failure(file);
             }
-            tree.trace.settle(file.0, Fate::Dropped);
+            tree.trace.note_sync_result(file.0, Fate::Dropped);
         }
     }
 }

@@ -192,7 +192,7 @@ impl Listener {
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        let _sync_in_progress = self.volume.whole_sync();
+        let _sync_in_progress = self.volume.lock_file_system_sync();
         flush(&self.kernel, &self.volume)?;
         self.volume.sync_all()
     }
@@ -225,7 +225,7 @@ impl Listener {
             mapped_ranges(&String::from_utf8_lossy(&maps), &self.directory, addresses)
         {
             if let Ok(inode) = tree.inode(INodeNo(inode_number)) {
-                inode.announced.msync(thread, ranges);
+                inode.announced_syncs.note_msync(thread, ranges);
             }
         }
     }

@@ -37,7 +37,7 @@ impl FaultFamily for CpuStress {
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         if fault.service.is_some_and(|service| !is_on_this_host(service)) {
-            fault.needs_local_service(diagnostics);
+            fault.report_needs_local_service(diagnostics);
         }
         Self::read(fault, diagnostics)
     }
@@ -60,7 +60,7 @@ impl FaultAction for CpuStress {
     }
 
     fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        if !capabilities.host {
+        if !capabilities.shares_host_cpus {
             return Err(injection.unsupported());
         }
         Ok(Box::new(CpuLoad::new(self.cores, injection)))

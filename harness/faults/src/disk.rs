@@ -107,7 +107,7 @@ fn check_keys_fit_kind(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Di
     if fault.kind != SLOW {
         fault.refuse_for_kind(&["delay"], diagnostics);
     } else if !fault.has("delay") {
-        fault.lacks(
+        fault.report_incomplete(
             "nothing is slow here",
             "add how much longer each sync takes: `delay = \"50ms\"`",
             diagnostics,

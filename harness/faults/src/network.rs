@@ -234,7 +234,7 @@ fn read_slowdown(
     diagnostics: &mut Diagnostics,
 ) -> Option<NetworkFailure> {
     if !SLOW_KEYS.iter().any(|key| fault.has(key)) {
-        fault.lacks(
+        fault.report_incomplete(
             "nothing is slow here",
             "add `delay = \"50ms\"` or `loss = 0.01`",
             diagnostics,

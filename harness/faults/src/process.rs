@@ -129,7 +129,7 @@ impl FaultAction for Process {
             return removal::build(capabilities, injection);
         }
         let primitive = self.primitive().ok_or_else(|| injection.unsupported())?;
-        capabilities.primitive(&primitive, injection)
+        capabilities.build_primitive(&primitive, injection)
     }
 
     fn primitive(&self) -> Option<Primitive> {

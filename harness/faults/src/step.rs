@@ -109,7 +109,7 @@ impl FaultAction for Step {
 
     fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
         let nodes = capabilities
-            .nodes
+            .role_source
             .as_deref()
             .ok_or_else(|| injection.unsupported())?;
         let has_proof = self.0.values().all(|(_, proof)| proof.is_some());

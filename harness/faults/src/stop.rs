@@ -55,7 +55,7 @@ impl FaultFamily for GracefulStop {
         } = Keys::read(fault, diagnostics)?;
         let has_one_victim = fault
             .selector
-            .is_some_and(|selector| selector.pick.of(selector.among.len()) == 1);
+            .is_some_and(|selector| selector.pick.victim_count(selector.among.len()) == 1);
         if has_one_victim {
             fault.refuse(
                 &["rolling"],

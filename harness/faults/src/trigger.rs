@@ -128,7 +128,7 @@ fn check_startup(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) {
     }
     let draws_victims = fault
         .selector
-        .is_some_and(|selector| selector.pick.of(selector.among.len()) < selector.among.len());
+        .is_some_and(|selector| selector.pick.victim_count(selector.among.len()) < selector.among.len());
     if draws_victims {
         fault
             .invalid(
@@ -166,7 +166,7 @@ pub(crate) fn require_disk(fault: &FaultTable<'_>, key: &str, diagnostics: &mut 
 fn has_data_directory(service: &Service, name: &str) -> bool {
     let programs = service.programs.iter().filter(|program| program.name == name);
     let mut placeholders = programs
-        .flat_map(|program| program.words())
+        .flat_map(|program| program.templates())
         .flat_map(Template::names);
     placeholders.any(|name| matches!(name, Name::Folder))
 }

@@ -134,7 +134,7 @@ impl Analysis {
                 let class = self.classes.classify(record);
                 let at = self.hit_by_fault_at(record).unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
-                Some(Row::of(record, class).move_to(at))
+                Some(Row::from_request(record, class).move_to(at))
             }
             Line::Plugin(line) => line.row(),
             Line::ReadBack(_) | Line::Extra(_) => None,
@@ -152,7 +152,7 @@ impl Analysis {
     fn hit_by_fault_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
         let end = done.timing.done.or(done.timing.gave_up)?;
         let after_first_second = op.intended.saturating_add(SECOND)..=end;
-        let is_stream = done.first_event().is_some();
+        let is_stream = done.time_to_first_event().is_some();
         if after_first_second.is_empty() || !(is_stream || done.cause == Some(Cause::Reset)) {
             return None;
         }
@@ -214,7 +214,7 @@ impl Analysis {
         };
         self.rows
             .scan(&spans.iter().map(widen).collect::<Vec<_>>(), |row| {
-                let is_due = is_inside(row.intended);
+                let is_due = is_inside(row.window_time);
                 let has_arrived = row.arrival().is_some_and(|at| load.contains(at) && is_inside(at));
                 if is_due || has_arrived {
                     visit(row, is_due, has_arrived);
@@ -540,7 +540,7 @@ impl Analysis {
         };
         let mut recent = Vec::new();
         self.rows.scan(&[preceding_second], |row| recent.push(*row));
-        recent.sort_unstable_by_key(|row| row.intended);
+        recent.sort_unstable_by_key(|row| row.window_time);
         with_requests_in_flight(window, &recent)
     }
 }

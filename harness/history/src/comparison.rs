@@ -165,8 +165,7 @@ impl ComparisonWriter {
     }
 
     /// Where runs of an arm go: the root of its run directories.
-    #[deprecated = "arm_directory"]
-    pub fn arm(&self, arm: usize) -> PathBuf {
+    pub fn arm_directory(&self, arm: usize) -> PathBuf {
         let folder = self.record.arms.get(arm).map_or("", |arm| arm.folder.as_str());
         self.directory.join(folder)
     }
@@ -260,8 +259,7 @@ impl ComparisonReader {
     }
 
     /// The run directory of a trial, if it is one below this directory.
-    #[deprecated = "run_directory"]
-    pub fn run(&self, trial: &ArmTrial) -> Option<PathBuf> {
+    pub fn run_directory(&self, trial: &ArmTrial) -> Option<PathBuf> {
         let run = trial.run.as_ref()?;
         let stays_inside = run
             .components()
@@ -299,7 +297,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let arms = [arm("hpa", "hpa"), arm("protocol=none", "protocol-none")];
         let mut writer = ComparisonWriter::create(root.path(), start(&arms)).unwrap();
-        let run = writer.arm(1).join("burst/20260101T101500Z-4f2a");
+        let run = writer.arm_directory(1).join("burst/20260101T101500Z-4f2a");
         let trial = ArmTrial {
             arm: 1,
             pair: 1,
@@ -322,7 +320,10 @@ mod tests {
             let reader = ComparisonReader::open(root.path(), wanted).unwrap();
             let reader = reader.unwrap_or_else(|| panic!("{wanted}"));
             assert_eq!(reader.record(), writer.record(), "{wanted}");
-            assert_eq!(reader.run(&reader.record().trials[0]).as_ref(), Some(&run));
+            assert_eq!(
+                reader.run_directory(&reader.record().trials[0]).as_ref(),
+                Some(&run)
+            );
         }
         assert!(ComparisonReader::open(root.path(), "other").unwrap().is_none());
     }
@@ -344,7 +345,7 @@ mod tests {
                 run: Some(run.into()),
                 exit_code: 0,
             };
-            assert_eq!(reader.run(&trial), None, "{run}");
+            assert_eq!(reader.run_directory(&trial), None, "{run}");
         }
     }
 }

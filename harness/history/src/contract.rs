@@ -86,8 +86,7 @@ pub struct LoadContract {
 
 impl LoadContract {
     /// The index of the tolerance that covers a request of `step`. A request without a step gets the first.
-    #[deprecated = "tolerance_index"]
-    pub fn tolerance_of(&self, step: Option<u16>) -> Option<usize> {
+    pub fn tolerance_index(&self, step: Option<u16>) -> Option<usize> {
         self.tolerances
             .iter()
             .position(|tolerance| step.is_none_or(|step| tolerance.steps.contains(&step)))

@@ -13,8 +13,7 @@ use crate::error::{HistoryError, Result};
 const TRAVERSE_ONLY_MODE: u32 = 0o711;
 
 /// Whether `name`, in a run folder, holds the data of programs rather than records.
-#[deprecated = "is_data_directory"]
-pub(crate) fn is_data(name: &OsStr) -> bool {
+pub(crate) fn is_data_directory(name: &OsStr) -> bool {
     let number = name.to_str().and_then(|name| name.strip_prefix("data-"));
     number.is_some_and(|number| number.parse::<u32>().is_ok())
 }

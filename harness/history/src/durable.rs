@@ -16,8 +16,7 @@ pub(crate) const PRIVATE_DIRECTORY: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
 
 /// Creates directories that only their owner may enter.
-#[deprecated = "private_dir_builder"]
-pub(crate) fn private() -> DirBuilder {
+pub(crate) fn private_dir_builder() -> DirBuilder {
     let mut builder = DirBuilder::new();
     builder.mode(PRIVATE_DIRECTORY);
     builder

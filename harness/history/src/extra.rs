@@ -38,8 +38,7 @@ impl Extra {
     }
 
     /// Adds the fields of `defaults` that are absent.
-    #[deprecated = "add_missing"]
-    pub(crate) fn fill(&mut self, defaults: &Self) {
+    pub(crate) fn add_missing(&mut self, defaults: &Self) {
         for (key, value) in &*defaults.0 {
             Arc::make_mut(&mut self.0)
                 .entry(key.clone())

@@ -29,8 +29,7 @@ const NEVER: u64 = u64::MAX;
 /// Shorter waits, and shorter runs of errors, happen on any busy machine.
 const MAX_NOISE_DURATION: u64 = 250_000_000;
 /// How long a service has to be watched before its state counts as lasting.
-#[deprecated = "SETTLING_TIME"]
-pub const SETTLING: u64 = 2_000_000_000;
+pub const SETTLING_TIME: u64 = 2_000_000_000;
 /// The time to recover lasts until both of these have stopped. Only failures can keep a trial from passing.
 const SYMPTOMS: &[Symptom] = &[Symptom::Failed, Symptom::FailedOrSlow];
 
@@ -112,8 +111,8 @@ impl Course {
             (None, _) => other,
             (Some(a), Some(b)) => Self {
                 outage: Some(Outage {
-                    proven: a.proven.max(b.proven),
-                    last: a.last.max(b.last),
+                    proven_until: a.proven_until.max(b.proven_until),
+                    last_bad_sent: a.last_bad_sent.max(b.last_bad_sent),
                     quiet: a.quiet.min(b.quiet),
                 }),
                 recovered: self.recovered.zip(other.recovered).map(|(a, b)| a.max(b)),
@@ -133,7 +132,7 @@ impl Course {
         // An election or a start-up ends by itself. The restart gets the credit only if this outage had already
         // lasted clearly longer than the one that followed the restart.
         let settling_allowance = if episode.needs_settling {
-            next.lasted + SETTLING
+            next.lasted + SETTLING_TIME
         } else {
             0
         };
@@ -152,12 +151,12 @@ impl Course {
             fault
                 .aftermath
                 .proven_by_load
-                .insert(name.clone(), outage.proven.unwrap_or(0));
+                .insert(name.clone(), outage.proven_until.unwrap_or(0));
         }
         if let Some(at) = self.recovered {
             fault.recovered_by_load.insert(name, at);
         } else if let Some(outage) = self.outage {
-            fault.failing_by_load.insert(name, outage.last);
+            fault.failing_by_load.insert(name, outage.last_bad_sent);
         }
     }
 }
@@ -199,14 +198,14 @@ impl JudgedLane<'_> {
         let load_stretch = Stretch::new(load.slots, load.standard, episode);
         let observed_until = load_stretch.last_sent();
         let failures = lane_stretch.outage(symptom, observed_until);
-        let Some(outage) = lane_stretch.without_acknowledgement(failures).or(failures) else {
+        let Some(outage) = lane_stretch.declined_writes_outage(failures).or(failures) else {
             return Course {
                 recovered: lane_stretch.first_success(episode.begin),
                 ..Course::default()
             };
         };
 
-        let after_outage = outage.last.saturating_add(1).max(episode.begin);
+        let after_outage = outage.last_bad_sent.saturating_add(1).max(episode.begin);
         let mut recovered = lane_stretch.first_success(after_outage);
         // A rare step may not come up again for long. If it failed only along with its load, it recovered with it too, provided
         // that it does succeed again.
@@ -215,7 +214,7 @@ impl JudgedLane<'_> {
         let failed_with_load = || {
             load_stretch
                 .outage(symptom, observed_until)
-                .is_some_and(|load_outage| outage.last <= load_outage.last)
+                .is_some_and(|load_outage| outage.last_bad_sent <= load_outage.last_bad_sent)
         };
         if matches!(self.lane, Lane::Step(_)) && succeeds_again && (recovered.is_some() || failed_with_load())
         {
@@ -228,7 +227,7 @@ impl JudgedLane<'_> {
             } else {
                 None
             },
-            lasted: outage.last.saturating_sub(episode.end),
+            lasted: outage.last_bad_sent.saturating_sub(episode.end),
             is_serving: recovered.is_some() && outage.quiet != Quiet::Lull,
             needed_restart: false,
         }
@@ -245,12 +244,12 @@ impl JudgedLane<'_> {
         })
     }
 
-    /// Whether no request failed in the last [`SETTLING`] of the lane.
+    /// Whether no request failed in the last [`SETTLING_TIME`] of the lane.
     fn serves_at_end(&self) -> bool {
         let since = self
             .slots
             .last()
-            .map_or(0, |slot| slot.first_sent.saturating_sub(SETTLING));
+            .map_or(0, |slot| slot.first_sent.saturating_sub(SETTLING_TIME));
         self.slots.iter().all(|slot| slot.last_failed < since)
     }
 
@@ -263,7 +262,7 @@ impl JudgedLane<'_> {
         };
         let stretch = Stretch::new(self.slots, self.standard, &until_trial_end);
         let shared_outage = load.outage.filter(|outage| {
-            let second_half = episode.begin.midpoint(outage.last)..=outage.last;
+            let second_half = episode.begin.midpoint(outage.last_bad_sent)..=outage.last_bad_sent;
             !stretch
                 .slots
                 .iter()
@@ -272,7 +271,7 @@ impl JudgedLane<'_> {
         let last_bad_sent = [lane_course.outage, shared_outage]
             .into_iter()
             .flatten()
-            .map(|outage| outage.last)
+            .map(|outage| outage.last_bad_sent)
             .max();
         let Some(last) = last_bad_sent else {
             return lane_course;
@@ -289,8 +288,7 @@ impl JudgedLane<'_> {
 
 impl Timeline {
     /// Completes the record of each fault with its deadline, and with when each load and step had recovered.
-    #[deprecated = "record_recoveries"]
-    pub fn explain(&self, faults: &mut [FaultRecord]) {
+    pub fn record_recoveries(&self, faults: &mut [FaultRecord]) {
         let episodes = self.episodes(faults);
         let mut load_courses_by_episode = vec![Vec::new(); episodes.len()];
 
@@ -326,12 +324,11 @@ impl Timeline {
         }
     }
 
-    /// Like [`Timeline::explain`], for a system that has reported its own repairs in `recovered`.
+    /// Like [`Timeline::record_recoveries`], for a system that has reported its own repairs in `recovered`.
     /// A repair is the recovery, unless the outage certainly went on after it.
-    #[deprecated = "record_recoveries_with_repairs"]
-    pub fn explain_repairs(&self, faults: &mut [FaultRecord]) {
+    pub fn record_recoveries_with_repairs(&self, faults: &mut [FaultRecord]) {
         let mut by_clients = faults.to_vec();
-        self.explain(&mut by_clients);
+        self.record_recoveries(&mut by_clients);
 
         for (fault, seen_by_clients) in faults.iter_mut().zip(by_clients) {
             let outage_end = seen_by_clients.aftermath.proven_by_load.values().max();
@@ -388,7 +385,9 @@ impl Timeline {
                         failed,
                         served,
                         is_declining: course.outage.is_some_and(|outage| {
-                            lane.slots.iter().any(|slot| slot.last_declined == outage.last)
+                            lane.slots
+                                .iter()
+                                .any(|slot| slot.last_declined == outage.last_bad_sent)
                         }),
                         lapse,
                         load,
@@ -420,7 +419,7 @@ impl Timeline {
             let load_end = self.promises.measure.to;
             // A recovery can be demanded only if requests followed the fault: in the load itself, or in its overtime.
             let must_show_recovery =
-                episode.planned_end < load_end || (self.has_overtime() && episode.deadline != NEVER);
+                episode.planned_end < load_end || (self.supports_overtime() && episode.deadline != NEVER);
             // The overtime begins when the last request has ended, which a long timeout can delay beyond the deadline.
             let is_seen_late = episode.next_fault_at == NEVER
                 && course.lasted > 0
@@ -432,8 +431,8 @@ impl Timeline {
         let mut slots_after_deadline = lane
             .slots
             .iter()
-            .filter(|slot| slot.end > episode.deadline && slot.first_sent <= outage.last);
-        let is_proven = outage.proven > Some(episode.deadline)
+            .filter(|slot| slot.end > episode.deadline && slot.first_sent <= outage.last_bad_sent);
+        let is_proven = outage.proven_until > Some(episode.deadline)
             && slots_after_deadline.any(|slot| slot.has_service_failure);
         Some(if is_proven {
             Lapse::Proven
@@ -488,7 +487,7 @@ impl Timeline {
             let record = &faults[fault_index];
             let kind = record.recorded_kind();
             // A plug-in's system replaces its own members, so a later kill repairs nothing.
-            let is_service = self.has_overtime();
+            let is_service = self.supports_overtime();
             let is_restart = is_service && (kind.ends_process() || !record.aftermath.restarted.is_empty());
             let is_cluster = self.contract.nodes.len() > 1;
             Episode {

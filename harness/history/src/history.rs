@@ -31,8 +31,7 @@ pub enum Line<'a> {
 impl<'a> Line<'a> {
     /// Turns a request of the overtime, which is sent after the load to see an outage end, into an ordinary request,
     /// since it changes the service's data like any other. Other lines stay as they are.
-    #[deprecated = "overtime_as_request"]
-    pub const fn with_overtime(self) -> Self {
+    pub const fn overtime_as_request(self) -> Self {
         match self {
             Self::Extra(ExtraRequest {
                 purpose: Purpose::Recovery,

@@ -23,8 +23,7 @@ pub struct HostLoad {
 
 impl HostLoad {
     /// For how long the machine was short of CPU for a reason that was certainly not the service.
-    #[deprecated = "disturbed_time"]
-    pub const fn disturbed(&self) -> u64 {
+    pub const fn disturbed_time(&self) -> u64 {
         if self.may_include_service {
             self.throttled
         } else {

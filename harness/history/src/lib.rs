@@ -94,7 +94,7 @@ pub use frame::{
     FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail, fold_frames,
     parse_line, split_lines,
 };
-pub use health::{LONGEST_PROOF_TIME, Lapse, PROOF_TIME, SETTLING, Timeline, Unrecovered};
+pub use health::{LONGEST_PROOF_TIME, Lapse, PROOF_TIME, SETTLING_TIME, Timeline, Unrecovered};
 pub use history::{Line, read_history};
 pub use host::HostLoad;
 pub use iteration::{Ending, Iteration};
@@ -129,7 +129,7 @@ pub use summary::{
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};
 pub use usage::{ProgramUsage, UsageSample};
-pub use validity::{Draw, InvalidReason, LOST_AGENTS, TrialValidity, independent, is_decided};
+pub use validity::{Draw, InvalidReason, LOST_AGENTS, TrialValidity, has_enough_samples, independent};
 pub use window::Window;
 pub use workload::{
     HpaCondition, PROGRAM, PodState, WorkloadFact, WorkloadLine, WorkloadRise, WorkloadStage,

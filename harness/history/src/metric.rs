@@ -353,8 +353,7 @@ impl Metric {
     }
 
     /// True for request counts, which are meaningless if no request was due.
-    #[deprecated = "is_request_count"]
-    pub fn is_of_requests(self) -> bool {
+    pub fn is_request_count(self) -> bool {
         matches!(self.source(), Source::Requested(_))
     }
 

@@ -253,8 +253,7 @@ impl Completion {
 
     /// The cause, if it is a sign of an outage: no response, a server error, or an error of a protocol that names its errors. A
     /// service that rejects a login, a path or a rate is working.
-    #[deprecated = "outage_cause"]
-    pub fn outage(&self) -> Option<Cause> {
+    pub fn outage_cause(&self) -> Option<Cause> {
         // With an output, the error is a regular result of the model's operation, such as a compare-and-set that did not apply.
         if self.output.is_some() {
             return None;
@@ -267,8 +266,7 @@ impl Completion {
     }
 
     /// The time from due to its first server-sent event, if it had one.
-    #[deprecated = "time_to_first_event"]
-    pub(crate) fn first_event(&self) -> Option<u64> {
+    pub(crate) fn time_to_first_event(&self) -> Option<u64> {
         let [(event_count, _), (first_event, _), _] = STREAM_SAMPLES;
         let sample = |wanted: &str| {
             let (_, value) = self.samples.iter().find(|(name, _)| name == wanted)?;

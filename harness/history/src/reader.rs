@@ -11,7 +11,7 @@ use crate::environment::Environment;
 use crate::error::{HistoryError, Result};
 use crate::name::{check_name, is_stamp};
 use crate::run::{DISK_FULL_MARK, Document, RunRecord, WRITE_FAILED_MARK, current_status};
-use crate::seal::{changed, renew};
+use crate::seal::{changed, update_checksum};
 use crate::trial::TrialReader;
 
 /// Where the runs of `tally hunt` go, in the runs directory. No experiment can have this name.
@@ -112,13 +112,13 @@ impl RunReader {
     /// Replaces a document of the evaluation and renews only its checksum, so that changes of other files stay visible.
     pub fn write_json<T: Serialize + ?Sized>(&self, document: Document, value: &T) -> Result<()> {
         write_json(&self.directory, document.file_name(), value)?;
-        renew(&self.directory, document.file_name())
+        update_checksum(&self.directory, document.file_name())
     }
 
     /// Like `write_json`, for a text document.
     pub fn write_text(&self, document: Document, text: &str) -> Result<()> {
         write_bytes(&self.directory, document.file_name(), text.as_bytes())?;
-        renew(&self.directory, document.file_name())
+        update_checksum(&self.directory, document.file_name())
     }
 
     /// Its trials, in order.

@@ -85,7 +85,7 @@ impl FaultRecord {
     pub fn end(&self) -> Option<u64> {
         if let Some(healed) = &self.healed {
             Some(healed.at)
-        } else if self.recorded_kind().is_timed() && self.effective.is_none() {
+        } else if self.recorded_kind().expires_without_effect() && self.effective.is_none() {
             self.requested
                 .map(|requested| requested.saturating_add(self.duration))
         } else {
@@ -94,8 +94,7 @@ impl FaultRecord {
     }
 
     /// Whether it is an operator's action, which need not harm the node that it runs on.
-    #[deprecated = "is_operator_action"]
-    pub const fn is_step(&self) -> bool {
+    pub const fn is_operator_action(&self) -> bool {
         self.aftermath.one_way && self.aftermath.retired.is_empty()
     }
 

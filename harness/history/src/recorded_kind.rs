@@ -71,8 +71,7 @@ impl RecordedKind {
     }
 
     /// Whether the fault ends after its duration even if it had no effect.
-    #[deprecated = "expires_without_effect"]
-    pub(crate) const fn is_timed(self) -> bool {
+    pub(crate) const fn expires_without_effect(self) -> bool {
         self.is_disk_fault() || matches!(self, Self::Memory)
     }
 }

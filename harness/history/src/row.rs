@@ -31,8 +31,7 @@ const UNKNOWN: u64 = u64::MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The time that decides its windows: when it was due, unless it was [moved](Row::move_to).
-    #[deprecated = "window_time"]
-    pub(crate) intended: u64,
+    pub(crate) window_time: u64,
     /// How much later that time is than the real due time.
     moved_by: u64,
     lag: u64,
@@ -61,7 +60,7 @@ impl Row {
             both.map_or(UNKNOWN, |(later, earlier)| later.saturating_sub(earlier))
         };
         Self {
-            intended,
+            window_time: intended,
             moved_by: 0,
             lag: since(timing.sent, Some(intended)),
             first_byte: since(timing.first_byte, timing.sent),
@@ -76,8 +75,7 @@ impl Row {
         }
     }
 
-    #[deprecated = "from_request"]
-    pub(crate) fn of(RequestRecord { op, done }: &RequestRecord, class: u32) -> Self {
+    pub(crate) fn from_request(RequestRecord { op, done }: &RequestRecord, class: u32) -> Self {
         let end = if done.timing.sent.is_none() {
             End::Dropped
         } else if done.cause == Some(Cause::Undecided) {
@@ -129,7 +127,7 @@ impl Row {
         ]);
         let pack = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
         [
-            self.intended,
+            self.window_time,
             self.lag,
             self.first_byte,
             self.duration,
@@ -153,7 +151,7 @@ impl Row {
         ] = words.map(u64::from_le_bytes);
         let [end, accepted, flag_bits, tag, ..] = flags_and_class.to_le_bytes();
         Self {
-            intended,
+            window_time: intended,
             moved_by,
             lag,
             first_byte,
@@ -173,14 +171,14 @@ impl Row {
 
     /// Counts the request in the windows of the later time `at`, when a fault caught it. Its durations do not change.
     pub(crate) const fn move_to(mut self, at: u64) -> Self {
-        self.moved_by = at - self.intended;
-        self.intended = at;
+        self.moved_by = at - self.window_time;
+        self.window_time = at;
         self
     }
 
     /// When it was due.
     pub(crate) const fn due(&self) -> u64 {
-        self.intended - self.moved_by
+        self.window_time - self.moved_by
     }
 
     /// When its successful response arrived.
@@ -228,8 +226,8 @@ fn known(nanos: u64) -> Option<u64> {
 
 /// The rows that were due in `span`; `rows` are sorted by due time.
 pub(crate) fn due_in(rows: &[Row], span: Window) -> &[Row] {
-    let rest = &rows[rows.partition_point(|row| row.intended < span.from)..];
-    &rest[..rest.partition_point(|row| row.intended < span.to)]
+    let rest = &rows[rows.partition_point(|row| row.window_time < span.from)..];
+    &rest[..rest.partition_point(|row| row.window_time < span.to)]
 }
 
 /// Extends a fault's window back to the oldest request that was in flight when the fault struck, by at most a second. A request
@@ -244,13 +242,13 @@ pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
             .iter()
             .filter(|row| row.lag().is_some() && row.moved_by == 0)
     };
-    let age_at_fault = |row: &Row| impact.from - row.intended;
+    let age_at_fault = |row: &Row| impact.from - row.window_time;
     let ended = recent().filter(|row| row.has_response && row.duration < age_at_fault(row));
     let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
     let time_in_flight = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));
     let oldest = recent().find(|row| time_in_flight(row) >= age_at_fault(row));
     Window {
-        from: oldest.map_or(impact.from, |row| row.intended),
+        from: oldest.map_or(impact.from, |row| row.window_time),
         ..impact
     }
 }

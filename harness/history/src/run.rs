@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 use crate::durable::{
-    create_new, point_latest, private, refuse_link, sync_directory, write_bytes, write_json,
+    create_new, point_latest, private_dir_builder, refuse_link, sync_directory, write_bytes, write_json,
 };
 use crate::environment::{Environment, load_average};
 use crate::error::{HistoryError, Result};
@@ -212,7 +212,7 @@ impl RunWriter {
     pub fn trial(&self, number: u32) -> Result<TrialWriter> {
         let directory = self.trial_directory(number);
         let parent = self.directory.join("trials");
-        private()
+        private_dir_builder()
             .recursive(true)
             .create(&parent)
             .map_err(HistoryError::io("create", &parent))?;
@@ -230,12 +230,11 @@ impl RunWriter {
     ///
     /// # Errors
     /// If one cannot be copied. A missing file is skipped; the code that needs it reports that.
-    #[deprecated = "copy_files"]
-    pub fn keep(&self, folder: &str, files: impl Iterator<Item = PathBuf>) -> Result<()> {
+    pub fn copy_files(&self, folder: &str, files: impl Iterator<Item = PathBuf>) -> Result<()> {
         let destination = self.directory.join(folder);
         for file in files.filter(|file| file.is_file()) {
             let Some(name) = file.file_name() else { continue };
-            private()
+            private_dir_builder()
                 .recursive(true)
                 .create(&destination)
                 .map_err(HistoryError::io("create", &destination))?;
@@ -286,7 +285,7 @@ pub(crate) fn fresh_directory(parent: &Path) -> Result<(PathBuf, String)> {
     loop {
         let stamp = fresh_stamp(SystemTime::now(), attempt);
         let directory = parent.join(&stamp);
-        match private().create(&directory) {
+        match private_dir_builder().create(&directory) {
             Ok(()) => {
                 sync_directory(parent)?;
                 return Ok((directory, stamp));

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use crate::data::is_data;
+use crate::data::is_data_directory;
 use crate::durable::{open, write_verbatim};
 use crate::error::{HistoryError, Result};
 
@@ -87,8 +87,7 @@ pub fn describe_changes(files: &[PathBuf]) -> Option<String> {
 
 /// Updates the checksum of one file that was written after the end of the run. The others stay as they are, so that changes
 /// by others are not hidden. A run without checksums gets them all.
-#[deprecated = "update_checksum"]
-pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
+pub(crate) fn update_checksum(directory: &Path, name: &str) -> Result<()> {
     if !directory.join(CHECKSUM_FILE).exists() {
         return seal(directory);
     }
@@ -122,7 +121,7 @@ fn list_files(directory: &Path, subdirectory: &Path, files: &mut Vec<PathBuf>) -
             .map_err(HistoryError::io("examine", &entry.path()))?;
         let is_temporary = name.as_encoded_bytes().starts_with(b".");
         let is_top_level = subdirectory.as_os_str().is_empty();
-        if is_top_level && is_data(&name) {
+        if is_top_level && is_data_directory(&name) {
             continue;
         }
         if kind.is_dir() {

@@ -240,8 +240,7 @@ impl Status {
     }
 
     /// Whether the status says nothing about whether the resource exists, as when access is denied or the server is busy.
-    #[deprecated = "leaves_existence_unknown"]
-    pub fn leaves_open(self) -> bool {
+    pub fn leaves_existence_unknown(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 401 | 403 | 407 | 408 | 421 | 425 | 429 | 500..),
             Self::Named(..) => self.meaning() == Meaning::Unknown || self.is_cluster_redirect(),
@@ -309,7 +308,7 @@ mod tests {
         for (name, is_redirect) in [("MOVED", true), ("ASK", true), ("LOADING", false)] {
             let status = Status::named(name, Meaning::Refused);
             assert_eq!(
-                (status.leaves_open(), status.suggests_outage()),
+                (status.leaves_existence_unknown(), status.suggests_outage()),
                 (is_redirect, !is_redirect),
                 "{name}"
             );
@@ -326,9 +325,9 @@ mod tests {
         }
         for name in ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "UNKNOWN"] {
             assert_eq!(grpc(name).meaning(), Meaning::Unknown, "{name}");
-            assert!(grpc(name).leaves_open(), "{name}");
+            assert!(grpc(name).leaves_existence_unknown(), "{name}");
         }
-        assert!(grpc("NOT_FOUND").is_gone() && !grpc("NOT_FOUND").leaves_open());
+        assert!(grpc("NOT_FOUND").is_gone() && !grpc("NOT_FOUND").leaves_existence_unknown());
         assert_eq!(grpc("NOT_FOUND").http(), 404);
     }
 }

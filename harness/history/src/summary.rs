@@ -15,7 +15,7 @@ use crate::extra::Extra;
 use crate::failures::FailureCount;
 use crate::row::{End, Row};
 use crate::usage::ProgramUsage;
-use crate::validity::is_decided;
+use crate::validity::has_enough_samples;
 use crate::window::Window;
 
 /// A request sent more than this many nanoseconds after it was due counts as late.
@@ -87,7 +87,7 @@ impl Quantiles {
         ];
         let names = shares
             .into_iter()
-            .filter(|(_, share)| !is_decided(self.count, *share));
+            .filter(|(_, share)| !has_enough_samples(self.count, *share));
         names.map(|(name, _)| name.to_owned()).collect()
     }
 

@@ -105,7 +105,7 @@ impl TrialWriter {
     /// Records a sample.
     pub fn sample(&mut self, sample: &Sample) -> Result<()> {
         let mut sample = sample.clone();
-        sample.extra.fill(&self.sample_defaults);
+        sample.extra.add_missing(&self.sample_defaults);
         self.lines(SERIES)?.line(&sample)
     }
 
@@ -116,7 +116,7 @@ impl TrialWriter {
 
     /// Adds fields that every sample is stored with, unless it has its own.
     pub fn add_sample_defaults(&mut self, defaults: &Extra) {
-        self.sample_defaults.fill(defaults);
+        self.sample_defaults.add_missing(defaults);
     }
 
     /// Records who has a role; call it for the first observation, and whenever that changes.

@@ -53,8 +53,7 @@ impl TrialValidity {
     }
 
     /// True if its times may be judged, compared and put in a headline.
-    #[deprecated = "is_valid"]
-    pub const fn counts(&self) -> bool {
+    pub const fn is_valid(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -72,8 +71,7 @@ impl TrialValidity {
 
 /// True if at least one of `count` values lies beyond `share` of them (0.99 for p99). With fewer values the percentile is
 /// just the largest one.
-#[deprecated = "has_enough_samples"]
-pub fn is_decided(count: u64, share: f64) -> bool {
+pub fn has_enough_samples(count: u64, share: f64) -> bool {
     const ROUNDING_TOLERANCE: f64 = 1e-9;
     let values_beyond = count as f64 * (1.0 - share);
     values_beyond >= 1.0 - ROUNDING_TOLERANCE
@@ -112,14 +110,14 @@ mod tests {
     /// One reason is enough, and each is reported once.
     #[test]
     fn an_invalid_trial_does_not_count() {
-        assert!(TrialValidity::default().counts());
+        assert!(TrialValidity::default().is_valid());
         assert_eq!(TrialValidity::default().reason(), None);
         let late = TrialValidity::with([
             InvalidReason::NoMoreRequests,
             InvalidReason::GeneratorLate,
             InvalidReason::GeneratorLate,
         ]);
-        assert!(!late.counts());
+        assert!(!late.is_valid());
         assert_eq!(
             late.reason().unwrap(),
             "the generator was late, a closed load had no more requests"
@@ -130,8 +128,8 @@ mod tests {
     #[test]
     fn a_percentile_needs_a_value_beyond_it() {
         for (share, fewest) in [(0.0, 1), (0.5, 2), (0.9, 10), (0.99, 100), (0.999, 1_000)] {
-            assert!(is_decided(fewest, share), "{share}");
-            assert!(!is_decided(fewest - 1, share), "{share}");
+            assert!(has_enough_samples(fewest, share), "{share}");
+            assert!(!has_enough_samples(fewest - 1, share), "{share}");
         }
     }
 

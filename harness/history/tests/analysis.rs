@@ -178,7 +178,7 @@ fn rates(from: u64, requests: impl IntoIterator<Item = (u64, u64)>) -> [f64; 2] 
     });
     let window = summary.window("").unwrap();
     assert_eq!(
-        summary.decided_of("load", Function::Value, Metric::Goodput),
+        summary.reliable_number_of_load("load", Function::Value, Metric::Goodput),
         window.goodput()
     );
     [window.rate().unwrap(), window.goodput().unwrap()]

@@ -21,7 +21,7 @@ pub fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialE
     let found = match url.host.parse::<IpAddr>() {
         Ok(address) => vec![SocketAddr::new(address, url.port)],
         // `localhost` is known without a lookup, even where no name service runs.
-        Err(_) if url.host.eq_ignore_ascii_case("localhost") => own(url.port),
+        Err(_) if url.host.eq_ignore_ascii_case("localhost") => loopback_addresses(url.port),
         Err(_) => {
             if !is_allowed_host(service, &url.host) {
                 return Err(host_not_allowed(&url.host));
@@ -43,8 +43,7 @@ pub fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialE
 }
 
 /// The IPv4 and IPv6 loopback addresses.
-#[deprecated = "loopback_addresses"]
-pub fn own(port: u16) -> Vec<SocketAddr> {
+pub fn loopback_addresses(port: u16) -> Vec<SocketAddr> {
     vec![
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
         SocketAddr::from((Ipv6Addr::LOCALHOST, port)),

@@ -218,7 +218,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
-    updates.prepare(&loads, &options);
+    updates.apply_setup_sessions(&loads, &options);
 
     // Tells the harness about the items that the scenarios track; see the `items` module.
     let report_items = || items::report(&loads, &details.key, harness);
@@ -231,7 +231,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         loads: &loads,
         options,
         share,
-        start: trial_start.start,
+        start: trial_start.instant,
         // If serialising failed, the harness would notice the empty body.
         on_complete: &|done| {
             report_items();

@@ -125,7 +125,7 @@ impl<'a> ServiceClient<'a> {
         let text = match started {
             Err(error) => format!("the driver could not be started again: {error}"),
             Ok(()) => {
-                if self.poll(timeout).is_err() {
+                if self.probe_until_ready(timeout).is_err() {
                     // A new driver fails too, so the service is the cause.
                     return false;
                 }
@@ -168,9 +168,9 @@ impl<'a> ServiceClient<'a> {
     /// # Errors
     /// If it does not in time, or does not have the methods that the experiment calls.
     pub fn wait_until_ready(&mut self) -> Result<(), TrialError> {
-        if let Err((tries, why)) = self.poll(self.service.ready_timeout) {
+        if let Err((tries, why)) = self.probe_until_ready(self.service.ready_timeout) {
             self.check_driver()?;
-            let is_login_rejected = self.probe.rejected_since().is_some();
+            let is_login_rejected = self.probe.login_rejected_since().is_some();
             let hint = if is_login_rejected {
                 ""
             } else {
@@ -196,7 +196,7 @@ impl<'a> ServiceClient<'a> {
             return self.probe.ask();
         }
         let endpoint = self.options().endpoint;
-        self.nodes.live().try_for_each(|index| {
+        self.nodes.live_targets().try_for_each(|index| {
             let node = &self.nodes.targets()[index];
             let endpoint = Endpoint {
                 address: node.address,
@@ -212,8 +212,7 @@ impl<'a> ServiceClient<'a> {
     ///
     /// # Errors
     /// The number of tries, and the last reason.
-    #[deprecated = "probe_until_ready"]
-    pub fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
+    pub fn probe_until_ready(&self, timeout: Duration) -> Result<(), (u32, String)> {
         let until = Instant::now() + timeout;
         let give_up = || Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile();
 
@@ -265,7 +264,9 @@ impl<'a> ServiceClient<'a> {
         let mut options = self.options();
         if let Some(role) = self.service.client.follow.clone() {
             let nodes = Arc::clone(&self.nodes);
-            options.routing = Some(Routing::To(Arc::new(move |_| nodes.writer(&role).unwrap_or(0))));
+            options.routing = Some(Routing::To(Arc::new(move |_| {
+                nodes.read_back_node(&role).unwrap_or(0)
+            })));
         }
         options
     }

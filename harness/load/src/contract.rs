@@ -63,7 +63,7 @@ pub(crate) fn initial_state(service: &Service) -> InitialState {
     let mut placeholders = service
         .programs
         .iter()
-        .flat_map(Program::words)
+        .flat_map(Program::templates)
         .flat_map(Template::names);
     if !service.kind().has(Feature::FreshStart) {
         InitialState::Unknown

@@ -15,7 +15,7 @@ use tally_request::Scope;
 use tally_trial::TrialError;
 
 use crate::protocol::{DRIVER_KEY, DRIVER_PORT};
-use crate::scope::word;
+use crate::scope::render_word;
 pub use host::serve_driver;
 
 /// The environment variable with the secret that every connection to the host must send first.
@@ -27,8 +27,7 @@ const LOG_NAME: &str = "client.driver";
 ///
 /// # Errors
 /// If Tally's own executable cannot be found.
-#[deprecated = "wrap_in_host"]
-pub fn host(program: &mut Program) -> Result<(), TrialError> {
+pub fn wrap_in_host(program: &mut Program) -> Result<(), TrialError> {
     let is_driver = program
         .environment
         .iter()
@@ -99,7 +98,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
         return Ok(None);
     };
 
-    let render = |template| word(template, scope, "`driver` of [target]");
+    let render = |template| render_word(template, scope, "`driver` of [target]");
     let mut program = Program {
         name: LOG_NAME.to_owned(),
         command: driver.command.iter().map(render).collect::<Result<_, _>>()?,
@@ -116,7 +115,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
         program.environment.push((name.clone(), render(value)?));
     }
 
-    host(&mut program)?;
+    wrap_in_host(&mut program)?;
     let host = Programs::start(&[program], logs).map_err(|error| TrialError::Setup(error.to_string()))?;
     let listens = |_: &State| {
         TcpStream::connect((Ipv4Addr::LOCALHOST, *port))

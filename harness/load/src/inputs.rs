@@ -222,7 +222,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
     let templates = requests
         .flat_map(Request::templates)
         .chain(service.headers.iter().map(|(_, value)| value))
-        .chain(service.programs.iter().flat_map(Program::words));
+        .chain(service.programs.iter().flat_map(Program::templates));
 
     // A single missing variable, or one beside a default, is reported when its template is bound.
     let missing = templates

@@ -159,7 +159,7 @@ impl ServiceLoad<'_> {
             loads: &self.client.loads,
             options: self.options(),
             share: Share::ALL,
-            start: self.trial.start().start,
+            start: self.trial.start().instant,
             on_complete,
         }
     }
@@ -171,7 +171,7 @@ impl ServiceLoad<'_> {
     /// Notes what a request of the load or the overtime shows about the service.
     fn observe(&self, completed: &Completed) {
         if !self.trial.plan.faults.is_empty() {
-            self.unused.note(completed.position);
+            self.unused.mark_used(completed.position);
             let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
             timeline.add(Line::Request(&completed.record));
         }
@@ -190,7 +190,7 @@ impl ServiceLoad<'_> {
     }
 
     fn record_denied_probe(&self, completed: Completed) {
-        self.unused.note(completed.position);
+        self.unused.mark_used(completed.position);
         self.denied_probes.fetch_add(1, Ordering::Relaxed);
         let extra = ExtraRequest {
             purpose: Purpose::Expiry,
@@ -260,7 +260,7 @@ impl ServiceLoad<'_> {
                 ..self.client.read_back_options()
             },
             timeout: self.client.scope.timeout,
-            start: self.trial.start().start,
+            start: self.trial.start().instant,
         };
         read(Reader {
             loads: &self.client.loads,
@@ -288,7 +288,7 @@ impl Load for ServiceLoad<'_> {
                 .items
                 .archive_in(&self.trial.directory(), self.key.clone());
             // Two clocks may each be off by the uncertainty, in opposite directions, and drift apart during the trial.
-            scenario.items.lock().skew =
+            scenario.items.lock().clock_skew_ns =
                 clock_uncertainty.map_or(0, |each| 2 * each + self.trial.plan.end() / CLOCK_DRIFT_DIVISOR);
         }
         untimed::set_up(
@@ -337,7 +337,7 @@ impl Load for ServiceLoad<'_> {
 
     fn pace(&self) -> String {
         let users = crate::users::status(self.trial, &self.client.loads, self.recorder.counts().iterations);
-        users + &self.recorder.pace(self.trial.now())
+        users + &self.recorder.describe_last_second(self.trial.now())
     }
 
     fn counts(&self) -> String {
@@ -399,7 +399,7 @@ impl Load for ServiceLoad<'_> {
         // The loads whose outage is still undecided, `overdue` nanoseconds after the recovery deadline.
         let open_loads = |overdue| {
             let timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
-            timeline.open_loads(faults, overdue)
+            timeline.undecided_loads(faults, overdue)
         };
         if self.must_stop() || open_loads(0).is_empty() {
             return Ok(());
@@ -453,7 +453,7 @@ impl Load for ServiceLoad<'_> {
         self.timeline
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .explain(faults);
+            .record_recoveries(faults);
     }
 
     fn read_back(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {

@@ -124,11 +124,11 @@ impl<'a> ModelLoad<'a> {
                 operations: offered_operations(spec, load_spec),
                 keys: spec.keys,
                 writes_per_key: spec.writes_per_key,
-                values: spec.values,
+                distinct_values: spec.values,
                 hold: nanos(spec.hold),
                 users: plan.loads[usize::from(load)].pattern.users(),
                 is_spread: spread_nodes(service) > 1,
-                is_alone: service.loads.len() == 1,
+                is_only_load: service.loads.len() == 1,
                 starts_empty: initial == InitialState::Empty,
                 has_retries: service.connection.attempts > 1,
             });
@@ -397,7 +397,7 @@ impl<'a> ModelLoad<'a> {
                 key: call.steps.is_empty().then_some(call.key),
                 value: self.spec.model.argument(call),
                 client: client.map(u64::from),
-                since: call.since,
+                since: call.began_at,
                 is_final: false,
             })));
             done.output = reply.as_ref().map(|reply| Box::new(json!(output(call, reply))));

@@ -62,7 +62,7 @@ pub fn complete(
     let sent = &exchange.sent;
     let load = loads.load(position.load);
     let request = loads.request(position);
-    let (mut done, captured) = loads.masking_row(position, || {
+    let (mut done, captured) = loads.with_row_masked(position, || {
         loads.values(position, |values| {
             completion(loads, load, request, values, exchange)
         })
@@ -71,7 +71,7 @@ pub fn complete(
     if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
         done.transcript = Some(Transcript {
             request: loads.as_sent(position),
-            response: loads.masking_row(position, || describe(exchange, request)),
+            response: loads.with_row_masked(position, || describe(exchange, request)),
         });
     }
     let op = Op {
@@ -95,7 +95,7 @@ pub(crate) fn completion(
     let why_cut_short = load
         .stream
         .as_ref()
-        .and_then(|end| stream::cut_short(end, exchange));
+        .and_then(|end| stream::truncation_reason(end, exchange));
     let (mut done, captured) = if let Some(why) = why_cut_short {
         let done = Completion {
             reason: Some(why),
@@ -153,10 +153,10 @@ fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
     }
 }
 
-/// [`Completion::outage`] of a read-back.
+/// [`Completion::outage_cause`] of a read-back.
 pub(crate) fn outage(request: &PreparedRequest, exchange: &Exchange) -> Option<Cause> {
     match &exchange.response {
-        None => without_response(&exchange.sent).outage(),
+        None => without_response(&exchange.sent).outage_cause(),
         Some(response) => request
             .status(response)
             .suggests_outage()
@@ -223,7 +223,7 @@ fn with_response(
         Err(Objection::Undecided(sign_in.reason_with_remedy()))
     } else if let Err(why) = status_or_doubt {
         Err(Objection::Undecided(why))
-    } else if let Some(why) = stream::doubt(loads, load, sent, response) {
+    } else if let Some(why) = stream::undecided_reason(loads, load, sent, response) {
         Err(Objection::Undecided(why))
     } else if !is_expected && let Some(objection) = redirect_objection(loads, load, sent, response) {
         Err(objection)
@@ -294,7 +294,7 @@ fn unchecked_completion(
     } else if status.is_error() {
         done.code = request.protocol.error(response).0;
     }
-    if load.read_value().is_some() && status.is_gone() {
+    if load.value_extractor().is_some() && status.is_gone() {
         done.observed = Some(Observed::Absent);
     }
     done
@@ -394,13 +394,13 @@ fn examine(
     confirms_effect: bool,
 ) -> Result<(String, Option<Observed>), Objection> {
     let require_data = || {
-        if load.writes() || load.read_value().is_some() {
+        if load.has_checked_writes() || load.value_extractor().is_some() {
             request.require_data(response).map_err(Objection::Undecided)?;
         }
         Ok(())
     };
 
-    if load.checks.is_empty() && load.capture.is_none() && load.read_value().is_none() {
+    if load.checks.is_empty() && load.capture.is_none() && load.value_extractor().is_none() {
         request
             .protocol
             .validate(&request.bound, response)
@@ -415,7 +415,7 @@ fn examine(
             return Ok((String::new(), None));
         }
         let extract = |value: &BoundCheck| value.extract(decoded, values).map_err(Objection::Undecided);
-        let observed = load.read_value().map(extract).transpose()?;
+        let observed = load.value_extractor().map(extract).transpose()?;
         let observed = observed.map(|value| match value {
             Some(value) => Observed::Value(canonical(&value).into_owned()),
             None => Observed::Absent,
@@ -586,14 +586,17 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
     }
     // 202 says that the service has not finished with the request (RFC 9110, section 15.3.3).
     let is_answer = is_expected || (status.is_success() && status != Status::Http(202));
-    if status.leaves_open() || !is_answer {
+    if status.leaves_existence_unknown() || !is_answer {
         let why = format!("the status is {status}, which does not say whether the write is there");
         return (Found::Unknown, why);
     }
 
     let judge = |took| {
         let judged = request.decode(response, took, |decoded| {
-            let count = check.count.as_ref().map(|count| count.count(decoded, values));
+            let count = check
+                .count
+                .as_ref()
+                .map(|count| count.extract_number(decoded, values));
             combine_with_count(judge_read_back(check, decoded, values), count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))

@@ -41,8 +41,7 @@ impl Unused {
     }
 
     /// Marks everything up to `position` as used.
-    #[deprecated = "mark_used"]
-    pub(crate) fn note(&self, position: RequestPosition) {
+    pub(crate) fn mark_used(&self, position: RequestPosition) {
         self.next_number
             .fetch_max(position.n.saturating_add(1), Ordering::Relaxed);
         self.next_ordinals[usize::from(position.load)]

@@ -96,8 +96,7 @@ impl Probe {
     }
 
     /// Since when the service has rejected the login of every probe.
-    #[deprecated = "login_rejected_since"]
-    pub(crate) fn rejected_since(&self) -> MutexGuard<'_, Option<Instant>> {
+    pub(crate) fn login_rejected_since(&self) -> MutexGuard<'_, Option<Instant>> {
         self.login_rejected_since
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -107,7 +106,7 @@ impl Probe {
     pub fn is_futile(&self) -> bool {
         self.endpoint().codec.fatal_error().is_some()
             || self
-                .rejected_since()
+                .login_rejected_since()
                 .is_some_and(|since| since.elapsed() > LOGIN_GRACE)
     }
 
@@ -197,7 +196,7 @@ impl Probe {
 
     /// Whether a response shows that the service is ready; if not, why.
     fn check_ready(&self, response: &Response) -> Result<(), String> {
-        let mut since = self.rejected_since();
+        let mut since = self.login_rejected_since();
         if self.request.protocol.rejects_login(response) {
             since.get_or_insert_with(Instant::now);
         } else {

@@ -92,7 +92,7 @@ pub(crate) trait Protocol: Debug + Sync {
         if let Err(BodyError::Discarded(size)) = body
             && response.header("content-encoding").is_none()
         {
-            view.discarded = Some(size);
+            view.discarded_bytes = Some(size);
         }
         view.is_stream = request.is_stream;
         view.is_json_lines = response.is_json_lines();
@@ -144,8 +144,7 @@ pub struct PreparedRequest {
     /// Whether it goes to another server than the target.
     pub(crate) is_foreign: bool,
     /// The condition that recognises an error in the body of a success; see [`Service::error`].
-    #[deprecated = "error_condition"]
-    error: Option<BoundCheck>,
+    error_condition: Option<BoundCheck>,
 }
 
 impl PreparedRequest {
@@ -164,11 +163,11 @@ impl PreparedRequest {
         // Only commands have a syntax. Any other request is HTTP or gRPC, whatever the service's protocol.
         let protocol_name = request.syntax.and(service.client.protocol.as_deref());
         Ok(Self {
-            protocol: select(protocol_name, request.is_call()),
+            protocol: select(protocol_name, request.is_grpc()),
             bound,
             purpose: Purpose::of(request),
             is_foreign: false,
-            error: service
+            error_condition: service
                 .error
                 .as_ref()
                 .map(|error| error.bind(scope))
@@ -190,7 +189,7 @@ impl PreparedRequest {
             bound,
             purpose: Purpose::of(request),
             is_foreign: true,
-            error: None,
+            error_condition: None,
         })
     }
 
@@ -198,7 +197,7 @@ impl PreparedRequest {
     pub(crate) fn readdressed(&self, origin: &Origin) -> Self {
         Self {
             bound: self.bound.readdressed(origin.is_secure, &origin.authority()),
-            error: self.error.clone(),
+            error_condition: self.error_condition.clone(),
             ..*self
         }
     }
@@ -243,8 +242,7 @@ impl PreparedRequest {
     ///
     /// # Errors
     /// What it is instead.
-    #[deprecated = "require_success"]
-    pub fn succeeded(&self, response: &Response) -> Result<(), String> {
+    pub fn require_success(&self, response: &Response) -> Result<(), String> {
         // A custom readiness probe is judged by the same rule.
         self.protocol.is_ready(&self.bound, response, false)
     }

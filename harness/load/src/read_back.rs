@@ -69,23 +69,20 @@ struct Pass<'a> {
     /// The index of the load.
     load: u16,
     /// The index of the check among the load's read-backs.
-    #[deprecated = "check_index"]
-    index: u16,
+    check_index: u16,
     check: &'a ReadBackCheck,
     pace: Pace,
     /// Until when a missing write is read again, in nanoseconds since the start of the trial.
     deadline: u64,
     /// Whether this pass follows a fault while the load still runs. It then records only misses and their ends.
-    #[deprecated = "is_early"]
-    early: bool,
+    is_early: bool,
     /// How long to go on while no response is conclusive.
     timeout: Duration,
     /// Called with the number of settled writes and the total.
     progress: &'a dyn Fn(usize, usize),
     empty_reply: EmptyReply,
     /// The writes that wait for `empty_reply` to be decided.
-    #[deprecated = "undecided_writes"]
-    undecided: RefCell<Writes>,
+    undecided_writes: RefCell<Writes>,
     overwrites: RefCell<Overwrites>,
     /// The misses that do not prove a loss yet.
     unproven: RefCell<unproven::Unproven>,
@@ -111,7 +108,7 @@ impl Reader<'_> {
         }
 
         self.read(None, timeout, progress)?;
-        self.store_table();
+        self.store_rehearsal();
         for scenario in scenarios {
             scenario.items.verify()?;
         }
@@ -135,10 +132,10 @@ impl Reader<'_> {
             let mut writes: Writes = match early_pace {
                 Some(_) => self
                     .recorder
-                    .newest(|write| is_of_load(write) && write.missed.is_none())
+                    .newest_writes(|write| is_of_load(write) && write.first_missed_at.is_none())
                     .take(MAX_WRITES_AFTER_FAULT)
                     .collect(),
-                None => self.recorder.newest(is_of_load).collect(),
+                None => self.recorder.newest_writes(is_of_load).collect(),
             };
             tracing::info!("reading back {} write(s) of `{}`", writes.count(), load.name);
 
@@ -152,15 +149,15 @@ impl Reader<'_> {
                 self.note_shared_requests(load_index, check, &writes);
                 let mut pass = Pass {
                     load: load_index,
-                    index,
+                    check_index: index,
                     check,
                     pace: early_pace.unwrap_or(Pace::ALONE),
                     deadline: routing_deadline.max(self.transport.now() + check.within.as_nanos() as u64),
-                    early: early_pace.is_some(),
+                    is_early: early_pace.is_some(),
                     timeout,
                     progress,
                     empty_reply: EmptyReply::Undecided,
-                    undecided: RefCell::default(),
+                    undecided_writes: RefCell::default(),
                     overwrites: RefCell::default(),
                     unproven: RefCell::default(),
                 };
@@ -171,8 +168,8 @@ impl Reader<'_> {
                 // These writes passed every check, so a later loss is not blamed on the faults so far.
                 for write in writes.newest_first() {
                     self.recorder.update(write, |write| {
-                        write.seen = began;
-                        write.missed = None;
+                        write.last_seen_at = began;
+                        write.first_missed_at = None;
                         write.lacking_node = None;
                     });
                 }
@@ -200,17 +197,17 @@ impl Reader<'_> {
     /// The control follows the reads, when the service is known to respond and users are logged in.
     fn run_with_control(&self, pass: &mut Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         let mut found = self.run_on_nodes(pass, writes)?;
-        if pass.early || self.cx.is_cancelled() {
+        if pass.is_early || self.cx.is_cancelled() {
             return Ok(found);
         }
         found.add_all(&self.settle_unproven(pass, &found)?);
 
-        let undecided = pass.undecided.take();
+        let undecided = pass.undecided_writes.take();
         let sample = found.newest_first().chain(undecided.newest_first()).next();
         if let Some(write) = sample
             && !self.cx.is_cancelled()
         {
-            pass.empty_reply = self.control(pass, write)?;
+            pass.empty_reply = self.run_control(pass, write)?;
             // The control has shown what an empty reply means, so the writes that got one can now be judged.
             found.add_all(&self.run_on_nodes(pass, &undecided)?);
             found.add_all(&self.settle_unproven(pass, &found)?);

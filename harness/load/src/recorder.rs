@@ -29,14 +29,11 @@ pub(crate) struct Counts {
 pub(crate) struct AckedWrite {
     pub(crate) position: RequestPosition,
     /// When it was acknowledged.
-    #[deprecated = "acked_at"]
-    pub(crate) at: u64,
+    pub(crate) acked_at: u64,
     /// When a read-back last found it; 0 if none has.
-    #[deprecated = "last_seen_at"]
-    pub(crate) seen: u64,
+    pub(crate) last_seen_at: u64,
     /// When a read-back first missed it, unless it has been found since.
-    #[deprecated = "first_missed_at"]
-    pub(crate) missed: Option<u64>,
+    pub(crate) first_missed_at: Option<u64>,
     /// The node that lacked it.
     pub(crate) lacking_node: Option<u16>,
 }
@@ -49,9 +46,9 @@ impl AckedWrite {
         [
             u64::from(self.position.n) | u64::from(self.position.ordinal) << 32,
             u64::from(self.position.load) | lacking_node << 16,
-            self.at,
-            self.seen,
-            self.missed.map_or(0, |at| at + 1),
+            self.acked_at,
+            self.last_seen_at,
+            self.first_missed_at.map_or(0, |at| at + 1),
             captured_handle,
         ]
     }
@@ -63,9 +60,9 @@ impl AckedWrite {
                 ordinal: (number_and_ordinal >> 32) as u32,
                 n: number_and_ordinal as u32,
             },
-            at,
-            seen,
-            missed: missed.checked_sub(1),
+            acked_at: at,
+            last_seen_at: seen,
+            first_missed_at: missed.checked_sub(1),
             lacking_node: (load_and_node >> 16).checked_sub(1).map(|node| node as u16),
         }
     }
@@ -109,9 +106,9 @@ impl Table {
             self.unrouted.remove(&position.load);
             let write = AckedWrite {
                 position,
-                at: done.timing.done.unwrap_or_default(),
-                seen: 0,
-                missed: None,
+                acked_at: done.timing.done.unwrap_or_default(),
+                last_seen_at: 0,
+                first_missed_at: None,
                 lacking_node: None,
             };
             let captured_handle = self.captured.push_bytes(captured.as_bytes());
@@ -186,8 +183,7 @@ impl Recorder {
     }
 
     /// The indices of the acknowledged writes that `wanted` accepts, the newest first.
-    #[deprecated = "newest_writes"]
-    pub(crate) fn newest(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
+    pub(crate) fn newest_writes(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
         (0..self.acked_count()).rev().filter(move |index| {
             let words = self.with_table(|table| table.writes.get((*index).into()));
             wanted(&AckedWrite::decode(words))
@@ -239,8 +235,7 @@ impl Recorder {
     }
 
     /// The rate, latency and errors of the last second.
-    #[deprecated = "describe_last_second"]
-    pub(crate) fn pace(&self, now: u64) -> String {
+    pub(crate) fn describe_last_second(&self, now: u64) -> String {
         self.with_table(|table| table.recent.describe(now))
     }
 

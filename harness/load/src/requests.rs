@@ -79,8 +79,7 @@ pub(crate) struct BoundLoad {
     /// How many of its users in this process are active, for the status line.
     pub(crate) active_users: AtomicU32,
     /// Whether the load may send writes outside the schedule, as a rehearsal does.
-    #[deprecated = "allows_extra_writes"]
-    pub(crate) takes_extra_writes: bool,
+    pub(crate) allows_extra_writes: bool,
     /// How many iterations the load has sent outside the schedule.
     pub(crate) extra_iterations: AtomicU32,
     /// Whether the read-back checks may be rehearsed before the load's first request.
@@ -95,8 +94,7 @@ impl BoundLoad {
     }
 
     /// Whether a checker relies on its acknowledgements.
-    #[deprecated = "has_checked_writes"]
-    pub(crate) const fn writes(&self) -> bool {
+    pub(crate) const fn has_checked_writes(&self) -> bool {
         self.has_effect
             || !self.read_backs.is_empty()
             || matches!(self.register, Some(BoundRegister::Writes { .. }))
@@ -107,7 +105,7 @@ impl BoundLoad {
         if self.has_login() {
             None
         } else {
-            self.rows.supply()
+            self.rows.single_use_count()
         }
     }
 
@@ -135,8 +133,7 @@ impl BoundLoad {
     }
 
     /// Where a response has the value of the key, if this load reads keys.
-    #[deprecated = "value_extractor"]
-    pub(crate) const fn read_value(&self) -> Option<&BoundCheck> {
+    pub(crate) const fn value_extractor(&self) -> Option<&BoundCheck> {
         match &self.register {
             Some(BoundRegister::Reads { value, .. }) => Some(value),
             Some(BoundRegister::Writes { .. }) | None => None,
@@ -203,7 +200,7 @@ fn check_grpc_fields<'a>(
     calls: impl Iterator<Item = &'a Call>,
 ) -> Result<(), TrialError> {
     // Collecting gives `None` as soon as the response of one call has all the fields.
-    let errors: Option<Vec<String>> = calls.map(|call| check.never(call)).collect();
+    let errors: Option<Vec<String>> = calls.map(|call| check.unknown_field_error(call)).collect();
     match errors.and_then(|errors| errors.into_iter().next()) {
         Some(why) => Err(TrialError::input(
             format!("the check `{name}` refers to a field that no response has"),
@@ -265,13 +262,12 @@ impl BoundLoads {
         position: RequestPosition,
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
-        self.values_after(position, "", use_values)
+        self.values_with_capture(position, "", use_values)
     }
 
     /// Calls `use_values` on a request's values, including the value captured from its response. The request's id is the same on every
     /// call.
-    #[deprecated = "values_with_capture"]
-    pub(crate) fn values_after<T>(
+    pub(crate) fn values_with_capture<T>(
         &self,
         position: RequestPosition,
         captured: &str,
@@ -280,7 +276,7 @@ impl BoundLoads {
         let load = self.load(position.load);
         // A scenario's write is read back with the session that its iteration left behind.
         if let Some(scenario) = &load.scenario
-            && let Some(session) = scenario.reader(position.ordinal)
+            && let Some(session) = scenario.read_back_session(position.ordinal)
         {
             return use_values(&session.values(&load.rows));
         }
@@ -300,8 +296,7 @@ impl BoundLoads {
     }
 
     /// Runs `describe` with the credentials in a request's row masked. A table may have millions, too many to mask everywhere.
-    #[deprecated = "with_row_masked"]
-    pub(crate) fn masking_row<T>(&self, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
+    pub(crate) fn with_row_masked<T>(&self, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
         let load = self.load(position.load);
         if load.secret_columns.is_empty() {
             return describe();
@@ -346,7 +341,7 @@ impl BoundLoads {
         let load = self.load(position.load);
         match &load.scenario {
             Some(scenario) => scenario.as_sent(position, &load.rows).unwrap_or_default(),
-            None => self.masking_row(position, || {
+            None => self.with_row_masked(position, || {
                 self.values(position, |values| self.request(position).transcript(values))
             }),
         }

@@ -74,7 +74,7 @@ impl RoutingTable {
 
     /// A warning and its help text, if a Redis Cluster may redirect to nodes that are not targets.
     pub(crate) fn warning(&self) -> Option<(String, String)> {
-        let strangers = self.membership.shards.get()?.strangers();
+        let strangers = self.membership.shards.get()?.unlisted_addresses();
         (!strangers.is_empty()).then(|| {
             (
                 format!(
@@ -87,8 +87,7 @@ impl RoutingTable {
     }
 
     /// The indices of the targets that have not been retired.
-    #[deprecated = "live_targets"]
-    pub(crate) fn live(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn live_targets(&self) -> impl Iterator<Item = usize> {
         (0..self.targets.len()).filter(|node| !self.membership.is_retired(*node))
     }
 
@@ -115,8 +114,7 @@ impl RoutingTable {
 
     /// The holder of `role` to read back from. A deposed primary that is restarted has the newest claim, but not the newest writes:
     /// it counts only once it acknowledges writes again.
-    #[deprecated = "read_back_node"]
-    pub(crate) fn writer(&self, role: &str) -> Option<usize> {
+    pub(crate) fn read_back_node(&self, role: &str) -> Option<usize> {
         let last_ack = |node: &usize| self.last_ack_at[*node].load(Ordering::Relaxed);
         self.with_claimants(role, |claimants| match claimants.first()? {
             // It has never acknowledged a write, so it is taken for a new holder, not for a deposed one.
@@ -127,7 +125,7 @@ impl RoutingTable {
 
     /// The name of the [writer](Self::writer), and of another target that claims `role` too.
     pub(crate) fn rivals(&self, role: &str) -> Option<(&str, &str)> {
-        let writer = self.writer(role)?;
+        let writer = self.read_back_node(role)?;
         let other = self.with_claimants(role, |all| all.iter().copied().find(|node| *node != writer))?;
         Some((&self.targets[writer].name, &self.targets[other].name))
     }
@@ -180,7 +178,7 @@ mod tests {
         nodes.acknowledge(0, 1);
         nodes.set_claimants("primary", ["new", "old"].into_iter());
         assert_eq!(
-            nodes.writer("primary"),
+            nodes.read_back_node("primary"),
             Some(1),
             "promoted, and not written to yet"
         );
@@ -188,6 +186,6 @@ mod tests {
         nodes.set_claimants("primary", ["old", "new"].into_iter());
         assert_eq!(nodes.rivals("primary"), Some(("new", "old")), "restarted");
         nodes.acknowledge(0, 3);
-        assert_eq!(nodes.writer("primary"), Some(0), "it takes writes again");
+        assert_eq!(nodes.read_back_node("primary"), Some(0), "it takes writes again");
     }
 }

@@ -146,8 +146,7 @@ impl Rows {
     }
 
     /// How many rows can be taken, unless they are reused.
-    #[deprecated = "single_use_count"]
-    pub(crate) fn supply(&self) -> Option<u64> {
+    pub(crate) fn single_use_count(&self) -> Option<u64> {
         (self.order == RowOrder::Queue).then_some(self.rows.len() as u64)
     }
 
@@ -160,8 +159,7 @@ impl Rows {
 
     /// The ordinal for a request outside the schedule, after `earlier` such requests. These take rows from the end of
     /// the table backwards. None if that row is one that the load is to use exactly once.
-    #[deprecated = "spare_ordinal"]
-    pub(crate) fn spare(&self, earlier: u32) -> Option<u32> {
+    pub(crate) fn spare_ordinal(&self, earlier: u32) -> Option<u32> {
         let count = self.rows.len() as u64;
         let is_unused = self.needed > 0 && self.needed + u64::from(earlier) < count;
         let is_spare = match self.order {
@@ -185,7 +183,7 @@ impl Rows {
     pub(crate) fn index(&self, ordinal: u64) -> Option<usize> {
         let place = match self.order {
             RowOrder::Circular | RowOrder::Queue => ordinal,
-            RowOrder::Random => Random::new(self.seed, ordinal).word(),
+            RowOrder::Random => Random::new(self.seed, ordinal).next_u64(),
         };
         Some(place.checked_rem(self.rows.len() as u64)? as usize)
     }
@@ -199,7 +197,7 @@ impl Rows {
 /// Checks that a request has a path, and a gRPC call a message, for every row that it may get.
 pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
     // A row can only invalidate a gRPC message that is encoded per request, or a path that comes from the data.
-    if !request.is_made() && !request.has_given_path() {
+    if !request.is_encoded_per_request() && !request.has_user_supplied_path() {
         return Ok(());
     }
     // Sample values for the placeholders of a model's requests: key, value and expected value.
@@ -263,7 +261,7 @@ mod tests {
                 needed,
                 ..Rows::default()
             };
-            let spare = (0..3).filter_map(|earlier| rows.spare(earlier));
+            let spare = (0..3).filter_map(|earlier| rows.spare_ordinal(earlier));
             let taken: Vec<_> = spare.map(|ordinal| rows.row(ordinal.into())[0].text()).collect();
             assert_eq!(taken, expected, "{order:?} {needed}");
         }

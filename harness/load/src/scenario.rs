@@ -94,7 +94,7 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn fork(&mut self, user: u32) -> u32 {
-        std::mem::take(&mut self.users[user as usize].iteration.forks)
+        std::mem::take(&mut self.users[user as usize].iteration.lanes_to_start)
     }
 
     fn on_redirect(&mut self, (user, lane): (u32, usize), hop: Hop<'_>) {
@@ -197,7 +197,7 @@ impl Behavior for ScenarioUsers<'_> {
             first_turn.position.ordinal,
             first_turn.global_user,
             versions,
-            &scenario.key,
+            &scenario.key_variables,
         );
     }
 }

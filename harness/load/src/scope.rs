@@ -112,8 +112,7 @@ fn move_port_to_front(scope: &mut Scope, program: &str) {
 ///
 /// # Errors
 /// If the directory cannot be created.
-#[deprecated = "of_program"]
-pub fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, TrialError> {
+pub fn of_program(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, TrialError> {
     let failed = |error: std::io::Error| TrialError::Setup(format!("{}: {error}", scratch.display()));
     let data_directory = scratch.join(program);
     std::fs::create_dir_all(&data_directory).map_err(failed)?;
@@ -130,11 +129,10 @@ pub fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, T
 ///
 /// # Errors
 /// If it names a value that `scope` lacks.
-#[deprecated = "render_words"]
-pub fn words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<String>, TrialError> {
+pub fn render_words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<String>, TrialError> {
     templates
         .iter()
-        .map(|template| word(template, scope, place))
+        .map(|template| render_word(template, scope, place))
         .collect()
 }
 
@@ -142,8 +140,7 @@ pub fn words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<S
 ///
 /// # Errors
 /// If it names a value that `scope` lacks.
-#[deprecated = "render_word"]
-pub fn word(template: &Template, scope: &Scope, place: &str) -> Result<String, TrialError> {
+pub fn render_word(template: &Template, scope: &Scope, place: &str) -> Result<String, TrialError> {
     let bound = template
         .bind(scope, Within::Text)
         .map_err(|invalid| flawed(place, invalid))?;

@@ -41,17 +41,17 @@ pub(crate) fn options(
     let max_connections = connections_for_load(experiment, service, share.is_some());
     let share = share.unwrap_or(Share::ALL);
     let max_connections = share.len(max_connections.into()).max(1) as usize;
-    let max_requests_per_second = experiment.safety.max_rate.micro() as f64 / 1e6 / f64::from(share.of());
+    let max_requests_per_second = experiment.safety.max_rate.micro() as f64 / 1e6 / f64::from(share.parts());
     Options {
         limits: Limits::new(max_requests_per_second, max_connections),
         connections_max: max_connections,
         // Requests queue for a connection only under a limit that the user chose. The default is Tally's own limit,
         // and reaching it is not the service's fault.
-        queues: connection.max_connections != Connection::default().max_connections,
+        connection_wait_is_latency: connection.max_connections != Connection::default().max_connections,
         shares_machine: service.shares_host() || endpoint.address.ip().to_canonical().is_loopback(),
         routing: (!service.routed_nodes().is_empty()).then_some(Routing::Spread),
-        keep: false,
-        redirects: connection.redirects,
+        keeps_records: false,
+        max_redirects: connection.redirects,
         redirect_cookies: Some(Jars::for_redirects),
         response_limit: connection.max_response as usize,
         ..Options::to(endpoint)
@@ -129,12 +129,12 @@ impl Sender<'_> {
             connects_per_user: requests
                 .load()
                 .is_some_and(|load| !self.loads.load(load).connect.is_shared()),
-            life: self.service.is_balanced().then_some(MAX_CONNECTION_AGE),
+            connection_lifetime: self.service.is_balanced().then_some(MAX_CONNECTION_AGE),
             deadline: connection.deadline() + grace,
             retry: RetryPolicy {
                 attempts: connection.attempts,
                 attempt_timeout: connection.timeout + grace,
-                busy: false,
+                retries_429_and_503: false,
                 ..RetryPolicy::default()
             },
             ..self.options.clone()

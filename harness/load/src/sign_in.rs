@@ -71,7 +71,7 @@ impl SignIn {
     ) -> Intent {
         let access = &load.access;
         // A checker would take a success as an acknowledged write, or as the value of a key.
-        let feeds_checker = load.writes() || load.read_value().is_some();
+        let feeds_checker = load.has_checked_writes() || load.value_extractor().is_some();
         if !feeds_checker && (access.is_anonymous || request.purpose == Purpose::Session) {
             return Intent::Meant;
         }

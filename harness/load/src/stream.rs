@@ -9,8 +9,7 @@ use tally_history::STREAM_SAMPLES;
 use crate::requests::{BoundLoad, BoundLoads};
 
 /// Why a stream with a successful status is no success, if the server ended it early.
-#[deprecated = "truncation_reason"]
-pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
+pub(crate) fn truncation_reason(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
     if !(200..300).contains(&response.as_ref()?.status()) {
         return None;
     }
@@ -28,8 +27,7 @@ pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange)
 }
 
 /// Why Tally cannot tell whether a response is a complete stream.
-#[deprecated = "undecided_reason"]
-pub(crate) fn doubt(
+pub(crate) fn undecided_reason(
     loads: &BoundLoads,
     load: &BoundLoad,
     sent: &Sent,

@@ -205,8 +205,7 @@ impl Entry {
     }
 
     /// Adds the outcome of the request.
-    #[deprecated = "with_outcome"]
-    pub(crate) fn ended(self, done: &Completion) -> Self {
+    pub(crate) fn with_outcome(self, done: &Completion) -> Self {
         let is_decided = !matches!(
             done.cause,
             Some(Cause::Undecided | Cause::Stopped | Cause::NoConnection)

@@ -371,7 +371,7 @@ impl<'a> Users<'a> {
             global_user: global_user as u32,
             due,
             is_first: true,
-            draw: state.random.word(),
+            draw: state.random.next_u64(),
         };
         state.turn = Some(turn);
         state.is_first_request_pending = true;
@@ -510,7 +510,7 @@ impl Script for Users<'_> {
         let iteration = turn.map_or(share.nth(self.iterations_begun), |turn| {
             turn.position.ordinal.into()
         });
-        Random::new(self.seed.rotate_left(32), iteration).word()
+        Random::new(self.seed.rotate_left(32), iteration).next_u64()
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
@@ -583,8 +583,8 @@ impl Script for Users<'_> {
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {
-            Next::Wait => {}
-            Next::Beside => self.due_queue.push(Reverse((due_without_pause, id))),
+            Next::AwaitOtherLanes => {}
+            Next::ParallelStep => self.due_queue.push(Reverse((due_without_pause, id))),
             Next::Step(think) | Next::End(think) => {
                 let due = match self.draw_pause(user, think) {
                     0 => due_without_pause,

@@ -37,7 +37,7 @@ pub fn check_files(
     }
 
     let scope = Scope {
-        any_environment: true,
+        allows_unset_environment: true,
         environment: inputs::variables(),
         // Nothing is started, so any port number will do.
         ..scope::with_ports(service, || Ok(1))?

@@ -62,8 +62,7 @@ pub(crate) struct End {
     pub(crate) path: Path,
     pub(crate) state: State,
     /// The sequence number that it last asked for, which a reset must have (RFC 5961, section 3.2).
-    #[deprecated = "expected_sequence"]
-    pub(crate) expects: Option<u32>,
+    pub(crate) expected_sequence: Option<u32>,
 }
 
 impl End {
@@ -71,7 +70,7 @@ impl End {
         Self {
             path,
             state: State::Open,
-            expects: None,
+            expected_sequence: None,
         }
     }
 
@@ -116,7 +115,7 @@ impl Flows {
         has_socket: impl Fn(usize) -> bool,
     ) -> Option<End> {
         let flow = packet.flow;
-        let opens = packet.segment.is_some_and(Segment::opens);
+        let opens = packet.segment.is_some_and(Segment::is_initial_syn);
         if opens || !self.ends.contains_key(&(from, flow)) {
             let to = if flow.destination.ip().is_loopback() {
                 self.loopback_destination(from, &flow, has_socket)
@@ -144,8 +143,8 @@ impl Flows {
         }
 
         let end = self.ends.get_mut(&(from, flow))?;
-        if let Some(segment) = packet.segment.filter(|segment| segment.has(ACK)) {
-            end.expects = Some(segment.acknowledged);
+        if let Some(segment) = packet.segment.filter(|segment| segment.has_any(ACK)) {
+            end.expected_sequence = Some(segment.acknowledged);
         }
         let end = *end;
 
@@ -155,10 +154,10 @@ impl Flows {
             self.ends.remove(&(end.path.to, flow.reversed()));
         }
         if let Some(segment) = packet.segment
-            && segment.has(FIN | RST)
+            && segment.has_any(FIN | RST)
             && end.is_connected()
         {
-            self.close(end.path, segment.has(RST));
+            self.close(end.path, segment.has_any(RST));
         }
         Some(end)
     }

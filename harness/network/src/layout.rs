@@ -76,8 +76,7 @@ impl Layout {
     }
 
     /// The source ports of a node. All nodes connect from 127.0.0.1, so a server can tell them apart only by these.
-    #[deprecated = "ephemeral_ports"]
-    pub(crate) fn ephemeral(&self, node: usize) -> RangeInclusive<u16> {
+    pub(crate) fn ephemeral_ports(&self, node: usize) -> RangeInclusive<u16> {
         let ports_per_node = (FIRST_EPHEMERAL..=u16::MAX).len() / self.hosts.len();
         let first = usize::from(FIRST_EPHEMERAL) + node * ports_per_node;
         first as u16..=(first + ports_per_node - 1) as u16

@@ -57,7 +57,7 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// Starts its holder, which is this executable. [`until_ready`](Self::until_ready) must follow.
+    /// Starts its holder, which is this executable. [`wait_until_ready`](Self::until_ready) must follow.
     pub(crate) fn start(layout: &Layout, node: usize) -> io::Result<Self> {
         let (channel, input) = UnixStream::pair()?;
         let holder = Command::new("/proc/self/exe")
@@ -81,8 +81,7 @@ impl Namespace {
     }
 
     /// Returns the sockets of [`setup::configure`].
-    #[deprecated = "wait_until_ready"]
-    pub(crate) fn until_ready(&mut self) -> io::Result<Vec<OwnedFd>> {
+    pub(crate) fn wait_until_ready(&mut self) -> io::Result<Vec<OwnedFd>> {
         let created = child::messages::<Result<(), String>>(&mut self.holder).next();
         let exited = || Err("the process that holds the namespace exited".to_owned());
         created.unwrap_or_else(exited).map_err(io::Error::other)?;
@@ -141,8 +140,7 @@ impl Namespace {
     ///
     /// # Errors
     /// Why the connection to 127.0.0.1 failed.
-    #[deprecated = "check_listening"]
-    pub fn accepts(&self, port: u16, timeout: Duration) -> io::Result<()> {
+    pub fn check_listening(&self, port: u16, timeout: Duration) -> io::Result<()> {
         let [first, others @ ..] = self.addresses(port);
         let connect = |address| self.connect(address, timeout).map(drop);
         connect(first).or_else(|error| {

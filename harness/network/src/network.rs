@@ -107,7 +107,7 @@ impl Network {
         let started = (0..layout.hosts.len()).map(|node| Namespace::start(&layout, node));
         let mut namespaces = started.collect::<io::Result<Vec<_>>>()?;
         let ports = namespaces.iter_mut().map(|namespace| {
-            let mut sockets = namespace.until_ready()?.into_iter();
+            let mut sockets = namespace.wait_until_ready()?.into_iter();
             Ok(SwitchPort {
                 sock_diag: sockets.next().ok_or(ErrorKind::UnexpectedEof)?,
                 wires: sockets.collect(),
@@ -249,7 +249,7 @@ impl Shared {
                     }
                 }
             }
-            let next_due = self.switch().advance(start.elapsed());
+            let next_due = self.switch().deliver_due(start.elapsed());
             if next_due != timer_due {
                 timer_due = next_due;
                 self.set_timer(next_due, start)?;

@@ -56,18 +56,16 @@ pub(crate) struct Segment {
 
 impl Segment {
     /// Whether it has any of `flags`.
-    #[deprecated = "has_any"]
-    pub(crate) const fn has(self, flags: u8) -> bool {
+    pub(crate) const fn has_any(self, flags: u8) -> bool {
         self.flags & flags != 0
     }
 
-    #[deprecated = "is_initial_syn"]
-    pub(crate) const fn opens(self) -> bool {
-        self.has(SYN) && !self.has(ACK)
+    pub(crate) const fn is_initial_syn(self) -> bool {
+        self.has_any(SYN) && !self.has_any(ACK)
     }
 
     pub(crate) const fn is_bare_ack(self) -> bool {
-        !self.has_data && !self.has(SYN | FIN | RST)
+        !self.has_data && !self.has_any(SYN | FIN | RST)
     }
 }
 

@@ -114,7 +114,7 @@ impl Stalled {
         // Sequence numbers wrap around, so the sign of their difference orders them.
         let is_later =
             kept.is_some_and(|kept| segment.sequence.wrapping_sub(kept.sequence).cast_signed() > 0);
-        let always_replaces = segment.is_bare_ack() || segment.has(RST) || segment.opens();
+        let always_replaces = segment.is_bare_ack() || segment.has_any(RST) || segment.is_initial_syn();
         let has_room = self.bytes + frame.len() + PACKET_OVERHEAD <= MAX_BYTES;
         if (always_replaces || !is_later) && has_room {
             let packet = Waiting {

@@ -67,7 +67,7 @@ fn set_sysctls(layout: &Layout, node: usize) -> io::Result<()> {
         std::fs::write(&path, value)
             .map_err(|error| io::Error::other(format!("cannot write {path}: {error}")))
     };
-    let ephemeral = layout.ephemeral(node);
+    let ephemeral = layout.ephemeral_ports(node);
     sysctl(
         "ipv4/ip_local_port_range",
         &format!("{} {}", ephemeral.start(), ephemeral.end()),
@@ -101,7 +101,7 @@ fn set_sysctls(layout: &Layout, node: usize) -> io::Result<()> {
 
 /// Packets to 127.0.0.0/8 leave through the veth, except those of a node's connections to its own declared ports.
 fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()> {
-    let (host, ephemeral) = (&layout.hosts[node], layout.ephemeral(node));
+    let (host, ephemeral) = (&layout.hosts[node], layout.ephemeral_ports(node));
     let range = |ports: RangeInclusive<u16>| RulePortRange {
         // The kernel refuses 65535 in a rule. Packets of that port go to the switch, which sends them back.
         start: (*ports.start()).min(u16::MAX - 1),

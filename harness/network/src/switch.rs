@@ -118,13 +118,12 @@ impl<W: Wires> Switch<W> {
             && let Some(end) = self.flows.track(from, packet, |_| false)
             && let Some(other) = self.flows.end(end.path.reversed())
         {
-            other.expects.get_or_insert(segment.sequence);
+            other.expected_sequence.get_or_insert(segment.sequence);
         }
     }
 
     /// Delivers the packets that are due, and returns when the next one is.
-    #[deprecated = "deliver_due"]
-    pub(crate) fn advance(&mut self, now: Duration) -> Option<Duration> {
+    pub(crate) fn deliver_due(&mut self, now: Duration) -> Option<Duration> {
         if self.delayed.next_due()? <= now {
             let due = self.delayed.take(now, |_| true);
             self.release(due);
@@ -137,7 +136,10 @@ impl<W: Wires> Switch<W> {
         self.last_fault_id += 1;
         if matches!(fault.action, Action::Refuse | Action::Reset | Action::HalfOpen) {
             let is_affected_client = |end: &End| {
-                end.path.is_upstream && end.is_connected() && end.expects.is_some() && fault.affects(end.path)
+                end.path.is_upstream
+                    && end.is_connected()
+                    && end.expected_sequence.is_some()
+                    && fault.affects(end.path)
             };
             for client in self.paths_of_ends(is_affected_client) {
                 fault.count(client, |counts| &mut counts.broken);
@@ -191,14 +193,14 @@ impl<W: Wires> Switch<W> {
         let path = end.path;
         match end.state {
             // The end is still sending, so it has missed its reset.
-            State::Reset if !segment.has(RST) => self.reset(path),
+            State::Reset if !segment.has_any(RST) => self.reset(path),
             State::Reset | State::Orphaned(_) => {}
-            _ if !end.is_connected() || segment.has(RST) => return false,
+            _ if !end.is_connected() || segment.has_any(RST) => return false,
             _ => {
                 if !self.count_breaking_faults(path, segment) {
                     return false;
                 }
-                if segment.opens() {
+                if segment.is_initial_syn() {
                     // A client that is connecting accepts only a reset that acknowledges its SYN.
                     self.reply_to_sender(path, RST | ACK, 0, segment.sequence.wrapping_add(1));
                 }
@@ -215,7 +217,8 @@ impl<W: Wires> Switch<W> {
         for fault in self.faults.values_mut() {
             // `Refuse` breaks a connection at any segment. `Reset` lets the SYNs of the handshake through
             // first.
-            let breaks = fault.action == Action::Refuse || fault.action == Action::Reset && !segment.has(SYN);
+            let breaks =
+                fault.action == Action::Refuse || fault.action == Action::Reset && !segment.has_any(SYN);
             if breaks && fault.affects(path) {
                 fault.count(path.upstream(), |counts| &mut counts.broken);
                 is_broken = true;
@@ -229,7 +232,7 @@ impl<W: Wires> Switch<W> {
     fn reset(&mut self, path: Path) {
         let Some(end) = self.flows.end(path) else { return };
         end.state = State::Reset;
-        if let Some(sequence) = end.expects {
+        if let Some(sequence) = end.expected_sequence {
             self.reply_to_sender(path, RST, sequence, 0);
         }
     }

@@ -206,7 +206,7 @@ impl Worker {
             };
         };
         while shared.end_request.get().is_none() && self.start.elapsed() < limit {
-            let due = self.switch.advance(self.start.elapsed());
+            let due = self.switch.deliver_due(self.start.elapsed());
             self.queue.wait(due.map_or(POLL_INTERVAL, |due| {
                 due.saturating_sub(self.start.elapsed()).min(POLL_INTERVAL)
             }))?;

@@ -13,7 +13,7 @@ use tally_history::{DataAccess, RunReader, RunStatus};
 use tally_secrets::Secret;
 use tally_supervisor::child;
 
-use crate::message::{Assignment, helper};
+use crate::message::{Assignment, helper_command};
 
 /// A [`DataAccess`] with a process that ends it when Tally is gone.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl GuardedAccess {
         let assignment = Assignment::Access(access.folders().iter().map(OsString::from).collect());
         Ok(Self {
             guard: child::spawn(
-                helper().stderr(Stdio::null()),
+                helper_command().stderr(Stdio::null()),
                 &(assignment, Vec::<Secret>::new()),
             )?,
             _access: access,

@@ -165,7 +165,7 @@ impl<'a> ProgramFault<'a> {
         // Paused instances come last: killing one would end its pause early.
         alive.sort_by_key(|(_, state)| state.phase == Phase::Paused);
         let instance_count = alive.len() + not_alive.len();
-        alive.truncate(self.injection.selector.pick.of(instance_count).max(1));
+        alive.truncate(self.injection.selector.pick.victim_count(instance_count).max(1));
         alive.sort_by_key(|(index, _)| *index);
 
         let victim = |(index, state): (usize, State)| Victim {
@@ -295,7 +295,7 @@ impl<'a> ProgramFault<'a> {
         let views = killed.map_err(|problem| {
             let states = self.programs.states();
             let usages = self.victims.iter().filter_map(|victim| {
-                let held = states.get(victim.index)?.resident;
+                let held = states.get(victim.index)?.resident_bytes;
                 Some(format!("`{}` holds {}", victim.label, mebibytes(held)))
             });
             let usages: Vec<String> = usages.collect();

@@ -17,8 +17,7 @@ use crate::outage::{Outage, PowerPlan};
 pub(crate) const OWN_COMMAND: [&str; 4] = ["/proc/self/exe", "tally", "serve", "keeper"];
 
 /// The command of a process that reads an [`Assignment`].
-#[deprecated = "helper_command"]
-pub(crate) fn helper() -> Command {
+pub(crate) fn helper_command() -> Command {
     let [executable, name, arguments @ ..] = OWN_COMMAND;
     let mut command = Command::new(executable);
     command.arg0(name).args(arguments);

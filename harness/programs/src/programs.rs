@@ -184,7 +184,8 @@ impl Programs {
     fn await_start(&self, index: usize) -> Result<(), StartError> {
         let program = self.instances[index].label.clone();
         // A supervisor that exits without a message also changes the phase.
-        let refusal_once_known = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
+        let refusal_once_known =
+            |view: &View| (view.phase != Phase::Starting).then(|| view.start_error.clone());
         match self
             .shared
             .wait(index, Duration::MAX, refusal_once_known)
@@ -224,7 +225,7 @@ impl Programs {
             process: view.process,
             ended: view.ended,
             restarts: view.starts.saturating_sub(1),
-            resident: tree.iter().map(Process::resident_bytes).sum(),
+            resident_bytes: tree.iter().map(Process::resident_bytes).sum(),
             cpu: tree
                 .iter()
                 .flat_map(Process::cpu_times)
@@ -453,7 +454,7 @@ impl Instance {
         is_over.then(|| Crash {
             program: self.label.clone(),
             ended: view.ended.clone().unwrap_or_default(),
-            lines: view.lines.clone(),
+            lines: view.last_lines.clone(),
             log: self.log.clone(),
         })
     }

@@ -60,8 +60,7 @@ impl User {
     ///
     /// # Errors
     /// If that fails, or a directory above `path` is closed to it.
-    #[deprecated = "take_ownership"]
-    pub fn own(&self, path: &Path) -> io::Result<()> {
+    pub fn take_ownership(&self, path: &Path) -> io::Result<()> {
         for directory in path.ancestors().skip(1) {
             let metadata = directory.metadata()?;
             // Entering a directory takes the execute bit of its owner, its group or the others. Root needs none.

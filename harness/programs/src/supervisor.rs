@@ -39,7 +39,7 @@ pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
     }
     let log = File::options().create(true).append(true).open(log)?;
     child::spawn(
-        crate::message::helper().stderr(log),
+        crate::message::helper_command().stderr(log),
         &(assignment, tally_secrets::registered()),
     )
 }

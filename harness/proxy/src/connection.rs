@@ -74,9 +74,9 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
                 |active: &Faults| active.any(|fault| fault == NetworkFault::Blackhole(Direction::Both));
             let _healed = fault_watch.wait_for(|active| !is_partitioned(active)).await;
         }
-        End::Reset(faults) => faults.count(number, 0),
+        End::Reset(faults) => faults.record_affected(number, 0),
         End::HalfOpen(faults) => {
-            faults.count(number, 0);
+            faults.record_affected(number, 0);
             program = None;
             // The client is reset only once one of these faults has ended.
             let _healed = fault_watch

@@ -34,8 +34,7 @@ pub struct Counts {
     /// Bytes that were delayed, for any length of time.
     pub bytes: u64,
     /// The longest delay of any bytes that have been delivered, in nanoseconds.
-    #[deprecated = "longest_delay_ns"]
-    pub longest: u64,
+    pub longest_delay_ns: u64,
 }
 
 /// A value whose changes other threads can wait for.
@@ -120,12 +119,11 @@ impl Faults {
             }
             _ => None,
         });
-        slowdowns.reduce(|(first, seed), (second, _)| (first.then(second), seed))
+        slowdowns.reduce(|(first, seed), (second, _)| (first.followed_by(second), seed))
     }
 
     /// Counts a connection that they delayed or broke, and its delayed bytes.
-    #[deprecated = "record_affected"]
-    pub(crate) fn count(&self, connection: u64, bytes: usize) {
+    pub(crate) fn record_affected(&self, connection: u64, bytes: usize) {
         for active in &self.0 {
             let is_new = active
                 .affected_connections
@@ -144,7 +142,7 @@ impl Faults {
         for active in &self.0 {
             active
                 .counts
-                .update(|counts| counts.longest = counts.longest.max(nanos));
+                .update(|counts| counts.longest_delay_ns = counts.longest_delay_ns.max(nanos));
         }
     }
 }
@@ -231,8 +229,7 @@ impl Link {
     }
 
     /// When `bytes` that are sent `now` arrive. Reserves their share of the route's bandwidth; see [`Slowdown::arrival`].
-    #[deprecated = "schedule_arrival"]
-    pub(crate) fn arrival(
+    pub(crate) fn schedule_arrival(
         &self,
         slowdown: &Slowdown,
         upstream: bool,

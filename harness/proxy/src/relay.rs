@@ -127,7 +127,7 @@ pub(crate) async fn relay(
     loop {
         let due = held.front().map_or(NEVER, |chunk| chunk.due);
         let max_read_bytes = match &link_state {
-            LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK_BYTES),
+            LinkState::Slow(slowdown, _) => slowdown.max_chunk_bytes(CHUNK_BYTES),
             LinkState::Open | LinkState::Blocked => CHUNK_BYTES,
         };
         tokio::select! {
@@ -174,12 +174,12 @@ pub(crate) async fn relay(
                         continue;
                     }
                     LinkState::Open => now,
-                    LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last_arrival, &mut **rng),
+                    LinkState::Slow(slowdown, rng) => link.schedule_arrival(slowdown, lane.upstream, (now, length), &mut last_arrival, &mut **rng),
                     LinkState::Blocked => NEVER,
                 };
 
                 if due > now {
-                    faults.count(lane.connection, length);
+                    faults.record_affected(lane.connection, length);
                 }
                 buffered.add(length);
                 held.push_back(Chunk { read_at: now, due, bytes: buffer[..length].to_vec(), held_by: faults.clone() });

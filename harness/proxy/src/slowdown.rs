@@ -49,8 +49,7 @@ impl Slowdown {
     }
 
     /// The slowdown of two links in series.
-    #[deprecated = "followed_by"]
-    pub(crate) fn then(self, next: Self) -> Self {
+    pub(crate) fn followed_by(self, next: Self) -> Self {
         let limits = [self.bandwidth, next.bandwidth]
             .into_iter()
             .filter(|rate| *rate > 0);
@@ -87,8 +86,7 @@ impl Slowdown {
     }
 
     /// How long the first segment of a connection is in flight.
-    #[deprecated = "handshake_transit_time"]
-    pub(crate) fn connecting(&self, rng: &mut impl Rng) -> u64 {
+    pub(crate) fn handshake_transit_time(&self, rng: &mut impl Rng) -> u64 {
         self.transit_time(CONNECT_RTO, rng)
     }
 
@@ -116,8 +114,7 @@ impl Slowdown {
     }
 
     /// Maximum chunk size: what the link can send in 20 ms, so that a low bandwidth delivers bytes gradually.
-    #[deprecated = "max_chunk_bytes"]
-    pub(crate) fn chunk(&self, max: usize) -> usize {
+    pub(crate) fn max_chunk_bytes(&self, max: usize) -> usize {
         match self.bandwidth {
             0 => max,
             rate => usize::try_from(rate / CHUNKS_PER_SECOND)
@@ -217,7 +214,7 @@ mod tests {
         let slowdown = Slowdown::of(&slow, Direction::Both, false).unwrap();
         let sent = [(0, 100), (0, 100), (500 * MS, 10)];
         assert_eq!(arrivals(&slowdown, &sent, 1), [100 * MS, 200 * MS, 510 * MS]);
-        assert_eq!(slowdown.chunk(16_384), 20);
+        assert_eq!(slowdown.max_chunk_bytes(16_384), 20);
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let (mut free, mut other) = (0, 0);
         slowdown.arrival(0, 1_000, &mut free, &mut 0, &mut rng);

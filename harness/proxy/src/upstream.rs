@@ -39,7 +39,7 @@ async fn delay_handshake(link: &Link, connection_number: u64) {
     fault_watch
         .borrow()
         .only(blocks_upstream)
-        .count(connection_number, 0);
+        .record_affected(connection_number, 0);
     let faults = fault_watch
         .wait_for(|faults| !faults.any(blocks_upstream))
         .await
@@ -52,15 +52,15 @@ async fn delay_handshake(link: &Link, connection_number: u64) {
             upstream,
             connection: connection_number,
         };
-        faults
-            .slowdown(upstream)
-            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
+        faults.slowdown(upstream).map_or(0, |(slowdown, seed)| {
+            slowdown.handshake_transit_time(&mut lane.rng(!seed))
+        })
     });
     let handshake_nanos = syn_nanos.saturating_add(syn_ack_nanos);
     if handshake_nanos > 0 {
         faults
             .only(|fault| matches!(fault, NetworkFault::Slow(..)))
-            .count(connection_number, 0);
+            .record_affected(connection_number, 0);
         tokio::select! {
             () = link.clock.until(link.now().saturating_add(handshake_nanos)) => {}
             _faults_changed = fault_watch.changed() => {}

@@ -139,7 +139,7 @@ fn a_blackhole_holds_what_is_sent() {
         (read_reply(&mut old, 3), read_reply(&mut new, 3)),
         (b"old".to_vec(), b"new".to_vec())
     );
-    assert!(fault.until(LONG, |counts| counts.longest > 0).is_some());
+    assert!(fault.until(LONG, |counts| counts.longest_delay_ns > 0).is_some());
 }
 
 /// With the return direction blocked, the program handles requests but its responses do not arrive.

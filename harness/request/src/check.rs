@@ -26,7 +26,7 @@ use crate::number::Number;
 use crate::path::Path;
 use crate::response::ResponseView;
 use crate::schema::Call;
-use crate::scope::{Bound, Name, Scope, Values, candidates, similar_name, unknown};
+use crate::scope::{Bound, Name, Scope, Values, candidates, similar_name, unknown_name_error};
 pub use absence::{JsonField, Presence};
 pub use clauses::Clause;
 use vacuity::Statuses;
@@ -127,7 +127,7 @@ impl Check {
             let known_names = [&parse::NAMES[..], &parse::FUNCTIONS].concat();
             root.names().into_iter().find_map(|(name, start)| match name {
                 Name::Variable(name) if similar_name(&name, &known_names).is_some() => {
-                    Some(unknown(&name, start, &known_names))
+                    Some(unknown_name_error(&name, start, &known_names))
                 }
                 _ => None,
             })
@@ -166,7 +166,7 @@ impl Check {
 
     /// Whether it depends on the duration of the response.
     pub fn asks_duration(&self) -> bool {
-        self.root.any(&mut |node| matches!(node, Node::Took))
+        self.root.any(&mut |node| matches!(node, Node::ResponseTime))
     }
 
     /// Whether it is true or false, and not a value.
@@ -176,7 +176,7 @@ impl Check {
 
     /// Whether its value is the duration of the response.
     pub const fn is_duration(&self) -> bool {
-        matches!(self.root, Node::Took)
+        matches!(self.root, Node::ResponseTime)
     }
 
     /// The variables that are certainly set if it holds.
@@ -256,7 +256,7 @@ impl BoundCheck {
 
     /// See [`Check::is_duration`].
     pub const fn is_duration(&self) -> bool {
-        matches!(self.root, Node::Took)
+        matches!(self.root, Node::ResponseTime)
     }
 
     /// Its value as a sample of a metric: a number, nanoseconds, or 1 and 0 for true and false. None if the response lacks it.
@@ -312,12 +312,11 @@ impl BoundCheck {
     }
 
     /// An error message if the condition reads a field that the response type of the gRPC `call` does not have.
-    #[deprecated = "unknown_field_error"]
-    pub fn never(&self, call: &Call) -> Option<String> {
+    pub fn unknown_field_error(&self, call: &Call) -> Option<String> {
         let mut message = None;
         self.root.any(&mut |node| {
             if let Node::Json(path) | Node::Count(path) = node {
-                message = call.lacks(path);
+                message = call.why_always_absent(path);
             }
             message.is_some()
         });
@@ -380,8 +379,11 @@ impl BoundCheck {
     ///
     /// # Errors
     /// As for [`Self::extract`], and if the value is not a number.
-    #[deprecated = "extract_number"]
-    pub fn count(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
+    pub fn extract_number(
+        &self,
+        view: &ResponseView<'_>,
+        values: &Values<'_>,
+    ) -> Result<Option<f64>, String> {
         let Some(value) = evaluate::extract(&self.root, view, values)? else {
             return Ok(None);
         };
@@ -454,8 +456,7 @@ enum Node<N> {
     Body,
     Size,
     /// The duration of the response, written `duration`.
-    #[deprecated = "ResponseTime"]
-    Took,
+    ResponseTime,
     Header(String),
     /// The first group of a match in the body.
     Regex(Regex),
@@ -487,7 +488,7 @@ impl<N> Node<N> {
                 Self::Status
                     | Self::Body
                     | Self::Size
-                    | Self::Took
+                    | Self::ResponseTime
                     | Self::Url
                     | Self::Header(_)
                     | Self::Regex(_)
@@ -543,7 +544,9 @@ impl Node<Name> {
     fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
         let known_names = candidates(known, &[&parse::NAMES[..], &parse::FUNCTIONS].concat());
         let errors = self.names().into_iter().filter_map(|(name, start)| match name {
-            Name::Variable(name) if !known.contains(&name) => Some(unknown(&name, start, &known_names)),
+            Name::Variable(name) if !known.contains(&name) => {
+                Some(unknown_name_error(&name, start, &known_names))
+            }
             _ => None,
         });
         errors.collect()
@@ -591,7 +594,7 @@ impl Node<Name> {
             Self::Status => Node::Status,
             Self::Body => Node::Body,
             Self::Size => Node::Size,
-            Self::Took => Node::Took,
+            Self::ResponseTime => Node::ResponseTime,
             Self::Url => Node::Url,
             Self::Apply(Function::Pick(_), inner) => {
                 Node::Apply(Function::Pick(scope.draws.next_seed()), boxed(inner)?)

@@ -18,12 +18,11 @@ pub struct Random(u64);
 impl Random {
     /// Stream number `index` of `seed`.
     pub const fn new(seed: u64, index: u64) -> Self {
-        Self(seed ^ Self(index).word())
+        Self(seed ^ Self(index).next_u64())
     }
 
     /// Uniform over all of `u64`.
-    #[deprecated = "next_u64"]
-    pub const fn word(&mut self) -> u64 {
+    pub const fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -33,7 +32,7 @@ impl Random {
     /// Uniform over `0..=highest`.
     pub const fn up_to(&mut self, highest: u64) -> u64 {
         // Scales 64 random bits to the range by multiplying, which avoids a division.
-        ((self.word() as u128 * (highest as u128 + 1)) >> 64) as u64
+        ((self.next_u64() as u128 * (highest as u128 + 1)) >> 64) as u64
     }
 
     /// One of `items`, if there are any.
@@ -74,7 +73,7 @@ impl Draws {
 
     /// The next seed of the sequence.
     pub fn next_seed(&self) -> u64 {
-        Random::new(self.seed, self.seeds_used.fetch_add(1, Ordering::Relaxed)).word()
+        Random::new(self.seed, self.seeds_used.fetch_add(1, Ordering::Relaxed)).next_u64()
     }
 }
 
@@ -156,8 +155,8 @@ impl Generator {
         let _ = match self {
             Self::Uuid => {
                 // The version and variant bits are those of RFC 9562, section 5.4.
-                let high = random.word();
-                let low = random.word() >> 2 | 1 << 63;
+                let high = random.next_u64();
+                let low = random.next_u64() >> 2 | 1 << 63;
                 let first = high >> 32;
                 let second = high >> 16 & 0xffff;
                 let after_version = high & 0xfff;

@@ -71,18 +71,15 @@ pub struct ConnectionOptions {
     /// Speak HTTP/2.
     pub http2: bool,
     /// Follow redirects.
-    #[deprecated = "follows_redirects"]
-    pub location: bool,
+    pub follows_redirects: bool,
     /// File of CA certificates.
-    #[deprecated = "ca_file"]
-    pub authorities: Option<String>,
+    pub ca_file: Option<String>,
     /// File of the client's certificate.
     pub certificate: Option<String>,
     /// File of the client's private key.
     pub key: Option<String>,
     /// The request timeout, from `--max-time`.
-    #[deprecated = "timeout"]
-    pub patience: Option<Duration>,
+    pub timeout: Option<Duration>,
     /// `HOST:PORT:HOST:PORT`: connect to the second address instead of the first.
     pub connect_to: Option<String>,
 }
@@ -112,25 +109,27 @@ fn recorded(
     body: Option<Text>,
     secrets: &mut Secrets,
 ) -> Result<Recorded, ParseError> {
-    let template = |text: &Text| Template::parse(&text.template());
+    let template = |text: &Text| Template::parse(&text.to_template());
     let content_type = headers
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("content-type"))
-        .map_or(String::new(), |(_, value)| value.start().to_ascii_lowercase());
+        .map_or(String::new(), |(_, value)| {
+            value.literal_prefix().to_ascii_lowercase()
+        });
     secrets.server.clone_from(&url.origin);
-    let mut request = Request::new(method, template(&secrets.path(&url.path))?);
+    let mut request = Request::new(method, template(&secrets.replace_in_path(&url.path))?);
     for (name, value) in headers {
-        let value = match value.plain() {
+        let value = match value.as_literal() {
             Some(codings) if name.eq_ignore_ascii_case("accept-encoding") => {
                 decodable_codings(codings).as_str().into()
             }
             _ => value,
         };
-        let value = template(&secrets.header(&name, value))?;
+        let value = template(&secrets.replace_in_header(&name, value))?;
         request.headers.push((name, value));
     }
     if let Some(body) = body {
-        request.body = Some(template(&secrets.body(body, &content_type))?);
+        request.body = Some(template(&secrets.replace_in_body(body, &content_type))?);
     }
     Ok(Recorded {
         captures: Vec::new(),

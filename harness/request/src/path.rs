@@ -140,7 +140,7 @@ impl Path {
                 }
             });
             // The field may be inside a protobuf `Any` that Tally could not decode, so it cannot be called absent.
-            if found.is_none() && view.is_message() && last_container.member(UNDECODED).is_some() {
+            if found.is_none() && view.is_grpc_message() && last_container.member(UNDECODED).is_some() {
                 return Err(undecoded_error());
             }
             return Ok(Vec::from_iter(found));
@@ -150,7 +150,7 @@ impl Path {
         let mut arrays: HashMap<*const u8, Vec<Json<'a>>> = HashMap::new();
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
         let matches = self.parsed.query_located(view.tree()?);
-        if matches.is_empty() && view.is_message() && root.text().contains(UNDECODED) {
+        if matches.is_empty() && view.is_grpc_message() && root.text().contains(UNDECODED) {
             return Err(undecoded_error());
         }
         let found = matches.locations().filter_map(|location| {
@@ -176,8 +176,7 @@ impl Path {
 
 impl Call {
     /// Why no response has anything at `path`, if its type says so. Paths with wildcards or filters are not looked at.
-    #[deprecated = "why_always_absent"]
-    pub(crate) fn lacks(&self, path: &Path) -> Option<String> {
+    pub(crate) fn why_always_absent(&self, path: &Path) -> Option<String> {
         let mut message_type = self.output.clone();
         for step in path.plain_steps.as_ref()? {
             // A list index leaves the message type unchanged.

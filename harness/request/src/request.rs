@@ -171,8 +171,7 @@ impl Request {
     }
 
     /// Whether `line` is meant as a gRPC call, even if it has mistakes.
-    #[deprecated = "names_grpc_call"]
-    pub fn names_call(line: &str) -> bool {
+    pub fn names_grpc_call(line: &str) -> bool {
         let first = line.split_whitespace().next().unwrap_or_default();
         first.eq_ignore_ascii_case(GRPC) || is_grpc_method(line.trim())
     }
@@ -232,8 +231,7 @@ impl Request {
     }
 
     /// Whether it is a gRPC call.
-    #[deprecated = "is_grpc"]
-    pub fn is_call(&self) -> bool {
+    pub fn is_grpc(&self) -> bool {
         self.method.name() == GRPC
     }
 
@@ -252,7 +250,7 @@ impl Request {
         }
         let path = self.path.text();
         // A gRPC method is shown without its leading slash.
-        let path = if self.is_call() { &path[1..] } else { path };
+        let path = if self.is_grpc() { &path[1..] } else { path };
         let method = self.method.name();
         if path.is_empty() {
             method.to_owned()

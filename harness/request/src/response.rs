@@ -33,8 +33,7 @@ pub struct ResponseView<'a> {
     /// The body as validated JSON text. Like `tree` and `with_embedded_json`, it is computed on first use.
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     /// The size of a body that was counted but not kept.
-    #[deprecated = "discarded_bytes"]
-    pub discarded: Option<usize>,
+    pub discarded_bytes: Option<usize>,
     /// Whether the experiment says that it is a stream. JSON Lines are then a list, even if there is only one.
     pub is_stream: bool,
     /// Whether its media type is that of JSON Lines.
@@ -114,7 +113,7 @@ impl<'a> ResponseView<'a> {
             tree: OnceCell::new(),
             with_embedded_json: OnceCell::new(),
             source: None,
-            discarded: None,
+            discarded_bytes: None,
             is_stream: false,
             is_json_lines: false,
         }
@@ -156,8 +155,7 @@ impl<'a> ResponseView<'a> {
     }
 
     /// Whether the body is a gRPC message.
-    #[deprecated = "is_grpc_message"]
-    pub(crate) const fn is_message(&self) -> bool {
+    pub(crate) const fn is_grpc_message(&self) -> bool {
         self.call.is_some()
     }
 
@@ -196,8 +194,7 @@ impl<'a> ResponseView<'a> {
 
     /// The reply to commands with the JSON documents in its strings parsed, if it has any. Redis, and a `text` column, return JSON
     /// as a string.
-    #[deprecated = "with_embedded_json_parsed"]
-    pub(crate) fn unquoted(&self) -> Option<&Self> {
+    pub(crate) fn with_embedded_json_parsed(&self) -> Option<&Self> {
         let build = || {
             let is_command_reply = matches!(self.status, Status::Named(..));
             if !is_command_reply {

@@ -50,13 +50,11 @@ pub struct Scope {
     /// Variables of the environment.
     pub environment: BTreeMap<String, String>,
     /// Whether unset environment variables read as `0` instead of being an error. Used when nothing will be sent.
-    #[deprecated = "allows_unset_environment"]
-    pub any_environment: bool,
+    pub allows_unset_environment: bool,
     /// Ports of programs by name.
     pub ports: Vec<(String, u16)>,
     /// Whether a value captured from the response is available.
-    #[deprecated = "has_capture"]
-    pub captures: bool,
+    pub has_capture: bool,
     /// See [`Name::Folder`]; none if no program is started.
     pub folder: Option<String>,
     /// The methods of a gRPC service.
@@ -129,8 +127,7 @@ pub(crate) fn similar_name<'a>(word: &str, others: &[&'a str]) -> Option<&'a str
 }
 
 /// The error for a `word` at `start` that is neither built in nor among `others`.
-#[deprecated = "unknown_name_error"]
-pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
+pub(crate) fn unknown_name_error(word: &str, start: usize, others: &[&str]) -> ParseError {
     let help = match similar_name(word, others) {
         Some(name) => format!("did you mean `{name}`?"),
         None => "there is id, n, row.COLUMN, env.VARIABLE, port, folder, uuid, now, random(1, 9), choice('a', 'b'), text(8), and \
@@ -161,8 +158,7 @@ fn is_identifier(word: &str) -> bool {
 
 impl Name {
     /// The meaning of this name given the declared `variables`: a variable called `id` shadows [`Name::Id`].
-    #[deprecated = "shadowed_by"]
-    pub fn among(&self, variables: &[String]) -> Self {
+    pub fn shadowed_by(&self, variables: &[String]) -> Self {
         if *self == Self::Id && variables.iter().any(|name| name == "id") {
             Self::Variable("id".to_owned())
         } else {
@@ -244,14 +240,14 @@ impl Name {
                     "give the load `capture = \"json('$.id')\"`, and write `{{ captured }}` in a check with `when = \"after\"`; steps have `capture.NAME`",
                 ))
             }
-            _ => Err(unknown(word, start, &[])),
+            _ => Err(unknown_name_error(word, start, &[])),
         }
     }
 
     /// Resolves the name in `scope`.
     pub(crate) fn bind(&self, scope: &Scope, start: usize, end: usize) -> Result<Bound, ParseError> {
         let invalid = |message: String, help: String| Err(ParseError::new(start, end, message, help));
-        match &self.among(&scope.variables) {
+        match &self.shadowed_by(&scope.variables) {
             Self::Id => Ok(Bound::Id),
             Self::Number => Ok(Bound::Number),
             Self::Quoted(text) => Ok(Bound::Text(text.clone())),
@@ -259,7 +255,7 @@ impl Name {
                 let index = scope.variables.iter().position(|known| known == name);
                 index
                     .map(Bound::Variable)
-                    .ok_or_else(|| unknown(name, start, &candidates(&scope.variables, &[])))
+                    .ok_or_else(|| unknown_name_error(name, start, &candidates(&scope.variables, &[])))
             }
             Self::Cookie(name) if scope.has_cookies => Ok(Bound::Cookie(name.clone())),
             Self::Cookie(_) => invalid(
@@ -267,7 +263,7 @@ impl Name {
                 "only a load with `steps` or `login` has a cookie jar".into(),
             ),
             Self::Generated(generator) => Ok(Bound::Generated(generator.clone(), scope.draws.next_seed())),
-            Self::Captured if scope.captures => Ok(Bound::Captured),
+            Self::Captured if scope.has_capture => Ok(Bound::Captured),
             Self::Captured => invalid(
                 "nothing was captured".into(),
                 "only a check with `when = \"after\"` has it, if its load has `capture = \"json('$.id')\"`"
@@ -316,7 +312,7 @@ impl Name {
             },
             Self::Environment(name) => match scope.environment.get(name) {
                 Some(value) => Ok(Bound::Text(value.clone())),
-                None if scope.any_environment => Ok(Bound::Text("0".to_owned())),
+                None if scope.allows_unset_environment => Ok(Bound::Text("0".to_owned())),
                 None => invalid(
                     format!("the environment has no `{}`", name.escape_debug()),
                     format!("set it: `export {name}=...`"),

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::ParseError;
 use crate::generated::Generator;
 use crate::location::encode_value;
-use crate::scope::{Name, candidates, unknown};
+use crate::scope::{Name, candidates, unknown_name_error};
 pub use bound::BoundTemplate;
 use filter::{Filter, Operation};
 use slot::breaks_header;
@@ -249,7 +249,7 @@ impl Template {
     pub fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
         let errors = self.located_names().filter_map(|(name, start)| match name {
             Name::Variable(name) if !known.contains(name) => {
-                Some(unknown(name, start, &candidates(known, &[])))
+                Some(unknown_name_error(name, start, &candidates(known, &[])))
             }
             _ => None,
         });

@@ -118,9 +118,9 @@ fn flags_mean_what_they_mean_to_curl() {
     let wishes = read("curl -kL --http2 -m 2.5 --cacert ca.pem https://h/")
         .unwrap()
         .connection;
-    assert!(wishes.insecure && wishes.location && wishes.http2);
+    assert!(wishes.insecure && wishes.follows_redirects && wishes.http2);
     assert_eq!(
-        (wishes.patience, wishes.authorities.as_deref()),
+        (wishes.timeout, wishes.ca_file.as_deref()),
         (Some(Duration::from_millis(2_500)), Some("ca.pem"))
     );
 }

@@ -137,7 +137,7 @@ impl RateSearch<'_> {
         };
         run.sent = window.counts.sent;
         run.succeeded = window.counts.answered;
-        let has_valid_latency = trial.validity().counts() && run.held.is_some();
+        let has_valid_latency = trial.validity().is_valid() && run.held.is_some();
         run.latency = has_valid_latency.then_some(window.latency);
         run.page = finished
             .directory

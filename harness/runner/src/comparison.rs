@@ -11,7 +11,7 @@ pub use arm::{Arm, ArmError};
 pub use execute::{ComparisonPlan, ComparisonRun, run_comparison};
 pub use gather::gather;
 pub use present::{PAGE, conclude, link, present, present_recovery, publish, write_comparison};
-pub use resume::{finished_trials, resume_all};
+pub use resume::{count_finished_trials, resume_all};
 
 #[cfg(test)]
 mod tests;

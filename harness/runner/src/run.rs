@@ -41,7 +41,7 @@ pub use launcher::{Launch, Launcher};
 pub use recheck::recheck;
 pub use repeat::{seed, with_seed};
 pub use report_data::{check_line, shell_line, violations};
-pub use repro::sets;
+pub use repro::set_flags;
 pub use settings::Settings;
 pub use verdict::{verdict, worst};
 pub use watch::Watch;

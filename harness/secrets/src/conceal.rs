@@ -1,6 +1,6 @@
 //! Hides credentials in errors about input that could not be parsed, and whose secrets are therefore not registered.
 
-use crate::forms::{after_scheme, is_distinctive, is_word};
+use crate::forms::{is_distinctive, is_word, token_after_scheme};
 use crate::names::{is_credential_field, is_credential_variable};
 use crate::scan::{scan, url_passwords};
 
@@ -31,7 +31,7 @@ pub fn conceal(message: &str, input: &str) -> String {
     }
     for (_, range) in scan(input, is_credential) {
         let written = &input[range];
-        let value = after_scheme(written).unwrap_or(written);
+        let value = token_after_scheme(written).unwrap_or(written);
         // A password such as `postgres` may also be the name of a program.
         let is_also_ordinary_word = || is_word(value) && input.matches(value).count() > 1;
         if is_distinctive(value) && concealed.contains(value) && !is_also_ordinary_word() {

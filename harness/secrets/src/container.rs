@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::Secret;
 use crate::discover::variable_for;
 use crate::forms::is_distinctive;
-use crate::names::{hints_at_credential, is_container_credential, is_credential_variable, names_setting};
+use crate::names::{hints_at_credential, is_container_credential, is_credential_variable, is_setting_name};
 use crate::scan::{is_credential_flag, scan};
 
 /// The most values that are masked, because each costs time on every record. Known credentials come first.
@@ -239,7 +239,7 @@ fn is_identifier(word: &str) -> bool {
 /// Whether the name or the form of a value shows that it is no secret.
 fn is_setting(name: &str, value: &str) -> bool {
     let mut pieces = value.split(|c: char| !c.is_alphanumeric());
-    if names_setting(name) {
+    if is_setting_name(name) {
         return !pieces.any(looks_random);
     }
     let is_path_or_url = value.starts_with('/') || value.contains("://");

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::Secret;
-use crate::forms::{after_scheme, forms, is_distinctive, is_word};
+use crate::forms::{forms, is_distinctive, is_word, token_after_scheme};
 use crate::names::{is_credential_field, is_credential_variable};
 use crate::scan::{is_credential_flag, scan};
 use crate::sources::Sources;
@@ -48,7 +48,7 @@ pub fn discover(
         if !is_first_occurrence {
             continue;
         }
-        let value = after_scheme(written)
+        let value = token_after_scheme(written)
             .filter(|token| is_distinctive(token))
             .unwrap_or(written);
 

@@ -9,8 +9,7 @@ use crate::names::is_credential_field;
 use crate::scan::scan;
 
 /// Shorter parts and fragments of base64 would match by chance.
-#[deprecated = "MIN_PART_BYTES"]
-pub(crate) const MIN_PART: usize = 8;
+pub(crate) const MIN_PART_BYTES: usize = 8;
 /// Encodes everything but the unreserved characters of RFC 3986, section 2.3.
 const ALL_BUT_UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -66,7 +65,7 @@ pub(crate) fn forms(secret: &Secret) -> Vec<(String, String)> {
 /// cookies, and the lines of a key file.
 fn parts(value: &str) -> Vec<&str> {
     let mut parts: Vec<&str> = value.lines().collect();
-    parts.extend(after_scheme(value));
+    parts.extend(token_after_scheme(value));
     parts.extend(
         scan(value, is_credential_field)
             .into_iter()
@@ -81,14 +80,13 @@ fn parts(value: &str) -> Vec<&str> {
             .filter(|cookie| !cookie.contains("://"))
             .filter_map(|cookie| Some(cookie.split_once('=')?.1)),
     );
-    parts.retain(|part| part.len() >= MIN_PART);
+    parts.retain(|part| part.len() >= MIN_PART_BYTES);
     parts.insert(0, value);
     parts
 }
 
 /// The token of `Bearer TOKEN`, or of another scheme.
-#[deprecated = "token_after_scheme"]
-pub(crate) fn after_scheme(value: &str) -> Option<&str> {
+pub(crate) fn token_after_scheme(value: &str) -> Option<&str> {
     let (scheme, token) = value.split_once(' ')?;
     (scheme.chars().all(|c| c.is_ascii_alphabetic()) && !token.contains(' ')).then_some(token)
 }
@@ -140,7 +138,7 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     let fragments = (0..3).map(|offset| base64_within(text, offset));
     let whole = [STANDARD.encode(text), STANDARD_NO_PAD.encode(text)];
     for form in whole.into_iter().chain(fragments) {
-        if form.len() >= MIN_PART {
+        if form.len() >= MIN_PART_BYTES {
             let url_safe = form.replace('+', "-").replace('/', "_");
             all.extend([("base64", form), ("base64", url_safe)]);
         }

@@ -35,9 +35,9 @@ impl Content {
             return Cow::Borrowed(bytes);
         };
         match self {
-            Self::Text => masker.bytes(bytes, Words::Masked),
-            Self::Json => masker.json(bytes),
-            Self::Markup => masker.bytes(bytes, Words::Kept),
+            Self::Text => masker.mask_bytes(bytes, Words::Masked),
+            Self::Json => masker.mask_json(bytes),
+            Self::Markup => masker.mask_bytes(bytes, Words::Kept),
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-use crate::forms::{MIN_PART, encodings};
+use crate::forms::{MIN_PART_BYTES, encodings};
 
 thread_local! {
     static ISSUED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -13,7 +13,7 @@ thread_local! {
 /// Runs `describe`, during which [`crate::mask`] on this thread also replaces `values` with `***`. Short ones stay, since they also
 /// occur in unrelated text.
 pub fn with_issued<T>(mut values: Vec<String>, describe: impl FnOnce() -> T) -> T {
-    values.retain(|value| value.len() >= MIN_PART);
+    values.retain(|value| value.len() >= MIN_PART_BYTES);
     // Longest first, because one value may contain another.
     values.sort_by_key(|value| std::cmp::Reverse(value.len()));
     let previous_values = ISSUED.replace(values);

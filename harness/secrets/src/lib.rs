@@ -93,7 +93,7 @@ pub fn any_registered() -> bool {
 /// `text` without secrets.
 pub fn mask(text: &str) -> Cow<'_, str> {
     let without_registered = match masker() {
-        Some(masker) => masker.text(text, Words::Masked),
+        Some(masker) => masker.mask_text(text, Words::Masked),
         None => Cow::Borrowed(text),
     };
     issued::mask(without_registered)
@@ -110,7 +110,7 @@ impl StreamMask {
     /// Takes the next chunk, and returns what can be written now.
     pub fn push<'a>(&mut self, chunk: &'a [u8]) -> Cow<'a, [u8]> {
         match masker() {
-            Some(masker) => Cow::Owned(masker.stream(&mut self.held, chunk)),
+            Some(masker) => Cow::Owned(masker.mask_stream(&mut self.held, chunk)),
             None => Cow::Borrowed(chunk),
         }
     }

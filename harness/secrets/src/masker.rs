@@ -68,8 +68,7 @@ impl Masker {
         }
     }
 
-    #[deprecated = "mask_bytes"]
-    pub(crate) fn bytes<'a>(&self, bytes: &'a [u8], words: Words) -> Cow<'a, [u8]> {
+    pub(crate) fn mask_bytes<'a>(&self, bytes: &'a [u8], words: Words) -> Cow<'a, [u8]> {
         let mut masked = Replaced::of(bytes);
         for found in self.finder.find_iter(bytes) {
             let pattern = &self.patterns[found.pattern().as_usize()];
@@ -82,9 +81,8 @@ impl Masker {
         masked.finish()
     }
 
-    #[deprecated = "mask_text"]
-    pub(crate) fn text<'a>(&self, text: &'a str, words: Words) -> Cow<'a, str> {
-        match self.bytes(text.as_bytes(), words) {
+    pub(crate) fn mask_text<'a>(&self, text: &'a str, words: Words) -> Cow<'a, str> {
+        match self.mask_bytes(text.as_bytes(), words) {
             Cow::Borrowed(_) => Cow::Borrowed(text),
             // Nothing is lost: patterns are UTF-8, so they match whole characters.
             Cow::Owned(bytes) => Cow::Owned(String::from_utf8_lossy(&bytes).into_owned()),
@@ -92,8 +90,7 @@ impl Masker {
     }
 
     /// Masks the string values of serialised JSON, and leaves its keys and structure alone.
-    #[deprecated = "mask_json"]
-    pub(crate) fn json<'a>(&self, json: &'a [u8]) -> Cow<'a, [u8]> {
+    pub(crate) fn mask_json<'a>(&self, json: &'a [u8]) -> Cow<'a, [u8]> {
         if !self.json_finder.is_match(json) {
             return Cow::Borrowed(json);
         }
@@ -117,7 +114,7 @@ impl Masker {
                 } else {
                     Words::Masked
                 };
-                if let Cow::Owned(text) = self.text(&text, words) {
+                if let Cow::Owned(text) = self.mask_text(&text, words) {
                     masked.replace(string, serde_json::Value::from(text).to_string().as_bytes());
                 }
             }
@@ -134,8 +131,7 @@ impl Masker {
 
     /// Appends `chunk` to `held`, and returns the masked bytes that can be written now. A tail that may be the
     /// beginning of a secret stays in `held` until the next chunk.
-    #[deprecated = "mask_stream"]
-    pub(crate) fn stream(&self, held: &mut Vec<u8>, chunk: &[u8]) -> Vec<u8> {
+    pub(crate) fn mask_stream(&self, held: &mut Vec<u8>, chunk: &[u8]) -> Vec<u8> {
         held.extend_from_slice(chunk);
         let partial_matches = self.patterns.iter().filter_map(|pattern| {
             let text = pattern.text.as_bytes();
@@ -152,7 +148,7 @@ impl Masker {
         let cut = spanning.map_or(tail_start, |found| found.start());
         let tail = held.split_off(cut);
         let ready = std::mem::replace(held, tail);
-        self.bytes(&ready, Words::Masked).into_owned()
+        self.mask_bytes(&ready, Words::Masked).into_owned()
     }
 }
 
@@ -261,12 +257,12 @@ mod tests {
             "s3/cr t+&quot;\u{e4}&lt;42&gt;",
             &STANDARD.encode(TOKEN),
         ] {
-            let masked = masker.text(form, Words::Masked).into_owned();
+            let masked = masker.mask_text(form, Words::Masked).into_owned();
             assert!(
                 masked.starts_with("{{ env.TOKEN") && masked.ends_with(" }}"),
                 "{form}: {masked}"
             );
-            assert_eq!(masker.text(&masked, Words::Masked), masked);
+            assert_eq!(masker.mask_text(&masked, Words::Masked), masked);
             assert!(seen.insert(masked), "{form}");
         }
     }
@@ -276,7 +272,7 @@ mod tests {
         let masker = masker(&[("PASSWORD", TOKEN)]);
         for user in ["al", "ann", "anna"] {
             let header = STANDARD.encode(format!("{user}:{TOKEN}"));
-            let masked = masker.text(&header, Words::Masked);
+            let masked = masker.mask_text(&header, Words::Masked);
             let (before, after) = (masked.find("{{").unwrap(), masked.rsplit("}}").next().unwrap());
             assert!(before <= 7 && after.len() <= 3, "{masked}");
         }
@@ -289,7 +285,7 @@ mod tests {
             ("URL", "pg://ann:hunter2000@db/x"),
             ("C", "a=b; id=77aa88bb"),
         ]);
-        let masked = masker.text("abc12345 hunter2000 77aa88bb", Words::Masked);
+        let masked = masker.mask_text("abc12345 hunter2000 77aa88bb", Words::Masked);
         assert_eq!(
             masked,
             "{{ env.AUTH | part }} {{ env.URL | part }} {{ env.C | part }}"
@@ -314,7 +310,7 @@ mod tests {
         });
         for text in [format!("{document}"), format!("{document:#}")] {
             assert_eq!(
-                serde_json::from_slice::<Value>(&masker.json(text.as_bytes())).unwrap(),
+                serde_json::from_slice::<Value>(&masker.mask_json(text.as_bytes())).unwrap(),
                 expected
             );
         }
@@ -331,7 +327,9 @@ mod tests {
         for size in 1..text.len() {
             let mut held = Vec::new();
             let chunks = text.as_bytes().chunks(size);
-            let masked: Vec<u8> = chunks.flat_map(|chunk| masker.stream(&mut held, chunk)).collect();
+            let masked: Vec<u8> = chunks
+                .flat_map(|chunk| masker.mask_stream(&mut held, chunk))
+                .collect();
             let expected = "a {{ env.TOKEN }}{{ env.TOKEN }} {{ env.LONGER }} {{ env.SHORTER }}1 s3\n";
             assert_eq!(String::from_utf8(masked).unwrap(), expected, "{size}");
         }

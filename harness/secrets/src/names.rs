@@ -71,7 +71,9 @@ pub fn is_credential_variable(name: &str) -> bool {
     let is_environment_style = name.contains('_') && !name.contains(char::is_lowercase);
     let has_credential_word = name.split('_').any(|word| ["SECRET", "PASSWORD"].contains(&word));
     is_environment_style
-        && (has_credential_word && !names_setting(name) || name.ends_with("_KEY") || name.ends_with("_SALT"))
+        && (has_credential_word && !is_setting_name(name)
+            || name.ends_with("_KEY")
+            || name.ends_with("_SALT"))
 }
 
 /// Whether a part of a name suggests a credential. That is enough for a container, and too little for an experiment.
@@ -89,8 +91,7 @@ pub(crate) fn is_container_credential(name: &str) -> bool {
 }
 
 /// Whether a name ends like that of a setting, even if it is about a credential: `PASSWORD_FILE`, `--token-ttl`.
-#[deprecated = "is_setting_name"]
-pub(crate) fn names_setting(name: &str) -> bool {
+pub(crate) fn is_setting_name(name: &str) -> bool {
     let last = last_word(name);
     // In `PASSWORD_OF_DB`, the last word says whose credential it is.
     let is_owner = ["db", "database", "user", "host"].contains(&last.as_str());

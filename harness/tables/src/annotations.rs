@@ -123,10 +123,12 @@ impl Annotations {
         } = std::mem::take(self);
         if let Some(line) = units_line {
             let message = "this row seems to give the units of the columns";
-            return Some(TableError::new(message, "remove it; if it is data, move it further down").at(line));
+            return Some(
+                TableError::new(message, "remove it; if it is data, move it further down").at_line(line),
+            );
         }
         let line = totals_line?;
         let message = "the last row seems to give the totals of the columns";
-        Some(TableError::new(message, "remove it; if it is data, move it further up").at(line))
+        Some(TableError::new(message, "remove it; if it is data, move it further up").at_line(line))
     }
 }

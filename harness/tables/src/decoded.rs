@@ -72,7 +72,9 @@ impl<R: BufRead> Read for Utf8Transcoder<R> {
             match result {
                 DecoderResult::Malformed(..) => {
                     self.ended = true;
-                    return Err(io::Error::other(malformed(self.decoder.encoding()).at(self.line)));
+                    return Err(io::Error::other(
+                        malformed(self.decoder.encoding()).at_line(self.line),
+                    ));
                 }
                 DecoderResult::InputEmpty => self.ended = is_end_of_file,
                 DecoderResult::OutputFull => {}

@@ -105,7 +105,7 @@ fn decode(bytes: &[u8]) -> Result<String, TableError> {
         Coding::Bytes { bom_length, declared } => {
             let bytes = &bytes[bom_length..];
             let read = decode_utf8_or_code_page(bytes, declared).map(Cow::into_owned);
-            read.map_err(|problem| problem.at(count_newlines(&bytes[..first_invalid_offset(bytes)]) + 1))
+            read.map_err(|problem| problem.at_line(count_newlines(&bytes[..first_invalid_offset(bytes)]) + 1))
         }
     }
 }
@@ -188,7 +188,7 @@ fn declared_code_page(start: &[u8]) -> Result<Option<&'static Encoding>, TableEr
             Some(encoding) => Ok(Some(encoding)),
             None => Err(
                 TableError::new(format!("no encoding is called {}", quoted(&label)), SAVE_AS_UTF_8)
-                    .at(index as u64 + 1),
+                    .at_line(index as u64 + 1),
             ),
         };
     }
@@ -300,7 +300,7 @@ fn decode_utf16(bytes: &[u8], encoding: &'static Encoding) -> Result<String, Tab
     let (result, _bytes_read) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
     match result {
         DecoderResult::InputEmpty => Ok(text),
-        _ => Err(malformed(encoding).at(count_newlines(text.as_bytes()) + 1)),
+        _ => Err(malformed(encoding).at_line(count_newlines(text.as_bytes()) + 1)),
     }
 }
 

@@ -28,22 +28,19 @@ impl TableError {
     }
 
     /// With its line.
-    #[deprecated = "at_line"]
-    pub fn at(mut self, line: u64) -> Self {
+    pub fn at_line(mut self, line: u64) -> Self {
         self.line = Some(line);
         self
     }
 
     /// With the name of its column.
-    #[deprecated = "in_column"]
-    pub fn column(mut self, name: &str) -> Self {
+    pub fn in_column(mut self, name: &str) -> Self {
         self.column = Some(name.to_owned());
         self
     }
 
     /// With its file.
-    #[deprecated = "in_file"]
-    pub fn of(mut self, file: Option<&str>) -> Self {
+    pub fn in_file(mut self, file: Option<&str>) -> Self {
         self.file = file.map(str::to_owned);
         self
     }

@@ -60,7 +60,7 @@ pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Resu
 pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
     let mut bytes = Vec::new();
     let read = open(path, limit).and_then(|file| read_rest(file, &mut bytes, limit));
-    read.map_err(|problem| problem.of(Some(&path.display().to_string())))?;
+    read.map_err(|problem| problem.in_file(Some(&path.display().to_string())))?;
     Ok(bytes)
 }
 
@@ -80,7 +80,7 @@ pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
         read_rest(file, &mut bytes, limit)?;
         into_text(bytes)
     };
-    read().map_err(|problem| problem.of(Some(&path.display().to_string())))
+    read().map_err(|problem| problem.in_file(Some(&path.display().to_string())))
 }
 
 fn open(path: &Path, limit: u64) -> Result<File, TableError> {

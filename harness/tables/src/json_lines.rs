@@ -16,8 +16,7 @@ use crate::error::{TableError, quoted};
 use crate::row::JsonType;
 
 /// The size limit of one object, whether it is a line or an element of an array.
-#[deprecated = "MAX_OBJECT_BYTES"]
-pub(crate) const MAX_LINE: u64 = 16 << 20;
+pub(crate) const MAX_OBJECT_BYTES: u64 = 16 << 20;
 
 /// The text and the type of a value.
 type Field = (String, JsonType);
@@ -114,7 +113,7 @@ impl<R: BufRead> Objects<R> {
                 return Ok(None);
             };
             let invalid =
-                |_| TableError::new("this object is not valid JSON", "`jq . FILE` shows why").at(line);
+                |_| TableError::new("this object is not valid JSON", "`jq . FILE` shows why").at_line(line);
             let Object(entries) = serde_json::from_slice::<Object>(&text).map_err(invalid)?;
             return Ok(Some((line, entries)));
         }
@@ -132,15 +131,15 @@ impl<R: BufRead> Objects<R> {
         let mut line = Vec::new();
         loop {
             line.clear();
-            let mut bounded = self.source.by_ref().take(MAX_LINE);
+            let mut bounded = self.source.by_ref().take(MAX_OBJECT_BYTES);
             if bounded.read_until(b'\n', &mut line).map_err(unreadable)? == 0 {
                 return Ok(None);
             }
             self.line += 1;
-            if line.len() as u64 == MAX_LINE {
+            if line.len() as u64 == MAX_OBJECT_BYTES {
                 return Err(
                     TableError::new("this line is longer than 16 MiB", "write one object a line")
-                        .at(self.line),
+                        .at_line(self.line),
                 );
             }
             if !is_ignored_line(&line) {
@@ -161,7 +160,7 @@ impl<R: BufRead> Objects<R> {
                 message,
                 "write it so: `jq -c '.[]' FILE` for a list, `jq -c . FILE` for objects",
             )
-            .at(self.line);
+            .at_line(self.line);
         }
         // The parser saw only this line, so the line number in its message is dropped.
         let reason = error.to_string();
@@ -170,7 +169,7 @@ impl<R: BufRead> Objects<R> {
             "this is not a JSON object: {reason} at character {}",
             error.column()
         );
-        TableError::new(message, "each line is one object, `{\"column\": \"value\"}`").at(self.line)
+        TableError::new(message, "each line is one object, `{\"column\": \"value\"}`").at_line(self.line)
     }
 }
 
@@ -214,11 +213,11 @@ impl Columns {
             let Some(&column) = self.0.get(&key) else {
                 let message = format!("the key {} is not in the first lines of the file", quoted(&key));
                 let help = "write every key into the first object, with `null` if empty";
-                return Err(TableError::new(message, help).at(line));
+                return Err(TableError::new(message, help).at_line(line));
             };
             if values[column].is_some() {
                 let message = format!("the key {} is there twice", quoted(&key));
-                return Err(TableError::new(message, "leave one out").at(line));
+                return Err(TableError::new(message, "leave one out").at_line(line));
             }
             values[column] = Some(value);
         }

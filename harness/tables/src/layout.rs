@@ -23,8 +23,7 @@ const NO_SEPARATOR: u8 = 0x1f;
 pub(crate) struct Layout {
     pub(crate) separator: u8,
     /// The line of the column names, or the last one before the rows; 0 if there is none.
-    #[deprecated = "header_line"]
-    pub(crate) line: u64,
+    pub(crate) header_line: u64,
     pub(crate) decimals: Decimals,
     /// See [`Table::doubtful_title`](crate::Table::doubtful_title).
     pub(crate) doubtful_title: Option<String>,
@@ -103,7 +102,7 @@ fn layout_without_header(
             message,
             "name each column once, and remove any title above the rows",
         )
-        .at(first.line));
+        .at_line(first.line));
     }
 
     let cells = rows.iter().flat_map(|row| row.cells.iter().map(String::as_str));
@@ -112,7 +111,7 @@ fn layout_without_header(
     Ok(Layout {
         separator: if is_list { NO_SEPARATOR } else { separator },
         // The rows begin below a code fence or a `sep=` line, if there is one.
-        line: match fence {
+        header_line: match fence {
             Some(fence) => fence.line,
             None if declared_separator(start).is_some() => 1,
             None => 0,
@@ -157,7 +156,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
             } else {
                 separator
             },
-            line: header.line,
+            header_line: header.line,
             decimals: Decimals::Unknown,
             doubtful_title: None,
             units_line: None,
@@ -170,7 +169,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
             "the first row has numbers where the names of the columns are expected",
             "write a row of names above it; for the `data` of a load, `columns` can name them instead",
         )
-        .at(header.line));
+        .at_line(header.line));
     }
 
     let cells = rows[header_index + 1..]
@@ -178,7 +177,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
         .flat_map(|row| row.cells.iter().map(String::as_str));
     Ok(Layout {
         separator,
-        line: header.line,
+        header_line: header.line,
         decimals: Decimals::of(cells, separator),
         doubtful_title,
         units_line: find_units_line(header, &rows[header_index + 1..]),

@@ -63,11 +63,12 @@ impl<R: BufRead> Records<R> {
                         problem.message += ", or is longer than 16 MiB";
                         problem
                     } else {
-                        TableError::new("this row is longer than 16 MiB", "write one row a line").at(line)
+                        TableError::new("this row is longer than 16 MiB", "write one row a line")
+                            .at_line(line)
                     })
                 }
                 csv::ErrorKind::Io(error) => Err(unreadable(error)),
-                other => Err(TableError::new(format!("{other:?}"), "").at(line)),
+                other => Err(TableError::new(format!("{other:?}"), "").at_line(line)),
             },
         }
     }
@@ -123,7 +124,7 @@ fn unclosed_quote_error(line: u64) -> TableError {
         "the row that begins here has a quote that is not closed",
         "close it, and write a quote inside of quotes twice: `\"\"`",
     )
-    .at(line)
+    .at_line(line)
 }
 
 /// Passes the text on one line at a time, to track the line in which each record begins.

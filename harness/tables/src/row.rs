@@ -40,12 +40,10 @@ pub struct Record<'t> {
     pub(crate) fields: &'t ByteRecord,
     pub(crate) headers: &'t [String],
     pub(crate) file: Option<&'t str>,
-    #[deprecated = "declared_code_page"]
-    pub(crate) declared: Option<&'static Encoding>,
+    pub(crate) declared_code_page: Option<&'static Encoding>,
     pub(crate) decimals: Decimals,
     /// For each field, how many bytes at its start were quoted; none in JSON Lines, where all are.
-    #[deprecated = "quoted_lengths"]
-    pub(crate) quoted: Option<&'t [usize]>,
+    pub(crate) quoted_lengths: Option<&'t [usize]>,
 }
 
 impl<'t> Record<'t> {
@@ -59,9 +57,9 @@ impl<'t> Record<'t> {
         let name = self.headers.get(column).filter(|name| !name.is_empty());
         let name = name.map_or_else(|| format!("number {}", column + 1), String::clone);
         TableError::new(message, help)
-            .at(self.line)
-            .column(&name)
-            .of(self.file)
+            .at_line(self.line)
+            .in_column(&name)
+            .in_file(self.file)
     }
 
     /// The bytes of a field without blanks at its ends; nothing where the row is shorter than the header.
@@ -75,7 +73,7 @@ impl<'t> Record<'t> {
     /// If its encoding cannot be known.
     pub fn text(&self, column: usize) -> Result<Cow<'t, str>, TableError> {
         let field = self.fields.get(column).unwrap_or_default();
-        let quoted_length = match self.quoted {
+        let quoted_length = match self.quoted_lengths {
             Some(lengths) => lengths.get(column).copied().unwrap_or(0),
             None => field.len(),
         };
@@ -83,7 +81,7 @@ impl<'t> Record<'t> {
     }
 
     fn decode(&self, column: usize, bytes: &'t [u8]) -> Result<Cow<'t, str>, TableError> {
-        decode_utf8_or_code_page(bytes, self.declared)
+        decode_utf8_or_code_page(bytes, self.declared_code_page)
             .map_err(|problem| self.problem(column, problem.message, problem.help))
     }
 

@@ -12,7 +12,7 @@ use crate::annotations::Annotations;
 use crate::decoded::{Source, decoded, unreadable};
 use crate::encoding::decode_utf8_or_code_page;
 use crate::error::{TableError, quoted};
-use crate::json_lines::{Columns, MAX_LINE, Objects, is_json};
+use crate::json_lines::{Columns, MAX_OBJECT_BYTES, Objects, is_json};
 use crate::layout::layout;
 use crate::number::Decimals;
 use crate::records::Records;
@@ -79,7 +79,7 @@ impl Table {
     /// If it cannot be read.
     pub fn open_with(path: &Path, columns: &[String]) -> Result<Self, TableError> {
         let name = path.display().to_string();
-        let file = File::open(path).map_err(|error| unreadable(error).of(Some(&name)))?;
+        let file = File::open(path).map_err(|error| unreadable(error).in_file(Some(&name)))?;
         Self::read_with(file, Some(&name), columns)
     }
 
@@ -96,10 +96,10 @@ impl Table {
         name: Option<&str>,
         columns: &[String],
     ) -> Result<Self, TableError> {
-        let table = Self::read_header(source, name, columns).map_err(|problem| problem.of(name))?;
+        let table = Self::read_header(source, name, columns).map_err(|problem| problem.in_file(name))?;
         if table.headers.len() > MAX_COLUMNS {
             let message = format!("the table has more than {MAX_COLUMNS} columns");
-            return Err(TableError::new(message, "leave out those that are not used").of(name));
+            return Err(TableError::new(message, "leave out those that are not used").in_file(name));
         }
         Ok(table)
     }
@@ -141,7 +141,7 @@ impl Table {
                 ));
             }
             // Extends the sample to the end of its last line, so that an object on that line is complete.
-            let mut last_line = source.by_ref().take(MAX_LINE);
+            let mut last_line = source.by_ref().take(MAX_OBJECT_BYTES);
             last_line.read_until(b'\n', &mut sample).map_err(unreadable)?;
             let (headers, columns) = Columns::of(&sample, is_truncated)?;
             let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(sample).chain(source))), columns);
@@ -159,9 +159,9 @@ impl Table {
         );
         let mut header = ByteRecord::new();
         // Skips any title rows; the last record that is read is the header.
-        if layout.line > 0 {
+        if layout.header_line > 0 {
             while let Some(line) = records.next(&mut header)? {
-                if line >= layout.line {
+                if line >= layout.header_line {
                     break;
                 }
             }
@@ -176,7 +176,7 @@ impl Table {
 
         let decode_name = |cell| match decode_utf8_or_code_page(cell, declared) {
             Ok(name) => Ok(name.trim().to_owned()),
-            Err(problem) => Err(problem.at(layout.line)),
+            Err(problem) => Err(problem.at_line(layout.header_line)),
         };
         let headers = header.iter().map(decode_name).collect::<Result<_, _>>()?;
         Ok(Self {
@@ -206,8 +206,7 @@ impl Table {
     ///
     /// # Errors
     /// If several columns match the name.
-    #[deprecated = "optional_column"]
-    pub fn optional(&self, name: &str) -> Result<Option<usize>, TableError> {
+    pub fn optional_column(&self, name: &str) -> Result<Option<usize>, TableError> {
         let columns_where = |is_match: &dyn Fn(&str) -> bool| {
             let headers = self.headers.iter().enumerate();
             let matching = headers.filter(|(_, header)| is_match(header));
@@ -228,7 +227,7 @@ impl Table {
             [only] => Ok(Some(*only)),
             _ => {
                 let message = format!("{} columns are called {}", found.len(), quoted(name));
-                Err(TableError::new(message, "give each a name of its own").of(self.file.as_deref()))
+                Err(TableError::new(message, "give each a name of its own").in_file(self.file.as_deref()))
             }
         }
     }
@@ -238,7 +237,7 @@ impl Table {
     /// # Errors
     /// If the column is missing (the error lists the existing ones), or several match the name.
     pub fn column(&self, name: &str) -> Result<usize, TableError> {
-        self.optional(name)?.ok_or_else(|| {
+        self.optional_column(name)?.ok_or_else(|| {
             let named_headers = self.headers.iter().filter(|header| !header.is_empty());
             let mut listed: Vec<String> = named_headers
                 .clone()
@@ -250,7 +249,8 @@ impl Table {
                 more => listed.push(format!("{more} more")),
             }
             let help = format!("it has {}", listed.join(", "));
-            TableError::new(format!("there is no column {}", quoted(name)), help).of(self.file.as_deref())
+            TableError::new(format!("there is no column {}", quoted(name)), help)
+                .in_file(self.file.as_deref())
         })
     }
 
@@ -264,15 +264,15 @@ impl Table {
         }
         let line = self.read_record();
         self.ended = !matches!(line, Ok(Some(_)));
-        let line = line.map_err(|problem| problem.of(self.file.as_deref()))?;
+        let line = line.map_err(|problem| problem.in_file(self.file.as_deref()))?;
         Ok(line.map(|line| Record {
             line,
             fields: &self.record,
             headers: &self.headers,
             file: self.file.as_deref(),
-            declared: self.declared,
+            declared_code_page: self.declared,
             decimals: self.decimals,
-            quoted: matches!(self.rows, Rows::Separated(_)).then_some(self.quoted_lengths.as_slice()),
+            quoted_lengths: matches!(self.rows, Rows::Separated(_)).then_some(self.quoted_lengths.as_slice()),
         }))
     }
 
@@ -299,7 +299,7 @@ impl Table {
                         message,
                         "put a text that has a separator in it into quotes",
                     )
-                    .at(line));
+                    .at_line(line));
                 }
                 // A table that was copied from Markdown ends with a fence.
                 let is_fence = self.record.len() == 1 && self.record[0].trim_ascii() == b"```";
@@ -325,7 +325,7 @@ impl Iterator for Table {
             Ok(None) => {
                 // The iteration simply ends, unless there was a row of units or totals.
                 let error = self.annotations.take_error()?;
-                return Some(Err(error.of(self.file.as_deref())));
+                return Some(Err(error.in_file(self.file.as_deref())));
             }
             Err(problem) => return Some(Err(problem)),
         };

@@ -83,7 +83,7 @@ fn columns_are_found_by_name() {
     assert_eq!(table.headers(), ["HashOwner", "hashapp", "x", "x"]);
     assert_eq!(table.column("HASHAPP"), Ok(1));
     assert_eq!(table.column("hash_owner"), Ok(0));
-    assert_eq!(table.optional("y"), Ok(None));
+    assert_eq!(table.optional_column("y"), Ok(None));
     let missing = table.column("Average").unwrap_err().to_string();
     assert_eq!(
         missing,

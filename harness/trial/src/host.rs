@@ -180,7 +180,7 @@ impl Wait {
         let mut load = HostLoad::default();
         last.add_interval_to(&mut load, &self.first);
 
-        let was_disturbed = load.disturbed() >= SAMPLE_INTERVAL.as_nanos() as u64;
+        let was_disturbed = load.disturbed_time() >= SAMPLE_INTERVAL.as_nanos() as u64;
         was_disturbed
             && last.run_delays().iter().any(|(thread, delay)| {
                 let earlier = self.run_delays.get(thread).copied().unwrap_or(0);

@@ -189,7 +189,9 @@ impl Running<'_> {
             let observing =
                 scope.spawn(move || host::observe(self.deployment.is_descendant(), &until_observation_ends));
             let lanes = self.send_and_drain(&mut faults);
-            let lost_agents = self.agents.map_or_else(Vec::new, AgentGroup::lost);
+            let lost_agents = self
+                .agents
+                .map_or_else(Vec::new, AgentGroup::describe_lost_agents);
             // There is no overtime after an agent was lost: it may have used request numbers and data rows that it
             // did not report.
             let overtime = if lanes.is_ok() && lost_agents.is_empty() && !faults.is_empty() {
@@ -227,7 +229,7 @@ impl Running<'_> {
             overtime?;
             read_back?;
             Ok(TrialResult {
-                started: Some(self.trial.start().wall),
+                started: Some(self.trial.start().unix_ns),
                 lanes,
                 faults,
                 memory,
@@ -387,7 +389,7 @@ impl Running<'_> {
         }
         let faults = &trial.plan.faults;
         let capabilities = self.deployment.capabilities();
-        tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
+        tally_core::run_faults(faults, &capabilities, trial.start().instant, trial, &|fault| {
             trial.runner.fault_ended(fault);
             trial.write(|writer| writer.ended_fault(fault));
             self.ended_fault_names

@@ -105,8 +105,7 @@ impl<'a> Trial<'a> {
     ///
     /// # Errors
     /// If it cannot be written.
-    #[deprecated = "create_record"]
-    pub fn record(&self) -> Result<TrialWriter, TrialError> {
+    pub fn create_record(&self) -> Result<TrialWriter, TrialError> {
         let writer = self.run.trial(self.number)?;
         // The first trial's plan is stored with the run. Later trials store their own.
         if self.number > 1 {
@@ -123,7 +122,7 @@ impl<'a> Trial<'a> {
         if let Some(writer) = self.writer.get() {
             return Ok(writer);
         }
-        let writer = self.record()?;
+        let writer = self.create_record()?;
         Ok(self.writer.get_or_init(|| writer.into()))
     }
 

@@ -71,7 +71,7 @@ fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
     SHARES
         .into_iter()
         .zip(values)
-        .filter(|((share, _), _)| tally_history::is_decided(quantiles.count, *share))
+        .filter(|((share, _), _)| tally_history::has_enough_samples(quantiles.count, *share))
         .map(|((share, name), value)| (name, (share, Some(value.max(1) as f64))))
         .collect()
 }

@@ -1,6 +1,6 @@
 //! Latency over time: p50, max and, if there are enough requests, p99 of every second.
 
-use tally_history::{Second, is_decided};
+use tally_history::{Second, has_enough_samples};
 
 use super::line::{Point, per_row};
 use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, values};
@@ -18,7 +18,7 @@ pub(crate) fn supports_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) ->
         sum += answered;
         count += 1;
     }
-    is_decided(sum / count.max(1), 0.99)
+    has_enough_samples(sum / count.max(1), 0.99)
 }
 
 fn series(seconds: &[Second]) -> Vec<Series> {

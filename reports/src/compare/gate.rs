@@ -25,8 +25,8 @@ impl Comparison {
             let value = |entry: &ComparedTrial<'_>| {
                 let summary = entry.is_valid().then_some(&entry.trial.summary)?;
                 match &gate.load {
-                    Some(load) => summary.decided_of(load, gate.function, gate.metric),
-                    None => summary.decided(gate.function, gate.metric),
+                    Some(load) => summary.reliable_number_of_load(load, gate.function, gate.metric),
+                    None => summary.reliable_number(gate.function, gate.metric),
                 }
             };
 

@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use tally_history::{Counts, Distribution, Group, Summary, is_decided};
+use tally_history::{Counts, Distribution, Group, Summary, has_enough_samples};
 
 use super::{Format, MeasuredRun};
 use crate::table::sanitize;
@@ -134,7 +134,7 @@ impl Figures {
             (95, latency.p95),
             (99, latency.p99),
         ] {
-            if is_decided(latency.count, f64::from(percentile) / 100.0) {
+            if has_enough_samples(latency.count, f64::from(percentile) / 100.0) {
                 let labels = with_label(labels, "percentile", &percentile.to_string());
                 self.gauge(
                     &format!("{by}_latency_seconds"),

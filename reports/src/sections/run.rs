@@ -304,7 +304,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         median_tile(
             report,
             "too few requests",
-            |trial| trial.summary.decided(function, metric),
+            |trial| trial.summary.reliable_number(function, metric),
             show,
         )
     };

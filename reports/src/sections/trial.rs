@@ -196,7 +196,7 @@ pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Sub
 
 /// The name of a trial in a table.
 pub(super) fn label(trial: &TrialReport) -> String {
-    let mark = if trial.validity().counts() {
+    let mark = if trial.validity().is_valid() {
         ""
     } else {
         " (invalid)"

@@ -38,11 +38,11 @@ impl DurationTable {
 
         let function = table.column("HashFunction")?;
         let average = table.column("Average")?;
-        let app = table.optional("HashApp")?;
+        let app = table.optional_column("HashApp")?;
         durations.with_app &= app.is_some();
         let quartiles = (
-            table.optional("percentile_Average_25")?,
-            table.optional("percentile_Average_75")?,
+            table.optional_column("percentile_Average_25")?,
+            table.optional_column("percentile_Average_75")?,
         );
 
         let mut rows = 0;
@@ -70,7 +70,7 @@ impl DurationTable {
 
         if rows == 0 {
             let message = "the file has a header but no execution times";
-            return Err(TableError::new(message, "is this the whole file?").of(table.file()));
+            return Err(TableError::new(message, "is this the whole file?").in_file(table.file()));
         }
         Ok(durations)
     }

@@ -18,7 +18,9 @@ pub(super) fn read(
 ) -> Result<Recorded, TableError> {
     if let Some(durations) = durations {
         let message = "the trace already has the duration of each invocation";
-        return Err(TableError::new(message, "leave out the file of execution times").of(durations.file()));
+        return Err(
+            TableError::new(message, "leave out the file of execution times").in_file(durations.file())
+        );
     }
 
     let app = table.column("app")?;
@@ -69,7 +71,7 @@ pub(super) fn read(
     }
 
     if problems.is_empty() {
-        filter.check().map_err(|problem| problem.of(table.file()))?;
+        filter.check().map_err(|problem| problem.in_file(table.file()))?;
     }
 
     let length = (last_minute + 1).saturating_sub(part.from).min(part.minutes);

@@ -22,10 +22,10 @@ pub(super) fn read(
 ) -> Result<Recorded, TableError> {
     let minutes = minute_columns(table)?;
     let function = table.column("HashFunction")?;
-    let app = table.optional("HashApp")?;
+    let app = table.optional_column("HashApp")?;
     let mut labels = Vec::new();
     for name in LABEL_COLUMNS {
-        labels.extend(table.optional(name)?);
+        labels.extend(table.optional_column(name)?);
     }
     let strays = stray_columns(&minutes, &labels, table.headers().len());
     let duration_table = DurationTable::read(durations, app.is_some(), problems)?;
@@ -120,7 +120,7 @@ pub(super) fn read(
     }
 
     if problems.is_empty() {
-        filter.check().map_err(|problem| problem.of(table.file()))?;
+        filter.check().map_err(|problem| problem.in_file(table.file()))?;
     }
     recorded.mean = (timed_invocations > 0.0).then(|| total_ms / timed_invocations);
     recorded.variation = if let [only] = variations.as_slice() {
@@ -185,7 +185,7 @@ fn minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
     let mut minutes: Vec<(u32, usize)> = table.headers().iter().enumerate().filter_map(number).collect();
     minutes.sort_unstable();
     if minutes.is_empty() {
-        let help = match table.optional("Average") {
+        let help = match table.optional_column("Average") {
             Ok(Some(_)) => "this is a table of execution times: name the one of invocations first".to_owned(),
             _ => match table.column("1") {
                 Err(problem) => problem.help,
@@ -193,12 +193,12 @@ fn minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
             },
         };
         let message = "there are no columns of minutes, `1`, `2` and so on, and none called `end_timestamp`";
-        return Err(TableError::new(message, help).of(table.file()));
+        return Err(TableError::new(message, help).in_file(table.file()));
     }
     if let Some(pair) = minutes.windows(2).find(|pair| pair[0].0 + 1 != pair[1].0) {
         let (before, after) = (pair[0].0, pair[1].0);
         let message = format!("the column of minute {before} is followed by that of minute {after}");
-        return Err(TableError::new(message, "each minute has one column").of(table.file()));
+        return Err(TableError::new(message, "each minute has one column").in_file(table.file()));
     }
     Ok(minutes.into_iter().map(|(_, column)| column).collect())
 }

@@ -44,7 +44,7 @@ fn an_agent_with_another_plan_is_refused() {
     let connect = |hash: &str| {
         let file = folder.path().join("ready");
         let (ready, error) = (Status::Ready(hash.to_owned()), Status::Error("no clock".into()));
-        let frames = [ready, error].map(|note| Frame::Status(note).bytes());
+        let frames = [ready, error].map(|note| Frame::Status(note).encode());
         std::fs::write(&file, frames.concat()).unwrap();
         let mut group = AgentGroup::on(readers(&[file]));
         group.connect(assignment.clone(), &plan).unwrap_err()
@@ -71,7 +71,7 @@ fn data_of_all_agents_is_received() {
         kind: 1,
         body: vec![7],
     }));
-    outbox.status(Status::Sent);
+    outbox.emit_status(Status::Sent);
     outbox.close();
     let mut group = AgentGroup::on(readers(&[]));
     for index in 0..3 {
@@ -88,6 +88,6 @@ fn data_of_all_agents_is_received() {
         group.wait(&tally_core::Silent(|| 0, || false), &|| None);
         done.store(true, Ordering::Release);
     });
-    assert_eq!(group.lost().len(), 1);
+    assert_eq!(group.describe_lost_agents().len(), 1);
     assert_eq!(*received.lock().unwrap(), [7, 7, 7]);
 }

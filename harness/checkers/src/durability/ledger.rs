@@ -12,8 +12,7 @@ pub(super) struct Write {
     /// The index of the node that it was sent to; `u16::MAX` without a cluster.
     pub(super) node: u16,
     /// The number of its request, if that may be [`Uncovered`](super::Uncovered).
-    #[deprecated = "request_number"]
-    pub(super) request: Option<u32>,
+    pub(super) request_number: Option<u32>,
     /// When the write was acknowledged, in nanoseconds since the start of the trial.
     pub(super) acknowledged: u64,
 }
@@ -30,8 +29,7 @@ pub(super) struct Read {
     pub(super) early: bool,
     pub(super) overwritten: bool,
     /// The index of the set of faults that the read is attributed to.
-    #[deprecated = "fault_set_index"]
-    pub(super) suspects: Option<u32>,
+    pub(super) fault_set_index: Option<u32>,
 }
 
 impl Read {
@@ -40,7 +38,7 @@ impl Read {
     fn encode(self, previous: u64) -> [u64; 3] {
         let flags =
             u64::from(self.provisional) | u64::from(self.early) << 1 | u64::from(self.overwritten) << 2;
-        let suspects = self.suspects.map_or(0, |index| u64::from(index) + 1);
+        let suspects = self.fault_set_index.map_or(0, |index| u64::from(index) + 1);
         let check_and_node = u64::from(self.check) | u64::from(self.node) << 16;
         [
             self.at,
@@ -60,7 +58,7 @@ impl Read {
             provisional: bits >> 35 & 1 == 1,
             early: bits >> 36 & 1 == 1,
             overwritten: bits >> 37 & 1 == 1,
-            suspects: ((bits >> 38) as u32).checked_sub(1),
+            fault_set_index: ((bits >> 38) as u32).checked_sub(1),
         }
     }
 }
@@ -87,7 +85,7 @@ impl Ledger {
 
     pub(super) fn add_write(&mut self, write: Write) {
         let [.., latest_read_link] = self.requests.get(write.id.into());
-        let request = write.request.map_or(0, |number| u64::from(number) + 1);
+        let request = write.request_number.map_or(0, |number| u64::from(number) + 1);
         let write_bits = IS_WRITE | u64::from(write.load) | u64::from(write.node) << 16 | request << 33;
         self.requests.set(
             write.id.into(),
@@ -103,8 +101,7 @@ impl Ledger {
     }
 
     /// The writes by id, each with its reads by check, node and time.
-    #[deprecated = "writes_with_reads"]
-    pub(super) fn joined(&mut self) -> impl Iterator<Item = (Write, Vec<Read>)> {
+    pub(super) fn writes_with_reads(&mut self) -> impl Iterator<Item = (Write, Vec<Read>)> {
         self.requests.indices().filter_map(|id| {
             let [acknowledged, write_bits, mut link] = self.requests.get(id);
             if write_bits & IS_WRITE == 0 {
@@ -123,7 +120,7 @@ impl Ledger {
                 id: id as u32,
                 load: write_bits as u16,
                 node: (write_bits >> 16) as u16,
-                request: ((write_bits >> 33) as u32).checked_sub(1),
+                request_number: ((write_bits >> 33) as u32).checked_sub(1),
                 acknowledged,
             };
             Some((write, reads))

@@ -31,8 +31,7 @@ impl Uncovered {
     }
 
     /// The number of the request that `op` is an instance of, if that may be uncovered.
-    #[deprecated = "assign_number"]
-    pub(super) fn number(&mut self, op: &Op) -> Option<u32> {
+    pub(super) fn assign_number(&mut self, op: &Op) -> Option<u32> {
         let may_be_uncovered = match &self.rehearsal {
             Some(rehearsal) => rehearsal.unseen_steps.contains(&(op.load, op.step?)),
             None => {
@@ -51,12 +50,11 @@ impl Uncovered {
     }
 
     /// Without a rehearsal, learns from the read-backs which requests wrote.
-    #[deprecated = "learn_covered_requests"]
-    pub(super) fn find_effects(&mut self, ledger: &mut Ledger, contract: &Contract) {
+    pub(super) fn learn_covered_requests(&mut self, ledger: &mut Ledger, contract: &Contract) {
         if self.rehearsal.is_some() || self.numbers.is_empty() {
             return;
         }
-        for (write, reads) in ledger.joined() {
+        for (write, reads) in ledger.writes_with_reads() {
             // A scenario of several steps declares its writes.
             let load = contract.loads.get(usize::from(write.load));
             let is_declared = load.is_some_and(|load| load.steps.len() > 1);
@@ -65,7 +63,7 @@ impl Uncovered {
                     .iter()
                     .any(|read| matches!(read.found, Found::Kept | Found::Doubled))
             };
-            if let Some(number) = write.request
+            if let Some(number) = write.request_number
                 && (is_declared || was_found())
             {
                 self.covered.insert(number);
@@ -75,7 +73,7 @@ impl Uncovered {
 
     pub(super) fn contains(&self, write: Write) -> bool {
         write
-            .request
+            .request_number
             .is_some_and(|number| !self.covered.contains(&number))
     }
 

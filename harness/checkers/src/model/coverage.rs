@@ -81,11 +81,13 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
 
     // `false` sorts first, so a fault with required coverage is chosen before any with optional coverage.
     let (is_optional, count, name) = counts.min()?;
-    let situation = exposure.across.replace("FAULT", &format!("the fault `{name}`"));
+    let situation = exposure
+        .across_fault_name
+        .replace("FAULT", &format!("the fault `{name}`"));
     Some(if is_optional {
         Coverage::optional(situation, count)
     } else {
-        Coverage::required(situation, count, exposure.across_remedy)
+        Coverage::required(situation, count, exposure.across_fault_remedy)
     })
 }
 

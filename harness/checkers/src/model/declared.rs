@@ -171,7 +171,7 @@ impl Checker for Declared {
         add_findings(&model_report, examples, report);
         let doubt = model_result("register", &model_report, None)
             .doubt
-            .or_else(|| trial.untested_fault(first_acknowledged?));
+            .or_else(|| trial.untested_fault_doubt(first_acknowledged?));
         let result = CheckResult::new(
             "register",
             &metrics,

@@ -38,7 +38,11 @@ impl Tolerances {
     /// Where the response to `op` counts.
     pub(super) fn counts_for(&mut self, op: &Op) -> &mut Checked {
         let load = usize::from(op.load);
-        match self.loads.get(load).and_then(|load| load.tolerance_of(op.step)) {
+        match self
+            .loads
+            .get(load)
+            .and_then(|load| load.tolerance_index(op.step))
+        {
             Some(tolerance) => self.by_tolerance.entry((load, tolerance)).or_default(),
             None => &mut self.strict,
         }

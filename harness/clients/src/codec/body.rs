@@ -63,13 +63,13 @@ impl Incoming {
             }
         }
 
-        if self.message.discarded == 0 && self.bytes.len() + data.len() <= self.limit {
+        if self.message.discarded_bytes == 0 && self.bytes.len() + data.len() <= self.limit {
             self.bytes.extend_from_slice(data);
         } else {
             // The body is too large, so only the head is kept.
-            let kept_body_length = self.bytes.len() - self.message.body;
-            self.message.discarded += kept_body_length + data.len();
-            self.bytes.truncate(self.message.body);
+            let kept_body_length = self.bytes.len() - self.message.body_start;
+            self.message.discarded_bytes += kept_body_length + data.len();
+            self.bytes.truncate(self.message.body_start);
         }
         Ok(())
     }

@@ -128,12 +128,12 @@ impl ErrorReply {
         } else {
             CommandError::Indefinite
         });
-        decoded.message(
+        decoded.push_message(
             id,
             &bytes,
             Message {
                 error,
-                body,
+                body_start: body,
                 end: bytes.len(),
                 keep_alive: true,
                 ..Message::default()

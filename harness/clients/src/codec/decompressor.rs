@@ -30,8 +30,7 @@ pub(crate) enum Coding {
 
 impl Coding {
     /// The coding after a further `Content-Encoding` header.
-    #[deprecated = "with_header"]
-    pub(super) fn and(self, header: &[u8]) -> Self {
+    pub(super) fn with_header(self, header: &[u8]) -> Self {
         match (self, &header.to_ascii_lowercase()[..]) {
             (_, b"identity" | b"none") => self,
             (Self::Identity, b"gzip" | b"x-gzip") => Self::Gzip,

@@ -60,12 +60,12 @@ impl Driver {
             "invalid" => {
                 self.fatal_error
                     .get_or_init(|| serde_json::from_str(json).unwrap_or_default());
-                decoded.event(id, Event::Invalid(MALFORMED.into()));
+                decoded.push_event(id, Event::Invalid(MALFORMED.into()));
             }
             _ if json.len() > self.max_response_bytes => {
-                decoded.event(id, Event::Invalid(DecodeError::TooLarge));
+                decoded.push_event(id, Event::Invalid(DecodeError::TooLarge));
             }
-            "ok" => decoded.response(id, json.as_bytes()),
+            "ok" => decoded.push_response(id, json.as_bytes()),
             "fail" | "unknown" => {
                 let message: String = serde_json::from_str(json).ok()?;
                 let is_definite = outcome == "fail";

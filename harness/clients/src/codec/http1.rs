@@ -55,7 +55,7 @@ impl Http1 {
     fn begin_framing(&mut self) -> Option<(Box<Framing>, Vec<u8>)> {
         let (message, ending) = self.parser.head?;
         let mut head = std::mem::take(&mut self.pending);
-        let body = head.split_off(message.body);
+        let body = head.split_off(message.body_start);
 
         // `Framing` strips the chunk sizes, so the stored body is not chunked.
         let message = Message {
@@ -71,7 +71,7 @@ impl Http1 {
         if let Some(framing) = &mut self.framing
             && framing.read(input, decoded.now)?
         {
-            decoded.message(id, &framing.incoming.bytes, framing.incoming.finish());
+            decoded.push_message(id, &framing.incoming.bytes, framing.incoming.finish());
             self.request = None;
             self.framing = None;
         }
@@ -115,7 +115,7 @@ impl Codec for Http1 {
             return Ok(());
         };
         if self.framing.is_some() {
-            decoded.event(id, Event::Partial);
+            decoded.push_event(id, Event::Partial);
             return self.read_framed(id, input, decoded);
         }
 
@@ -129,14 +129,14 @@ impl Codec for Http1 {
         let is_too_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
         // The head fits the limit, but the body cannot simply be buffered: it is too large, or its events must be timed.
         let needs_framing = self.parser.head.is_some_and(|(head, _)| {
-            let head_end = head.body;
+            let head_end = head.body_start;
             head_end <= self.limit && (is_too_large || head.scanned_syntax(&self.stream_end).is_some())
         });
 
         if needs_framing {
             if is_first_piece {
                 self.pending.extend_from_slice(input);
-                decoded.event(id, Event::Partial);
+                decoded.push_event(id, Event::Partial);
             }
             if let Some((framing, body)) = self.begin_framing() {
                 self.framing = Some(framing);
@@ -148,7 +148,7 @@ impl Codec for Http1 {
         match parsed {
             Parsed::Partial if is_first_piece => {
                 self.pending.extend_from_slice(input);
-                decoded.event(id, Event::Partial);
+                decoded.push_event(id, Event::Partial);
             }
             Parsed::Partial => {}
             Parsed::Refused(reason) => {
@@ -158,7 +158,7 @@ impl Codec for Http1 {
             Parsed::Complete(message) => {
                 self.request = None;
                 if is_first_piece {
-                    decoded.message(id, input, message);
+                    decoded.push_message(id, input, message);
                 } else {
                     decoded.take_message(id, &mut self.pending, message);
                 }
@@ -174,7 +174,7 @@ impl Codec for Http1 {
                 (framing.incoming.finish(), &mut framing.incoming.bytes)
             }
             Some(_) => return None,
-            None => (self.parser.ended(&self.pending)?, &mut self.pending),
+            None => (self.parser.message_at_close(&self.pending)?, &mut self.pending),
         };
 
         decoded.take_message(id, bytes, message);
@@ -232,7 +232,7 @@ impl Parser {
             },
         };
         let end = match ending {
-            Ending::Length(length) => Some(message.body.saturating_add(length)),
+            Ending::Length(length) => Some(message.body_start.saturating_add(length)),
             Ending::Chunked => match self.read_chunks(bytes) {
                 Ok(end) => end,
                 Err(reason) => return Parsed::Refused(reason.into()),
@@ -254,8 +254,7 @@ impl Parser {
     }
 
     /// Called when the connection closed after `bytes`: returns the message if the close ends it.
-    #[deprecated = "message_at_close"]
-    pub(crate) fn ended(&self, bytes: &[u8]) -> Option<Message> {
+    pub(crate) fn message_at_close(&self, bytes: &[u8]) -> Option<Message> {
         let (mut message, ending) = self.head?;
         message.end = bytes.len();
         (ending == Ending::Close).then_some(message)
@@ -379,7 +378,7 @@ fn interpret_head(
                 }
             }
         } else if name.eq_ignore_ascii_case("content-encoding") {
-            content_coding = content_coding.and(value);
+            content_coding = content_coding.with_header(value);
         } else if name.eq_ignore_ascii_case("content-type") {
             syntax = StreamSyntax::of(value);
         } else if name.eq_ignore_ascii_case("retry-after") {
@@ -398,14 +397,14 @@ fn interpret_head(
         status,
         error: None,
         start,
-        body,
+        body_start: body,
         end: body,
-        trailers: 0,
+        trailers_length: 0,
         chunked: ending == Ending::Chunked,
         encoded: content_coding != Coding::Identity || transfer_coding.is_some(),
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
-        discarded: 0,
+        discarded_bytes: 0,
         syntax: if is_head_request { None } else { syntax },
         coding: content_coding,
         events: None,

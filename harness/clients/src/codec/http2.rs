@@ -173,14 +173,14 @@ impl Codec for Http2 {
             match stream.poll(&mut Context::from_waker(&waker), limit, decoded.now) {
                 Poll::Pending => {
                     if stream.has_begun() {
-                        decoded.event(stream.id, Event::Partial);
+                        decoded.push_event(stream.id, Event::Partial);
                     }
                     return true;
                 }
                 Poll::Ready(Ok(())) => {
-                    decoded.message(stream.id, &stream.incoming.bytes, stream.incoming.finish());
+                    decoded.push_message(stream.id, &stream.incoming.bytes, stream.incoming.finish());
                 }
-                Poll::Ready(Err(event)) => decoded.event(stream.id, event),
+                Poll::Ready(Err(event)) => decoded.push_event(stream.id, event),
             }
             // Ends a stream that is still open: an upload that the server did not wait for, or events that are not wanted.
             has_cancelled |= stream.cancel();
@@ -290,7 +290,7 @@ impl Stream {
         if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(event_for_error)? {
             let end = self.incoming.bytes.len();
             write_fields(&trailers, &mut self.incoming.bytes);
-            self.incoming.message.trailers = self.incoming.bytes.len() - end;
+            self.incoming.message.trailers_length = self.incoming.bytes.len() - end;
         }
         self.is_response_complete = true;
         Poll::Ready(Ok(()))
@@ -307,11 +307,13 @@ fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
     bytes.extend_from_slice(b"\r\n");
 
     let codings = head.headers.get_all(CONTENT_ENCODING).iter();
-    let coding = codings.fold(Coding::Identity, |coding, header| coding.and(header.as_bytes()));
+    let coding = codings.fold(Coding::Identity, |coding, header| {
+        coding.with_header(header.as_bytes())
+    });
     let content_type = head.headers.get(CONTENT_TYPE);
     let message = Message {
         status: head.status.as_u16(),
-        body: bytes.len(),
+        body_start: bytes.len(),
         encoded: coding != Coding::Identity,
         keep_alive: true,
         retry_after: head

@@ -215,7 +215,7 @@ impl Postgres {
             Message::DataRow(row) if self.awaits_standby_setting => {
                 let standby_names = row.ranges().next()?.flatten();
                 self.server
-                    .set_standby(standby_names.is_some_and(|names| !names.is_empty()));
+                    .record_standby_answer(standby_names.is_some_and(|names| !names.is_empty()));
             }
             _ if self.awaits_standby_setting => {}
             message if self.authentication.is_some() => self.on_login_message(&message, decoded),
@@ -228,7 +228,7 @@ impl Postgres {
             }
             Message::NoData => self.on_described(Vec::new()),
             Message::RowDescription(body) => self.on_described(Column::all(&body)?),
-            Message::DataRow(row) => self.results.row(&self.statement.columns, &row)?,
+            Message::DataRow(row) => self.results.push_row(&self.statement.columns, &row)?,
             Message::CommandComplete(body) => self.on_complete(body.tag()?)?,
             Message::EmptyQueryResponse => self.on_complete("")?,
             // Status `I` is idle: no transaction is open.
@@ -338,11 +338,11 @@ impl Postgres {
                 self.is_closing = error.code == RESULT_TYPE_CHANGED;
                 error.report(id, decoded);
             }
-            None if progress.left_transaction_open => decoded.event(
+            None if progress.left_transaction_open => decoded.push_event(
                 id,
                 Event::Invalid("a request has `BEGIN` without `COMMIT`; it was rolled back".into()),
             ),
-            None => decoded.response(id, self.results.finish()),
+            None => decoded.push_response(id, self.results.finish()),
         }
         Ok(())
     }
@@ -414,7 +414,7 @@ impl Codec for Postgres {
         if let Some(id) = self.progress.id
             && self.progress.has_begun
         {
-            decoded.event(id, Event::Partial);
+            decoded.push_event(id, Event::Partial);
         }
         self.flush(out);
         Ok(())

@@ -347,8 +347,10 @@ impl Resp {
             }
             .report(id, decoded),
             // The result of a single command is not wrapped in an array.
-            None if self.replied_commands == 1 => decoded.response(id, &self.json[1..self.json.len() - 1]),
-            None => decoded.response(id, &self.json),
+            None if self.replied_commands == 1 => {
+                decoded.push_response(id, &self.json[1..self.json.len() - 1]);
+            }
+            None => decoded.push_response(id, &self.json),
         }
         self.id = None;
     }
@@ -466,7 +468,7 @@ impl Codec for Resp {
         if let Some(id) = self.id
             && was_logged_in
         {
-            decoded.event(id, Event::Partial);
+            decoded.push_event(id, Event::Partial);
         }
         Ok(())
     }

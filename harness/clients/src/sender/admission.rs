@@ -45,13 +45,13 @@ impl Sender<'_> {
         }
         self.flush_held();
         if self.blocked_since.is_none() && !is_due(self.next_follow_up()) {
-            self.pool.withdraw();
+            self.pool.stop_waiting();
         }
     }
 
     /// Sends the requests that are due, at most [`MAX_BURST`]; returns how many.
     pub(crate) fn send_due(&mut self) -> u64 {
-        if self.next_batch > 0 && self.clock.now() < self.next_batch {
+        if self.sends_held_until > 0 && self.clock.now() < self.sends_held_until {
             return 0;
         }
 
@@ -63,8 +63,11 @@ impl Sender<'_> {
                 self.blocked_since = None;
                 // All that was due is sent. On a crowded machine, let the next requests gather into a batch.
                 if sent > 0 && self.options.mode == Loop::Open {
-                    let batch = self.crowding.as_ref().map_or(0, |crowding| crowding.batch_ns);
-                    self.next_batch = now + batch;
+                    let batch = self
+                        .crowding
+                        .as_ref()
+                        .map_or(0, |crowding| crowding.batch_interval_ns);
+                    self.sends_held_until = now + batch;
                 }
                 break;
             };
@@ -111,13 +114,13 @@ impl Sender<'_> {
             sent += 1;
             self.counters.report.cold += u64::from(matches!(choice, Choice::New(_)));
             // Under a limit that the user chose, a request counts as sent from when it began to wait for a connection.
-            let queued_since = if self.options.queues {
+            let queued_since = if self.options.connection_wait_is_latency {
                 self.blocked_since
             } else {
                 None
             };
             let began = queued_since.map_or(now, |since| since.max(due));
-            self.supply.slot_mut(id).queued = now - began;
+            self.supply.slot_mut(id).queued_ns = now - began;
             self.begin_attempt(id, began);
             self.send_on(choice, id, now);
             let is_scheduled = self.options.mode == Loop::Open && queued_since.is_none();
@@ -139,7 +142,7 @@ impl Sender<'_> {
         } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
             // Only a script's arrival rate was checked against the limit beforehand, not the requests that each
             // arrival makes. So they may have to wait, which counts as lag.
-            self.next_batch = self.ready_at(Priority::FollowUp);
+            self.sends_held_until = self.ready_at(Priority::FollowUp);
         } else {
             return false;
         }
@@ -170,7 +173,7 @@ impl Sender<'_> {
         let now = self.clock.now();
         let is_send_near = self.next_due().is_some_and(|due| due < now + READ_COST_NS);
         // Leaves the last free connection to the scheduled request.
-        if is_send_near && self.pool.room() < 2 && self.blocked_since.is_none() {
+        if is_send_near && self.pool.spare_capacity() < 2 && self.blocked_since.is_none() {
             return false;
         }
 
@@ -211,7 +214,7 @@ impl Sender<'_> {
         match (self.connection_owner(id), address) {
             (Some(owner), _) => self.pool.choose_owned(owner, address, now),
             (None, Some(address)) => self.pool.choose_at(address, now),
-            (None, None) => self.pool.choose(now, self.unflushed),
+            (None, None) => self.pool.choose(now, self.unflushed_slot),
         }
     }
 
@@ -262,7 +265,7 @@ impl Sender<'_> {
     /// Counts an attempt of `id` that begins `at`; the first one is what lag is measured on.
     fn begin_attempt(&mut self, id: u32, at: u64) {
         let slot = self.supply.slot_mut(id);
-        slot.sent.indeterminate = slot.exposed;
+        slot.sent.indeterminate = slot.may_have_reached_server;
         slot.sent.first_byte_ns = 0;
         slot.sent.events = None;
         // Following a redirect, or trying another address, is part of an attempt that is already counted.

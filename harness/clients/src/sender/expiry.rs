@@ -24,7 +24,7 @@ impl Sender<'_> {
                     self.on_connection_lost(slot, Failure::Reset);
                 }
                 Phase::Connecting
-                    if self.is_timed_out(connection.opened, now)
+                    if self.is_timed_out(connection.opened_at, now)
                         || self.find_expired(connection, now).is_some() =>
                 {
                     // Without a stream, the handshake thread has the socket.
@@ -52,7 +52,7 @@ impl Sender<'_> {
                 return now >= stream_ends_at || self.is_timed_out(request.last_progress, now);
             }
 
-            self.is_timed_out(request.started, now)
+            self.is_timed_out(request.started_at, now)
                 || (request.id != WARM_UP_ID && now >= self.deadline(request.id))
         })
     }
@@ -74,7 +74,7 @@ impl Sender<'_> {
             connection.in_flight.remove(index);
             // A connection that was silent for the whole attempt may be dead, so it gets no new requests. The requests
             // already on it keep their own timeouts.
-            let was_silent = connection.last_read < request.started;
+            let was_silent = connection.last_read_at < request.started_at;
             connection.is_draining |= !is_cancelled || was_silent;
             // A lost connection is reported by an epoll event.
             let _ = connection.flush();
@@ -99,13 +99,13 @@ impl Sender<'_> {
                 request.id,
                 *message,
                 bytes,
-                request.first_byte.unwrap_or(now)..now,
+                request.first_byte_at.unwrap_or(now)..now,
                 now,
             );
         }
 
         // Even output that is still queued may be sent later.
-        self.supply.slot_mut(request.id).exposed = true;
+        self.supply.slot_mut(request.id).may_have_reached_server = true;
         self.record_partial_response(request, partial);
         self.attempt_failed(request.id, Failure::Timeout);
     }
@@ -118,7 +118,7 @@ impl Sender<'_> {
     ) {
         let Some((message, bytes)) = partial else { return };
         let sent = &mut self.supply.slot_mut(request.id).sent;
-        sent.first_byte_ns = request.first_byte.unwrap_or(0);
+        sent.first_byte_ns = request.first_byte_at.unwrap_or(0);
         sent.events = message.events;
 
         if let Supply::Scripted(scripted) = &mut self.supply {

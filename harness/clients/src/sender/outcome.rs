@@ -29,7 +29,7 @@ impl Sender<'_> {
         now: u64,
     ) {
         let received = &mut self.supply.slot_mut(id).sent.bytes_received;
-        let size = message.end - message.start + message.discarded;
+        let size = message.end - message.start + message.discarded_bytes;
         *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
 
         if self.follow_redirect(id, &message, bytes) {
@@ -49,13 +49,13 @@ impl Sender<'_> {
         record.events = message.events;
         record.id = self
             .options
-            .ticket
-            .and_then(|read_ticket| read_ticket(message.status, &bytes[message.body..message.end]));
+            .extract_ticket
+            .and_then(|read_ticket| read_ticket(message.status, &bytes[message.body_start..message.end]));
 
         let policy = &self.options.retry;
         let should_retry = match record.status {
-            429 => policy.busy,
-            503 => policy.busy || policy.unavailable,
+            429 => policy.retries_429_and_503,
+            503 => policy.retries_429_and_503 || policy.retries_503,
             _ => false,
         };
         if should_retry {
@@ -63,13 +63,13 @@ impl Sender<'_> {
             // After a 503 the server may still have accepted the request.
             let may_be_accepted = record.status == 503;
             if let Some(at) = self.next_attempt(id, now.saturating_add(retry_after_ns)) {
-                self.supply.slot_mut(id).exposed |= may_be_accepted;
+                self.supply.slot_mut(id).may_have_reached_server |= may_be_accepted;
                 return self.retries.push(at, id);
             }
         }
 
         let slot = self.supply.slot_mut(id);
-        if slot.exposed && matches!(slot.sent.status, 408 | 429) {
+        if slot.may_have_reached_server && matches!(slot.sent.status, 408 | 429) {
             // The status applies only to this attempt; an earlier one without a response may have been accepted.
             slot.sent.error = Some(SendError::Unknown);
         }
@@ -88,7 +88,7 @@ impl Sender<'_> {
     /// When to try `id` again, backing off from `earliest`; none if the policy or the deadline forbids it.
     fn next_attempt(&mut self, id: u32, earliest: u64) -> Option<u64> {
         let attempts = self.supply.slot(id).sent.attempts;
-        let at = earliest.saturating_add(self.retries.pause(&self.options.retry, attempts));
+        let at = earliest.saturating_add(self.retries.draw_backoff_ns(&self.options.retry, attempts));
         (!self.is_last_attempt(id) && at < self.deadline(id)).then_some(at)
     }
 
@@ -113,7 +113,7 @@ impl Sender<'_> {
     /// Resolves `id` without a response.
     pub(super) fn give_up(&mut self, id: u32, failure: Failure, now: u64) {
         let slot = self.supply.slot_mut(id);
-        let exposed = slot.exposed;
+        let exposed = slot.may_have_reached_server;
         let record = &mut slot.sent;
         record.status = 0;
         record.last_byte_ns = now;
@@ -132,7 +132,7 @@ impl Sender<'_> {
     /// Resolves a request that is waiting for its next attempt or redirect.
     pub(super) fn give_up_waiting(&mut self, id: u32, failure: Failure, now: u64) {
         let slot = self.supply.slot_mut(id);
-        slot.sent.indeterminate = slot.exposed;
+        slot.sent.indeterminate = slot.may_have_reached_server;
         self.give_up(id, failure, now);
     }
 
@@ -145,8 +145,8 @@ impl Sender<'_> {
         }
         let options = self.options;
         // If nobody reads the records, the unsent requests of a closed loop, or of a very long schedule, are only counted.
-        if !options.keep
-            && options.live.is_none()
+        if !options.keeps_records
+            && options.live_records.is_none()
             && let Supply::Planned(planned) = &mut self.supply
             && (options.mode != Loop::Open || planned.unresolved > MAX_ABANDONED)
         {
@@ -160,7 +160,7 @@ impl Sender<'_> {
         while let Supply::Planned(planned) = &mut self.supply
             && let Some(id) = planned.schedule.abandon()
         {
-            planned.requests.ensure(id);
+            planned.requests.claim_up_to(id);
             self.give_up(id, Failure::Stopped, now);
         }
     }
@@ -169,21 +169,21 @@ impl Sender<'_> {
     fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
         let deadline = self.deadline(id);
         self.forget_moves(id);
-        let is_queued = self.options.queues && self.blocked_since.is_some();
+        let is_queued = self.options.connection_wait_is_latency && self.blocked_since.is_some();
         let slot = self.supply.slot_mut(id);
         self.in_flight -= u32::from(slot.sent.attempts > 0);
-        self.counters.resolved(&slot.sent, is_queued);
-        if let Some(live) = &self.options.live {
+        self.counters.count_resolved(&slot.sent, is_queued);
+        if let Some(live) = &self.options.live_records {
             slot.forwarded = live.try_send(slot.sent).is_ok();
         }
         let mut redirected = self.redirects.remove(&id).map(|last| (last.request, last.trail));
         if let Some(delivery) = &mut self.delivery {
             if let Some((_, trail)) = redirected.take() {
-                delivery.redirected(trail);
+                delivery.record_trail(trail);
             }
-            delivery.resolved(&slot.sent, response, now);
+            delivery.record_resolved(&slot.sent, response, now);
         }
-        self.supply.resolved(id, redirected, response, deadline, now);
+        self.supply.on_resolved(id, redirected, response, deadline, now);
 
         if self.options.connects_per_user
             && let Supply::Scripted(scripted) = &mut self.supply
@@ -196,6 +196,6 @@ impl Sender<'_> {
     /// When request `id` is given up. Time spent queued under the user's connection limit does not count.
     pub(super) fn deadline(&self, id: u32) -> u64 {
         let slot = self.supply.slot(id);
-        (slot.sent.intended_ns + slot.queued).saturating_add(self.options.deadline.as_nanos() as u64)
+        (slot.sent.intended_ns + slot.queued_ns).saturating_add(self.options.deadline.as_nanos() as u64)
     }
 }

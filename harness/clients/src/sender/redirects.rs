@@ -34,7 +34,7 @@ impl Sender<'_> {
         {
             return script_limit;
         }
-        self.options.redirects
+        self.options.max_redirects
     }
 
     /// Prepares the next request if `message` is a redirect to follow, and returns whether it is.
@@ -64,7 +64,7 @@ impl Sender<'_> {
             [first, last],
             is_secure,
             message.status,
-            &redirect::escaped(location, &bytes[message.start..message.body]),
+            &redirect::escaped(location, &bytes[message.start..message.body_start]),
             &self.options.origins,
         );
         let Some(mut next) = next else { return false };
@@ -94,7 +94,7 @@ impl Sender<'_> {
 
         // A redirect shows that the server has processed the original request.
         let slot = self.supply.slot_mut(id);
-        slot.exposed = true;
+        slot.may_have_reached_server = true;
         slot.continues_attempt = true;
         slot.sent.redirects = hops + 1;
         true

@@ -30,7 +30,7 @@ impl<'a> Sender<'a> {
     pub(super) fn shard_owner(&self, id: u32) -> Option<usize> {
         let shards = self.shards()?;
         // A redirect holds only within its attempt; a retry looks the key up again.
-        match self.moved.get(&id) {
+        match self.cluster_redirects.get(&id) {
             Some(moved) if self.supply.slot(id).continues_attempt => Some(moved.node),
             _ => shards.owner(self.supply.bytes(id)),
         }
@@ -50,12 +50,12 @@ impl<'a> Sender<'a> {
             return None;
         }
         let redirect = shards.redirect(&Response::new(bytes, message), self.supply.slot(id).sent.node)?;
-        let hops = self.moved.get(&id).map_or(0, |moved| moved.hops) + 1;
+        let hops = self.cluster_redirects.get(&id).map_or(0, |moved| moved.hops) + 1;
         let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF_STEP_NS;
         if hops > MAX_HOPS || at >= self.deadline(id) {
             return None;
         }
-        self.moved.insert(
+        self.cluster_redirects.insert(
             id,
             Moved {
                 node: redirect.node,
@@ -77,7 +77,7 @@ impl<'a> Sender<'a> {
 
     /// Forgets the redirects of a request that is resolved.
     pub(super) fn forget_moves(&mut self, id: u32) {
-        if self.moved.remove(&id).is_some() {
+        if self.cluster_redirects.remove(&id).is_some() {
             self.redirects.remove(&id);
         }
     }

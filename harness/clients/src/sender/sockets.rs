@@ -33,12 +33,12 @@ impl Sender<'_> {
     /// Opens a connection for `id`, as `Pool::choose` allowed.
     pub(super) fn open_for(&mut self, address: usize, id: u32, now: u64) {
         if let Err(error) = self.pool.open(address, Some(id), self.connection_owner(id), now) {
-            self.last_refused = now;
+            self.last_connect_failure = now;
             match Errno::from_io_error(&error) {
                 // Running out of file descriptors or local ports is not the server's doing.
                 Some(Errno::MFILE | Errno::NFILE | Errno::ADDRNOTAVAIL | Errno::NOMEM | Errno::NOBUFS) => {
                     self.counters
-                        .malformed(format!("this machine cannot open another connection: {error}"));
+                        .count_malformed(format!("this machine cannot open another connection: {error}"));
                     self.attempt_failed(id, Failure::NoConnection);
                 }
                 _ => self.connect_failed(address, id),
@@ -64,7 +64,7 @@ impl Sender<'_> {
     fn on_opening(&mut self, slot: u32, flags: EventFlags) {
         let stream = self.pool.slots[slot as usize].stream.as_ref();
         if flags.intersects(EventFlags::ERR | EventFlags::HUP) {
-            self.last_refused = self.clock.now();
+            self.last_connect_failure = self.clock.now();
             self.on_connection_lost(slot, Failure::Refused);
         } else if stream.is_some_and(is_self_connected) {
             self.on_connection_lost(slot, Failure::Refused);
@@ -85,14 +85,14 @@ impl Sender<'_> {
                 continue;
             };
             let secured = outcome.and_then(|(stream, session)| {
-                let secured = self.pool.secured(slot, stream, session);
+                let secured = self.pool.finish_handshake(slot, stream, session);
                 secured.map_err(|error| error.to_string())
             });
             match secured {
                 Ok(()) => self.on_established(slot),
                 Err(reason) => {
-                    self.counters.malformed(reason);
-                    self.last_refused = self.clock.now();
+                    self.counters.count_malformed(reason);
+                    self.last_connect_failure = self.clock.now();
                     self.on_connection_lost(slot, Failure::Tls);
                 }
             }
@@ -102,7 +102,7 @@ impl Sender<'_> {
     /// Starts the codec of a new connection, and sends the request that it was opened for.
     fn on_established(&mut self, slot: u32) {
         let now = self.clock.now();
-        let server = self.pool.connected(slot, now);
+        let server = self.pool.mark_connected(slot, now);
         let origin = self.pool.origin(slot);
         let connection = &mut self.pool.slots[slot as usize];
         let options = self.options;
@@ -144,7 +144,7 @@ impl Sender<'_> {
             let encoded = match Self::request_bytes(self.options, &self.supply, &self.redirects, id) {
                 [] => Err("the request cannot be built from its values"),
                 bytes => {
-                    let addressed = self.options.endpoint.addressed(bytes, server);
+                    let addressed = self.options.endpoint.with_host_header(bytes, server);
                     let bytes = addressed.as_deref().unwrap_or(bytes);
                     connection.encode(bytes).map(|()| bytes.len() as u32)
                 }
@@ -177,9 +177,9 @@ impl Sender<'_> {
         }
 
         // Output is held for one connection at a time, and only while that can take more requests.
-        if self.unflushed != Some(slot) {
+        if self.unflushed_slot != Some(slot) {
             self.flush_held();
-            self.unflushed = Some(slot);
+            self.unflushed_slot = Some(slot);
         }
         if !self.pool.slots[slot as usize].has_room() {
             self.flush_held();
@@ -189,7 +189,9 @@ impl Sender<'_> {
 
     /// Sends the output that [`Self::encode`] has held back.
     pub(super) fn flush_held(&mut self) {
-        let Some(slot) = self.unflushed.take() else { return };
+        let Some(slot) = self.unflushed_slot.take() else {
+            return;
+        };
         if let Err(error) = self.pool.slots[slot as usize].flush() {
             self.urgency.require_prompt_reads();
             if error.kind() != ErrorKind::WouldBlock {
@@ -210,7 +212,7 @@ impl Sender<'_> {
             Phase::Connecting => self.on_opening(slot, flags),
             Phase::Open => {
                 if connection.is_blocked {
-                    self.unflushed = Some(slot);
+                    self.unflushed_slot = Some(slot);
                     self.flush_held();
                     self.pool.update(slot, self.clock.now());
                 }
@@ -253,13 +255,15 @@ impl Sender<'_> {
         let moment = self.clock.moment();
         let now = moment.at;
         let connection = &mut self.pool.slots[slot as usize];
-        let arrived = timestamp.map_or(now, |timestamp| self.arrivals.time(timestamp, moment, run_delay));
+        let arrived = timestamp.map_or(now, |timestamp| {
+            self.arrivals.readable_at(timestamp, moment, run_delay)
+        });
         // Timestamps are out of order if TCP segments were, but arrival times must not go backwards.
-        let arrived = arrived.max(connection.last_read);
+        let arrived = arrived.max(connection.last_read_at);
         let input = match connection.decrypt(&self.read_buffer[..count], &mut self.plain_text) {
             Ok(input) => input,
             Err(error) => {
-                self.counters.malformed(tls::explain(&error));
+                self.counters.count_malformed(tls::explain(&error));
                 return self.on_connection_lost(slot, Failure::Tls);
             }
         };
@@ -269,12 +273,12 @@ impl Sender<'_> {
         if let Some(codec) = &mut connection.codec
             && !input.is_empty()
         {
-            connection.last_read = arrived;
+            connection.last_read_at = arrived;
             self.decoded.now = arrived;
             result = codec.decode(input, &mut self.decoded, &mut connection.out);
             if connection.in_flight.is_empty() && codec.capacity() == 0 {
                 // A server that rejects logins must not be flooded with spare connections.
-                self.last_refused = now;
+                self.last_connect_failure = now;
             }
 
             // A read has one timestamp, which cannot time several responses, or the parts of one.
@@ -303,14 +307,14 @@ impl Sender<'_> {
     fn on_decoded(&mut self, slot: u32, arrived: u64, now: u64) {
         let mut decoded = std::mem::take(&mut self.decoded);
         for &(id, event) in &decoded.events {
-            let is_old = self.pool.is_old(slot, now);
+            let is_old = self.pool.is_past_lifetime(slot, now);
             let connection = &mut self.pool.slots[slot as usize];
             let Some(index) = connection.in_flight.iter().position(|request| request.id == id) else {
                 continue;
             };
             // A server may speak before it is asked.
-            let arrived = arrived.max(connection.in_flight[index].started);
-            let first_byte = *connection.in_flight[index].first_byte.get_or_insert(arrived);
+            let arrived = arrived.max(connection.in_flight[index].started_at);
+            let first_byte = *connection.in_flight[index].first_byte_at.get_or_insert(arrived);
             if event == Event::Partial {
                 connection.in_flight[index].last_progress = now;
                 continue;
@@ -333,7 +337,7 @@ impl Sender<'_> {
                 }
                 Event::Unprocessed => self.resend(id),
                 _ => {
-                    self.supply.slot_mut(id).exposed = true;
+                    self.supply.slot_mut(id).may_have_reached_server = true;
                     self.attempt_failed(id, failure);
                 }
             }
@@ -385,7 +389,7 @@ impl Sender<'_> {
         request
             .idle_before_ns
             .is_some_and(|idle_before_ns| idle_before_ns >= min_idle_ns)
-            && self.clock.now() <= request.started + connection.round_trip + CLOSE_RACE_WINDOW_NS
+            && self.clock.now() <= request.started_at + connection.round_trip_ns + CLOSE_RACE_WINDOW_NS
             && codec.is_safe(Self::request_bytes(
                 self.options,
                 &self.supply,
@@ -397,7 +401,7 @@ impl Sender<'_> {
     /// Counts a request or response that cannot be used.
     fn count_unusable(&mut self, error: impl Into<DecodeError>) -> Failure {
         let error = error.into();
-        self.counters.malformed(error.reason());
+        self.counters.count_malformed(error.reason());
         match error {
             DecodeError::TooLarge => Failure::TooLarge,
             DecodeError::Malformed(_) => Failure::Malformed,
@@ -426,7 +430,7 @@ impl Sender<'_> {
         {
             let is_exposed =
                 connection.has_sent(request) && !(is_unread && connection.is_last_and_unanswered(request));
-            self.supply.slot_mut(request.id).exposed |= is_exposed;
+            self.supply.slot_mut(request.id).may_have_reached_server |= is_exposed;
             let partial = codec
                 .as_mut()
                 .and_then(|codec| codec.take_partial(request.id, self.clock.now()));

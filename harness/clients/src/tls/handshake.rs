@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use rustls::ClientConnection;
 
-use super::{Tls, cause, explain};
+use super::{Tls, explain, explain_io_error};
 use crate::clock::timespec;
 
 /// The epoll token that notifies the sending thread of finished handshakes.
@@ -254,7 +254,7 @@ impl HandshakeWorker {
                     self.in_progress.insert(token, pending);
                     return;
                 }
-                Err(error) => break Err(cause(&error)),
+                Err(error) => break Err(explain_io_error(&error)),
             }
         };
         // From here on the sending thread watches the socket.

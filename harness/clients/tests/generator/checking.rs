@@ -238,7 +238,7 @@ fn who_checks_late_misses_nothing() {
     let (live, resolved) = sync_channel(3_000);
     let options = Options {
         exchanges: Some(exchanges),
-        live: Some(live),
+        live_records: Some(live),
         ..options(sink.address)
     };
     let running = thread::spawn(move || run(&options, &list, &Control::new(0).unwrap()).unwrap());

@@ -19,7 +19,7 @@ fn users_wait_for_their_results() {
         let control = Control::new(8).unwrap();
         let (live, resolved) = sync_channel(64);
         let options = Options {
-            live: Some(live),
+            live_records: Some(live),
             mode: Loop::Closed {
                 users: USERS as u32,
                 wait_for_result,

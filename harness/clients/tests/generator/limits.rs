@@ -66,7 +66,7 @@ fn queueing_for_a_connection_is_latency() {
     });
     let options = Options {
         connections_max: 1,
-        queues: true,
+        connection_wait_is_latency: true,
         ..options(sink.address)
     };
     let report = send(&options, &schedule(sink.address, 4, Duration::ZERO));
@@ -87,7 +87,7 @@ fn a_queued_request_is_not_cut_short() {
         });
         let options = Options {
             connections_max: 1,
-            queues: true,
+            connection_wait_is_latency: true,
             deadline,
             retry: RetryPolicy::ONCE,
             ..options(sink.address)
@@ -185,7 +185,7 @@ fn runs_share_the_rate() {
         for _ in 0..2 {
             let options = Options {
                 mode: closed(1),
-                redirects: 1,
+                max_redirects: 1,
                 limits: limits.clone(),
                 ..options(sink.address)
             };
@@ -209,7 +209,7 @@ fn retries_keep_to_the_rate() {
         }
     });
     let mut options = options(sink.address);
-    (options.retry.busy, options.limits) = (true, Limits::new(20.0, usize::MAX));
+    (options.retry.retries_429_and_503, options.limits) = (true, Limits::new(20.0, usize::MAX));
     let report = send(&options, &schedule(sink.address, 10, Duration::ZERO));
     assert!(report.requests.iter().all(|request| request.status == 202));
     assert!(report.elapsed >= 440 * MS, "{:?}", report.elapsed);

@@ -70,13 +70,13 @@ pub(crate) fn options(target: SocketAddr) -> Options {
         deadline: Duration::from_mins(2),
         retry: RetryPolicy {
             attempt_timeout: Duration::from_mins(2),
-            base: Duration::from_millis(1),
-            cap: Duration::from_millis(5),
+            initial_backoff: Duration::from_millis(1),
+            max_backoff: Duration::from_millis(5),
             attempts: u16::MAX,
-            busy: false,
-            unavailable: false,
+            retries_429_and_503: false,
+            retries_503: false,
         },
-        ticket: Some(ticket),
+        extract_ticket: Some(ticket),
         ..Options::to(target)
     }
 }

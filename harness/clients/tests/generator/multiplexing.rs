@@ -118,7 +118,7 @@ fn a_connection_is_shared_before_another_is_opened() {
         given_time(|time| {
             let (address, opened) = serve(100, in_groups_of(4));
             let options = Options {
-                life,
+                connection_lifetime: life,
                 ..options(address, 100)
             };
             assert!(

@@ -78,7 +78,7 @@ fn every_request_is_resolved_when_a_refusing_server_returns() {
         drop(reserved);
         let (live, resolved) = sync_channel(64);
         let options = Options {
-            live: Some(live),
+            live_records: Some(live),
             ..options(address)
         };
         let requests = schedule(address, 30, MS);
@@ -141,7 +141,7 @@ fn a_busy_server_is_an_outcome_or_a_reason_to_come_back() {
             _ => accept(arrival),
         });
         let mut options = options(sink.address);
-        options.retry.busy = busy;
+        options.retry.retries_429_and_503 = busy;
         let report = send(&options, &schedule(sink.address, 4, MS));
         for request in &report.requests {
             assert_eq!((request.status, request.attempts), (status, attempts));
@@ -211,8 +211,8 @@ fn a_late_listener_misses_nothing() {
     let sink = Sink::start(accept);
     let (live, resolved) = sync_channel(1);
     let options = Options {
-        live: Some(live),
-        keep: false,
+        live_records: Some(live),
+        keeps_records: false,
         ..options(sink.address)
     };
     let requests = schedule(sink.address, 1_500, MS / 20);
@@ -238,7 +238,7 @@ fn stopping_drops_what_was_not_sent() {
     let control = Control::new(0).unwrap();
     let (live, resolved) = sync_channel(8);
     let options = Options {
-        live: Some(live),
+        live_records: Some(live),
         ..options(sink.address)
     };
     let mut requests = schedule(sink.address, 1, MS);
@@ -328,7 +328,7 @@ fn a_connection_past_its_life_is_not_used_again() {
             accept(arrival)
         });
         let options = Options {
-            life,
+            connection_lifetime: life,
             // Otherwise a generator that is late opens one for each request.
             connections_max: 2,
             ..options(sink.address)

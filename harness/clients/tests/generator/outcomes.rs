@@ -20,8 +20,8 @@ fn send(options: &Options, requests: &RequestList) -> Report {
 fn what_cannot_be_resolved_is_refused_or_unknown_and_never_guessed() {
     let retry = RetryPolicy {
         attempts: 2,
-        base: MS,
-        cap: MS,
+        initial_backoff: MS,
+        max_backoff: MS,
         ..RetryPolicy::default()
     };
     let reserved = TcpListener::bind("127.0.0.4:0").unwrap();
@@ -71,9 +71,9 @@ fn busy_after_a_lost_response_is_no_refusal() {
     ] {
         let options = Options {
             retry: RetryPolicy {
-                busy: false,
-                base: MS,
-                cap: MS,
+                retries_429_and_503: false,
+                initial_backoff: MS,
+                max_backoff: MS,
                 ..RetryPolicy::default()
             },
             ..options(target)
@@ -102,9 +102,9 @@ fn unavailable_is_retried_only_where_that_is_safe() {
     for (unavailable, status, attempts) in [(false, 503, 1), (true, 200, 2)] {
         let options = Options {
             retry: RetryPolicy {
-                unavailable,
-                base: MS,
-                cap: MS,
+                retries_503: unavailable,
+                initial_backoff: MS,
+                max_backoff: MS,
                 ..RetryPolicy::default()
             },
             ..options(target)
@@ -167,7 +167,7 @@ fn a_redirected_request_is_indeterminate() {
     });
     let requests = [("POST", "/new"), ("POST", "/missing"), ("GET", "/large")];
     let (_, exchanges) = send_each(sink.address, &requests, |options| {
-        (options.redirects, options.response_limit) = (1, 4_096);
+        (options.max_redirects, options.response_limit) = (1, 4_096);
     });
     let found: Vec<_> = exchanges
         .iter()

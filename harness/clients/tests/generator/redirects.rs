@@ -26,7 +26,7 @@ fn redirects_are_followed_on_the_same_server() {
         ("GET", "/away"),
         ("GET", "/end"),
     ];
-    let (report, exchanges) = send_each(sink.address, &requests, |options| options.redirects = 5);
+    let (report, exchanges) = send_each(sink.address, &requests, |options| options.max_redirects = 5);
     assert_eq!((report.refused, report.unknown, report.dropped), (0, 0, 0));
     let message: Vec<(u16, String)> = exchanges
         .iter()

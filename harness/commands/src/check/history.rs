@@ -69,7 +69,7 @@ impl HistoryFlags {
         let models_taking = |key| {
             KINDS
                 .iter()
-                .filter(|kind| kind.takes(key))
+                .filter(|kind| kind.has_optional_key(key))
                 .map(|kind| kind.name)
                 .collect()
         };
@@ -157,7 +157,7 @@ pub(super) fn run(
 
     for file in files {
         let text = tally_tables::read_text(Path::new(file), MAX_FILE_BYTES)
-            .map_err(|error| error.of(Some(file)).to_string());
+            .map_err(|error| error.in_file(Some(file)).to_string());
         let imported = text.and_then(|text| {
             let model = flags.model_with_promises(model, Origin::of(&text));
             jepsen::read(&text, model, &conventions).map_err(|error| format!("{file}:{error}"))

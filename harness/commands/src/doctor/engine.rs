@@ -57,8 +57,7 @@ impl Engine {
     }
 
     /// What does not work on this engine; none if everything does.
-    #[deprecated = "limitation"]
-    pub(super) fn limit(self) -> Option<Finding> {
+    pub(super) fn limitation(self) -> Option<Finding> {
         let (found, needed_for, fix) = match self {
             Self::Native => return None,
             Self::OtherKernel => (

@@ -7,7 +7,7 @@ use tally_core::Moment;
 use tally_disk::Site;
 
 use super::allowed::{Allowed, KILL, POWER_LOSS, STOP};
-use super::case::{Case, Occurrence, end, time};
+use super::case::{Case, Occurrence, duration_text, last_end};
 use super::progress::SiteProgress;
 use super::strikes;
 
@@ -37,8 +37,7 @@ pub(super) enum TimeAllowance {
 pub(super) struct Block {
     pub(super) faults: Vec<Occurrence>,
     /// When the program should have recovered from the last of the faults.
-    #[deprecated = "recovered_at"]
-    pub(super) recovered: u64,
+    pub(super) recovered_at: u64,
 }
 
 /// How the next attempt reaches a site.
@@ -57,14 +56,11 @@ pub(super) struct Aim<'a> {
     pub(super) allowed: &'a Allowed,
     pub(super) seed: u64,
     /// How long the program was seen to need for a restart.
-    #[deprecated = "restart_time"]
-    pub(super) restart: u64,
+    pub(super) restart_time: u64,
     /// Time for a few more writes. Much more would let a compaction repair the damage.
-    #[deprecated = "time_for_writes"]
-    pub(super) gap: u64,
+    pub(super) time_for_writes: u64,
     /// How long errors are excused after a fault.
-    #[deprecated = "recovery_deadline"]
-    pub(super) deadline: u64,
+    pub(super) recovery_deadline: u64,
     /// How long the program may take to become ready. Waiting for a disk call during its first start uses up this time.
     pub(super) ready_timeout: u64,
     pub(super) allowance: TimeAllowance,
@@ -73,17 +69,17 @@ pub(super) struct Aim<'a> {
 impl Aim<'_> {
     /// The file's whole load undisturbed, and then one restart.
     pub(super) fn observation(&self) -> Option<Block> {
-        let mut restart = scheduled_at(self.allowed.restart()?, self.original.measure);
+        let mut restart = scheduled_at(self.allowed.restart_fault()?, self.original.measure);
         // Disk calls are recorded on Tally's FUSE disk, and the victim of a kill runs on it only if the kill has a trigger.
         if restart.kind() == KILL {
             restart.keys.insert("on".into(), "write".into());
             restart
                 .keys
-                .insert("within".into(), time(LOAD_BEFORE_FAULT).into());
+                .insert("within".into(), duration_text(LOAD_BEFORE_FAULT).into());
         }
 
         Some(Block {
-            recovered: restart.end() + self.recovery_time(),
+            recovered_at: restart.end() + self.recovery_time(),
             faults: vec![restart],
         })
     }
@@ -101,7 +97,7 @@ impl Aim<'_> {
             faults.push(scheduled_at(fault, at));
         }
 
-        let at = end(&faults) + self.pause_after(&faults);
+        let at = last_end(&faults) + self.pause_after(&faults);
         Some(self.with_follow_up(faults, at))
     }
 
@@ -116,7 +112,7 @@ impl Aim<'_> {
 
         let (at, wait) = match site.during {
             Moment::Startup => (0, (2 * self.recovery_time()).min(self.ready_timeout / 2)),
-            Moment::Load if fault.get("during") == Some("load") => {
+            Moment::Load if fault.text_of("during") == Some("load") => {
                 self.window_under_load(&fault, progress, round, after)?
             }
             Moment::Load | Moment::Recovery | Moment::Shutdown => {
@@ -141,12 +137,12 @@ impl Aim<'_> {
         if fault.is_disk_error() {
             fault.length = wait;
         } else {
-            fault.keys.insert("within".into(), time(wait).into());
+            fault.keys.insert("within".into(), duration_text(wait).into());
             // A crash at startup fires before the load, whose start is time 0.
             let latest_crash = if fault.is_at_startup() { 0 } else { at + wait };
             latest_end = latest_crash + 2 * fault.length;
         }
-        if fault.get("during") == Some("load") {
+        if fault.text_of("during") == Some("load") {
             fault.keys.remove("during");
         }
 
@@ -158,7 +154,7 @@ impl Aim<'_> {
         } else {
             self.recovery_time()
         };
-        let recovered = latest_end.max(end(&faults)) + pause;
+        let recovered = latest_end.max(last_end(&faults)) + pause;
         Some(self.with_follow_up(faults, recovered))
     }
 
@@ -210,8 +206,13 @@ impl Aim<'_> {
     ) -> Option<(u64, u64)> {
         let period = progress.longest_interval();
         // A frequent call comes soon enough whenever the wait begins.
-        if let Some(period) = period.filter(|period| *period <= 2 * self.gap && !progress.is_hard_to_hit()) {
-            return Some((after.unwrap_or(self.load_before_first_fault()), period + self.gap));
+        if let Some(period) =
+            period.filter(|period| *period <= 2 * self.time_for_writes && !progress.is_hard_to_hit())
+        {
+            return Some((
+                after.unwrap_or(self.load_before_first_fault()),
+                period + self.time_for_writes,
+            ));
         }
 
         let (at, wait) = self.window(&progress.stats.times, round);
@@ -220,7 +221,7 @@ impl Aim<'_> {
             // After a restart, the time of the disk call is unknown. The follow-up of a disk error could then come too late,
             // once the damage is repaired.
             Some(_) if fault.is_disk_error() || progress.consecutive_misses > 0 => None,
-            Some(after) => Some((after.max(at), period? + self.gap)),
+            Some(after) => Some((after.max(at), period? + self.time_for_writes)),
         }
     }
 
@@ -244,7 +245,7 @@ impl Aim<'_> {
         let at = previous.midpoint(times[index]);
 
         match self.allowance {
-            TimeAllowance::Brief => (at, times[index] - at + self.gap + times[index] / 20),
+            TimeAllowance::Brief => (at, times[index] - at + self.time_for_writes + times[index] / 20),
             TimeAllowance::Ample | TimeAllowance::PastDeadline => (at, measure),
         }
     }
@@ -255,7 +256,7 @@ impl Aim<'_> {
         let is_hurried =
             self.allowance == TimeAllowance::Brief && faults.iter().all(Occurrence::is_disk_error);
         if is_hurried {
-            self.gap
+            self.time_for_writes
         } else {
             self.recovery_time()
         }
@@ -263,7 +264,7 @@ impl Aim<'_> {
 
     fn load_before_first_fault(&self) -> u64 {
         match self.allowance {
-            TimeAllowance::Brief => LOAD_BEFORE_FAULT.max(2 * self.gap),
+            TimeAllowance::Brief => LOAD_BEFORE_FAULT.max(2 * self.time_for_writes),
             TimeAllowance::Ample | TimeAllowance::PastDeadline => self.original.measure,
         }
     }
@@ -271,15 +272,17 @@ impl Aim<'_> {
     /// Time to restart and to acknowledge a few writes.
     const fn recovery_time(&self) -> u64 {
         match self.allowance {
-            TimeAllowance::Brief => self.restart + self.gap,
-            TimeAllowance::Ample | TimeAllowance::PastDeadline => 3 * (self.restart + self.gap),
+            TimeAllowance::Brief => self.restart_time + self.time_for_writes,
+            TimeAllowance::Ample | TimeAllowance::PastDeadline => {
+                3 * (self.restart_time + self.time_for_writes)
+            }
         }
     }
 
     /// Once the program has `recovered` from `faults`, adds the restart that shows what they have left on the disk.
     fn with_follow_up(&self, mut faults: Vec<Occurrence>, mut recovered: u64) -> Block {
         if self.allowance != TimeAllowance::Brief && faults.iter().any(Occurrence::is_disk_error) {
-            recovered = recovered.max(end(&faults) + RETRY_WAIT);
+            recovered = recovered.max(last_end(&faults) + RETRY_WAIT);
         }
 
         let lose_unsynced_names = [
@@ -289,17 +292,20 @@ impl Aim<'_> {
         if let Some(restart) = self
             .allowed
             .fault(POWER_LOSS, &lose_unsynced_names)
-            .or_else(|| self.allowed.restart())
+            .or_else(|| self.allowed.restart_fault())
         {
             faults.push(scheduled_at(restart, recovered));
-            recovered = end(&faults) + self.recovery_time();
+            recovered = last_end(&faults) + self.recovery_time();
         }
-        Block { faults, recovered }
+        Block {
+            faults,
+            recovered_at: recovered,
+        }
     }
 
     /// The original case with the faults of `blocks`, and a load that lasts long enough for them.
     pub(super) fn case(&self, blocks: &[Block]) -> Case {
-        let recovered = blocks.last().map_or(0, |block| block.recovered);
+        let recovered = blocks.last().map_or(0, |block| block.recovered_at);
         let mut faults: Vec<_> = blocks.iter().flat_map(|block| block.faults.clone()).collect();
 
         let mut case = self.original.clone();
@@ -309,18 +315,18 @@ impl Aim<'_> {
             // A slow restart at the end would have the whole run repeated.
             TimeAllowance::Brief if !case.has_shaped_load() => recovered + self.recovery_time(),
             TimeAllowance::Brief | TimeAllowance::Ample => case.measure.max(recovered + self.recovery_time()),
-            TimeAllowance::PastDeadline => case.measure.max(recovered + self.deadline * 3 / 2),
+            TimeAllowance::PastDeadline => case.measure.max(recovered + self.recovery_deadline * 3 / 2),
         };
 
         // An operator's steps, such as a checkpoint, may be what reaches a site.
         case.faults
-            .retain(|fault| fault.kind() == "step" && fault.at < end(&faults));
-        case.measure = case.measure.max(end(&case.faults));
+            .retain(|fault| fault.kind() == "step" && fault.at < last_end(&faults));
+        case.measure = case.measure.max(last_end(&case.faults));
         case.faults.append(&mut faults);
         case.faults.sort_by_key(|fault| fault.at);
 
         for fault in &mut case.faults {
-            self.allowed.pin(fault, self.seed);
+            self.allowed.pin_victim(fault, self.seed);
         }
         case
     }
@@ -329,7 +335,7 @@ impl Aim<'_> {
 /// Schedules `fault` for the time `at`. Unless it is a disk error or has `pick` or `role`, it is shortened to [`BRIEF_DOWNTIME`].
 fn scheduled_at(mut fault: Occurrence, at: u64) -> Occurrence {
     fault.at = at;
-    if !fault.is_disk_error() && fault.get("pick").is_none() && fault.get("role").is_none() {
+    if !fault.is_disk_error() && fault.text_of("pick").is_none() && fault.text_of("role").is_none() {
         fault.length = fault.length.min(BRIEF_DOWNTIME);
     }
     fault

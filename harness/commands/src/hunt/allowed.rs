@@ -12,13 +12,10 @@ use super::case::{Case, Occurrence};
 pub(super) const POWER_LOSS: &str = "power-loss";
 pub(super) const KILL: &str = "kill";
 pub(super) const STOP: &str = "stop";
-#[deprecated = "DISK_FULL"]
-pub(super) const FULL: &str = "disk-full";
-#[deprecated = "DISK_FAIL"]
-pub(super) const FAIL: &str = "disk-fail";
+pub(super) const DISK_FULL: &str = "disk-full";
+pub(super) const DISK_FAIL: &str = "disk-fail";
 /// The kinds that test storage. Those that restart a program come first, from the hardest to the gentlest.
-#[deprecated = "STORAGE_KINDS"]
-pub(super) const STORAGE: [&str; 5] = [POWER_LOSS, KILL, STOP, FULL, FAIL];
+pub(super) const STORAGE_KINDS: [&str; 5] = [POWER_LOSS, KILL, STOP, DISK_FULL, DISK_FAIL];
 
 /// The storage faults of the experiment that can hit one program.
 pub(super) struct Allowed {
@@ -43,7 +40,7 @@ impl Allowed {
                         .faults
                         .iter()
                         .find(|occurrence| occurrence.origin() == fault.name)?;
-                    let can_be_aimed = STORAGE.contains(&occurrence.kind())
+                    let can_be_aimed = STORAGE_KINDS.contains(&occurrence.kind())
                         && !fault.kind.is_one_way()
                         && !occurrence.has_trigger();
                     let can_hit = fault.selector.among.iter().any(|node| nodes.contains(node));
@@ -72,18 +69,17 @@ impl Allowed {
             fault.keys.entry(*key).or_insert(value.clone());
         }
         // Removes keys that mean nothing in the resulting crash state.
-        if fault.get("names") == Some("kept") {
+        if fault.text_of("names") == Some("kept") {
             fault.keys.remove("lost_names");
         }
-        if matches!(fault.get("state"), Some("synced" | "kept")) {
+        if matches!(fault.text_of("state"), Some("synced" | "kept")) {
             fault.keys.remove("tear");
         }
         Some(fault)
     }
 
     /// The harshest allowed fault that restarts the program, and so makes it read most from its disk.
-    #[deprecated = "restart_fault"]
-    pub(super) fn restart(&self) -> Option<Occurrence> {
+    pub(super) fn restart_fault(&self) -> Option<Occurrence> {
         [POWER_LOSS, KILL, STOP]
             .into_iter()
             .find_map(|kind| self.fault(kind, &[]))
@@ -108,8 +104,7 @@ impl Allowed {
     }
 
     /// Chooses the victim now, so that a fault and its follow-up hit the same node.
-    #[deprecated = "pin_victim"]
-    pub(super) fn pin(&self, fault: &mut Occurrence, seed: u64) {
+    pub(super) fn pin_victim(&self, fault: &mut Occurrence, seed: u64) {
         if let Some(selector) = self.selector(fault)
             && selector.among.len() > 1
             && selector.pick == Pick::One

@@ -39,8 +39,7 @@ pub(super) struct Occurrence {
 }
 
 /// Formats a duration for an experiment file: `2s` or `250ms`.
-#[deprecated = "duration_text"]
-pub(super) fn time(millis: u64) -> String {
+pub(super) fn duration_text(millis: u64) -> String {
     if millis.is_multiple_of(1000) {
         format!("{}s", millis / 1000)
     } else {
@@ -49,13 +48,12 @@ pub(super) fn time(millis: u64) -> String {
 }
 
 impl Occurrence {
-    #[deprecated = "text_of"]
-    pub(super) fn get(&self, key: &str) -> Option<&str> {
+    pub(super) fn text_of(&self, key: &str) -> Option<&str> {
         self.keys.get(key)?.as_str()
     }
 
     pub(super) fn kind(&self) -> &str {
-        self.get("kind").unwrap_or_default()
+        self.text_of("kind").unwrap_or_default()
     }
 
     pub(super) fn is_disk_error(&self) -> bool {
@@ -64,7 +62,7 @@ impl Occurrence {
 
     /// The name of the `[[fault]]` in the original file that this is an occurrence of.
     pub(super) fn origin(&self) -> &str {
-        self.get("name").unwrap_or_default()
+        self.text_of("name").unwrap_or_default()
     }
 
     /// Whether the fault freezes or isolates its victim without ending the process.
@@ -74,16 +72,17 @@ impl Occurrence {
 
     /// Whether the fault waits for a disk call or for a new leader, instead of firing at a fixed time.
     pub(super) fn has_trigger(&self) -> bool {
-        self.get("on").is_some() || self.successor_within().is_some()
+        self.text_of("on").is_some() || self.successor_within().is_some()
     }
 
     /// How long the fault waits for a new leader to hit; none if it does not wait for one.
     pub(super) fn successor_within(&self) -> Option<u64> {
-        Some(parse_duration(self.get("successor_within")?)?.as_millis() as u64)
+        Some(parse_duration(self.text_of("successor_within")?)?.as_millis() as u64)
     }
 
     pub(super) fn wait_for_successor(&mut self, within: u64) {
-        self.keys.insert("successor_within".into(), time(within).into());
+        self.keys
+            .insert("successor_within".into(), duration_text(within).into());
     }
 
     pub(super) fn end(&self) -> u64 {
@@ -92,12 +91,11 @@ impl Occurrence {
 
     /// Whether it strikes before the load, and so cannot be moved or repeated.
     pub(super) fn is_at_startup(&self) -> bool {
-        self.get("during") == Some("startup")
+        self.text_of("during") == Some("startup")
     }
 
     /// Renames the occurrence after its origin and `number`, as in `kill-3`.
-    #[deprecated = "set_number"]
-    pub(super) fn number(&mut self, number: usize) {
+    pub(super) fn set_number(&mut self, number: usize) {
         // The origin is cut to 32 characters to leave room for the number.
         self.name = format!("{:.32}-{number}", self.origin());
     }
@@ -107,8 +105,8 @@ impl Occurrence {
         keys.retain(|key, _| !["every", "schedule"].contains(&key));
         for (key, value) in [
             ("name", self.name.clone()),
-            ("at", time(self.at)),
-            ("for", time(self.length)),
+            ("at", duration_text(self.at)),
+            ("for", duration_text(self.length)),
         ] {
             keys.insert(key.to_owned(), value.into());
         }
@@ -134,7 +132,7 @@ impl Case {
                 .faults
                 .iter()
                 .zip(&tables)
-                .find(|(fault, _)| spec.is_of(&fault.name))?;
+                .find(|(fault, _)| spec.is_occurrence_of(&fault.name))?;
             let mut occurrence = Occurrence {
                 name: fault.name.clone(),
                 keys: table.as_table()?.clone(),
@@ -143,7 +141,7 @@ impl Case {
             };
             // The occurrences of a repeating fault would otherwise share one name.
             if experiment.faults.iter().any(|fault| fault.every.is_some()) {
-                occurrence.number(index + 1);
+                occurrence.set_number(index + 1);
             }
             Some(occurrence)
         });
@@ -179,8 +177,7 @@ impl Case {
 
     /// Makes some clients keep sending to a former leader, unless the file sets `follow_deposed` itself. This is needed
     /// only if clients follow the leader at all.
-    #[deprecated = "enable_follow_deposed"]
-    pub(super) fn follow_deposed(&mut self) {
+    pub(super) fn enable_follow_deposed(&mut self) {
         if let Some(Value::Table(target)) = self.file.get_mut("target")
             && target.contains_key("follow")
         {
@@ -218,8 +215,8 @@ impl Case {
         file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
         file.insert("seed".into(), (self.seed as i64).into());
         if let Value::Table(phases) = file.entry("phases").or_insert(Table::new().into()) {
-            phases.insert("warmup".into(), time(self.warmup).into());
-            phases.insert("measure".into(), time(self.measure).into());
+            phases.insert("warmup".into(), duration_text(self.warmup).into());
+            phases.insert("measure".into(), duration_text(self.measure).into());
         }
         file.insert("load".into(), self.loads.clone().into());
         file.insert(
@@ -274,8 +271,7 @@ impl Case {
 }
 
 /// When the last of `faults` ends.
-#[deprecated = "last_end"]
-pub(super) fn end(faults: &[Occurrence]) -> u64 {
+pub(super) fn last_end(faults: &[Occurrence]) -> u64 {
     faults.iter().map(Occurrence::end).max().unwrap_or(0)
 }
 
@@ -315,13 +311,13 @@ impl fmt::Display for Case {
             write!(f, ", {} of the successor", fault.kind())?;
         }
 
-        let mut site_faults = self.faults.iter().filter(|fault| fault.get("file").is_some());
+        let mut site_faults = self.faults.iter().filter(|fault| fault.text_of("file").is_some());
         if self.is_aimed
             && let Some(fault) = site_faults.next()
         {
             let site_words: Vec<_> = ["on", "file", "during"]
                 .iter()
-                .filter_map(|key| fault.get(key))
+                .filter_map(|key| fault.text_of(key))
                 .collect();
             match site_faults.count() {
                 0 => f.write_str(", ")?,
@@ -339,8 +335,8 @@ impl fmt::Display for Occurrence {
             f,
             "{} at {} for {}",
             self.kind(),
-            time(self.at),
-            time(self.length)
+            duration_text(self.at),
+            duration_text(self.length)
         )?;
         let mut others = self
             .keys

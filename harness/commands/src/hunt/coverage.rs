@@ -127,7 +127,7 @@ impl Coverage {
             if fault.is_disk_error() && outlasts_next(record, &run.trial.faults) {
                 let words = ["kind", "on", "file"]
                     .into_iter()
-                    .filter_map(|key| fault.get(key));
+                    .filter_map(|key| fault.text_of(key));
                 add_count(
                     &mut self.recovery_not_seen,
                     &words.collect::<Vec<_>>().join(" "),
@@ -144,10 +144,17 @@ impl Coverage {
             }
 
             if kind == POWER_LOSS {
-                add_count(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
+                add_count(
+                    &mut self.crash_states,
+                    fault.text_of("state").unwrap_or("synced"),
+                    1,
+                );
                 // `names = "kept"` and `during = "load"` are the defaults, so they are not listed.
                 for key in ["names", "on", "during"] {
-                    if let Some(value) = fault.get(key).filter(|value| !["kept", "load"].contains(value)) {
+                    if let Some(value) = fault
+                        .text_of(key)
+                        .filter(|value| !["kept", "load"].contains(value))
+                    {
                         add_count(&mut self.crash_states, &format!("{key} {value}"), 1);
                     }
                 }

@@ -10,7 +10,7 @@ use tally_history::{ClusterSummary, FaultRecord};
 
 use super::aim::BRIEF_DOWNTIME;
 use super::allowed::{KILL, POWER_LOSS, STOP};
-use super::case::{Case, Occurrence, end};
+use super::case::{Case, Occurrence, last_end};
 
 /// The kinds that take a leader away, besides stalls.
 const OUTAGES: [&str; 6] = [KILL, POWER_LOSS, STOP, "reset", "pod-delete", "evict"];
@@ -125,13 +125,13 @@ impl<'a> Failovers<'a> {
         second.wait_for_successor(first.length + 2 * failover);
 
         let mut case = original.clone();
-        let load_after_faults = original.measure.saturating_sub(end(&original.faults));
+        let load_after_faults = original.measure.saturating_sub(last_end(&original.faults));
         case.measure = second.end() + load_after_faults.max(2 * failover);
         if case.has_shaped_load() {
             case.measure = case.measure.max(original.measure);
         }
         if first.is_stall() {
-            case.follow_deposed();
+            case.enable_follow_deposed();
         }
         case.seed = seed;
         case.is_aimed = true;
@@ -143,7 +143,10 @@ impl<'a> Failovers<'a> {
 impl Candidate {
     fn observe(&mut self, case: &Case, cluster: &ClusterSummary, log: &[FaultRecord]) {
         for period in cluster.roles.iter().filter(|period| period.is_leader) {
-            let is_allowed = self.fault.get("role").is_none_or(|role| role == period.seen.role);
+            let is_allowed = self
+                .fault
+                .text_of("role")
+                .is_none_or(|role| role == period.seen.role);
             if is_allowed && period.seen.holders.iter().any(|node| self.among.contains(node)) {
                 self.role.get_or_insert_with(|| period.seen.role.clone());
             }
@@ -190,7 +193,7 @@ impl Candidate {
     fn at_leader(&self, at: u64, number: usize) -> Occurrence {
         let mut fault = self.fault.clone();
         fault.at = at;
-        fault.number(number);
+        fault.set_number(number);
         fault
             .keys
             .extend(self.role.clone().map(|role| ("role".to_owned(), role.into())));

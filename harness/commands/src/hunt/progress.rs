@@ -71,7 +71,7 @@ impl SiteProgress {
 
     /// The next fault to try, and the number of completed rounds. Returns none if the experiment allows no fault here.
     pub(super) fn next_fault(&self, site: &Site, allowed: &Allowed) -> Option<(Occurrence, usize)> {
-        let mut faults = strikes::at(site, &self.stats, allowed);
+        let mut faults = strikes::faults_at(site, &self.stats, allowed);
         let round = self.hits.checked_div(faults.len())?;
         let mut fault = faults.swap_remove(self.hits % faults.len());
 

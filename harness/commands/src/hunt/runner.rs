@@ -56,8 +56,7 @@ pub(super) struct Finding {
     /// The report's summary of the failure.
     pub(super) sentence: String,
     /// The last line that a program logged before it stayed down.
-    #[deprecated = "last_log_line"]
-    pub(super) last_line: Option<String>,
+    pub(super) last_log_line: Option<String>,
     /// What its crashes did to the disk, line by line.
     pub(super) explanation: Vec<String>,
     pub(super) directory: PathBuf,
@@ -79,8 +78,7 @@ pub(super) struct Runner<'a> {
     /// How many runs failed under more simultaneous faults than the file has.
     pub(super) failures_with_overlap: u32,
     /// The runs that could not be checked, and may hide a violation.
-    #[deprecated = "kept_unchecked_runs"]
-    pub(super) kept: Vec<(PathBuf, String)>,
+    pub(super) kept_unchecked_runs: Vec<(PathBuf, String)>,
     /// Whether the directories of inconclusive runs are kept. False for a run that will be repeated if it is inconclusive, and
     /// while a violation is being shrunk.
     pub(super) keeps_inconclusive_runs: bool,
@@ -104,7 +102,7 @@ impl<'a> Runner<'a> {
             status: String::new(),
             failures_with_overlap: 0,
             kept_untested_runs: 0,
-            kept: Vec::new(),
+            kept_unchecked_runs: Vec::new(),
             keeps_inconclusive_runs: true,
             backoff,
             started: Instant::now(),
@@ -161,7 +159,7 @@ impl<'a> Runner<'a> {
                 kinds: failure_kinds(&trial),
                 suspects: suspected_faults(&trial),
                 sentence: report.sentence,
-                last_line: last_log_line(&trial),
+                last_log_line: last_log_line(&trial),
                 explanation: explain(&trial.faults, &suspected_faults(&trial)),
                 directory: directory.clone(),
             })
@@ -203,8 +201,10 @@ impl<'a> Runner<'a> {
                     (Some(finding), None)
                 }
             }
-            Outcome::Unchecked(doubt) if self.keeps_inconclusive_runs && self.kept.len() < MAX_KEPT_RUNS => {
-                self.kept.push((directory, doubt.clone()));
+            Outcome::Unchecked(doubt)
+                if self.keeps_inconclusive_runs && self.kept_unchecked_runs.len() < MAX_KEPT_RUNS =>
+            {
+                self.kept_unchecked_runs.push((directory, doubt.clone()));
                 (None, Some(doubt))
             }
             Outcome::Untested(doubt)

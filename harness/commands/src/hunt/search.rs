@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tally_output::Exit;
 
-use super::allowed::STORAGE;
+use super::allowed::STORAGE_KINDS;
 use super::case::Case;
 use super::coverage::Coverage;
 use super::failovers::Failovers;
@@ -39,7 +39,7 @@ pub(super) fn search(
     let is_storage_only = original
         .faults
         .iter()
-        .all(|fault| STORAGE.contains(&fault.kind()));
+        .all(|fault| STORAGE_KINDS.contains(&fault.kind()));
     let sweep_weight = if is_storage_only { 3 } else { 1 };
     // The milliseconds that the sweep may still spend. Every other kind of run adds to them. The sweep's urgent runs, which
     // are its opening runs and its retries, are free.

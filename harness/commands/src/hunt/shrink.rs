@@ -7,7 +7,7 @@
 use toml::Value;
 
 use super::allowed::POWER_LOSS;
-use super::case::{Case, end, moved};
+use super::case::{Case, last_end, moved};
 
 /// The keys of a power loss that tie it to a disk call.
 const TRIGGER_KEYS: &[&str] = &["on", "nth", "file", "during", "within", "tear"];
@@ -117,12 +117,12 @@ fn with_shorter_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
         let at = if episode[0].is_at_startup() {
             0
         } else {
-            end(&faults) + pause
+            last_end(&faults) + pause
         };
         faults.extend(moved(episode, at));
-        previous_end = case.warmup + end(episode);
+        previous_end = case.warmup + last_end(episode);
     }
-    let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous_end));
+    let measure = last_end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous_end));
     changed(case, |case| {
         case.warmup = 0;
         case.measure = measure;
@@ -134,7 +134,7 @@ fn shorter_run(case: &Case) -> Vec<Case> {
     vec![
         with_shorter_pauses(case, |_| MIN_PAUSE),
         changed(case, |case| {
-            case.measure = case.measure.min(end(&case.faults) + MIN_PAUSE);
+            case.measure = case.measure.min(last_end(&case.faults) + MIN_PAUSE);
         }),
         with_shorter_pauses(case, |pause| pause / 2),
     ]
@@ -168,9 +168,9 @@ fn simpler_faults(case: &Case) -> Vec<Case> {
         }
         if fault.length >= 2 * MIN_LENGTH {
             candidates.push(changed(case, |case| {
-                let old_end = end(&case.faults);
+                let old_end = last_end(&case.faults);
                 case.faults[index].length /= 2;
-                case.measure -= old_end - end(&case.faults);
+                case.measure -= old_end - last_end(&case.faults);
             }));
         }
     }

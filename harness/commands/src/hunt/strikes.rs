@@ -10,7 +10,7 @@ use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};
 use toml::Value;
 
-use super::allowed::{Allowed, FAIL, FULL, KILL, POWER_LOSS, STOP};
+use super::allowed::{Allowed, DISK_FAIL, DISK_FULL, KILL, POWER_LOSS, STOP};
 use super::case::Occurrence;
 
 /// Power losses undo the last 1, 2 and so on up to this many directory operations. A separate strike undoes them all.
@@ -35,8 +35,7 @@ enum Strike {
 }
 
 /// The faults that the file allows at a site, the most promising first.
-#[deprecated = "faults_at"]
-pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occurrence> {
+pub(super) fn faults_at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occurrence> {
     use Strike::{Crash, DiskFull, IoError, Kill, LoseNames, ShortWrite, Tear};
 
     let mut strikes = match site.on {
@@ -103,9 +102,9 @@ fn fault_for(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrenc
             vec![("names", "ordered".into()), ("lost_names", count.into())],
         ),
         Strike::Kill => (KILL, Vec::new()),
-        Strike::IoError => (FAIL, Vec::new()),
-        Strike::DiskFull => (FULL, Vec::new()),
-        Strike::ShortWrite => (FULL, vec![("short", true.into())]),
+        Strike::IoError => (DISK_FAIL, Vec::new()),
+        Strike::DiskFull => (DISK_FULL, Vec::new()),
+        Strike::ShortWrite => (DISK_FULL, vec![("short", true.into())]),
     };
     keys.extend([
         ("on", site.on.name().into()),

@@ -13,7 +13,7 @@ use tally_disk::{MAX_SITES, Site};
 use tally_history::FaultRecord;
 
 use super::aim::{Aim, Block, TimeAllowance};
-use super::allowed::{Allowed, FAIL, FULL, KILL, STOP};
+use super::allowed::{Allowed, DISK_FAIL, DISK_FULL, KILL, STOP};
 use super::case::Case;
 use super::progress::{Rank, SiteProgress};
 use super::runner::Run;
@@ -24,8 +24,8 @@ use super::strikes;
 const OPENING_RUNS: [&[Goal]; 4] = [
     &[Goal::Observe],
     &[Goal::Chain(&[STOP])],
-    &[Goal::Chain(&[FAIL]), Goal::Chain(&[KILL])],
-    &[Goal::Chain(&[FULL]), Goal::Chain(&[FULL, STOP])],
+    &[Goal::Chain(&[DISK_FAIL]), Goal::Chain(&[KILL])],
+    &[Goal::Chain(&[DISK_FULL]), Goal::Chain(&[DISK_FULL, STOP])],
 ];
 /// The milliseconds for a restart, until one has been seen.
 const DEFAULT_RESTART: u64 = 1000;
@@ -188,11 +188,11 @@ impl<'a> Sweep<'a> {
             return Some(attempt);
         }
 
-        let mut recovered = aim.strike(site, progress, None)?.recovered;
+        let mut recovered = aim.strike(site, progress, None)?.recovered_at;
         for DueSite { site, progress, .. } in due {
             if let Some(block) = aim.strike(site, progress, Some(recovered)) {
                 attempt.goals.push(Goal::Strike(site.clone()));
-                recovered = block.recovered;
+                recovered = block.recovered_at;
                 if recovered >= self.original.measure || attempt.goals.len() == MAX_GOALS {
                     break;
                 }
@@ -210,12 +210,12 @@ impl<'a> Sweep<'a> {
             original: self.original,
             allowed: &program.allowed,
             seed,
-            restart: restarts
+            restart_time: restarts
                 .get(restarts.len() / 2)
                 .copied()
                 .unwrap_or(DEFAULT_RESTART),
-            gap: self.gap.unwrap_or(MIN_GAP),
-            deadline: self.deadline,
+            time_for_writes: self.gap.unwrap_or(MIN_GAP),
+            recovery_deadline: self.deadline,
             ready_timeout: self.ready_timeout,
             allowance,
         }
@@ -229,7 +229,7 @@ impl<'a> Sweep<'a> {
 
         for goal in &attempt.goals {
             let earlier_faults = blocks.iter().map(|block| block.faults.len()).sum();
-            let after = blocks.last().map(|block| block.recovered);
+            let after = blocks.last().map(|block| block.recovered_at);
             let Some(block) = program.block(&aim, goal, after, earlier_faults) else {
                 continue;
             };
@@ -319,7 +319,7 @@ impl Program {
         }?;
 
         for (index, fault) in block.faults.iter_mut().enumerate() {
-            fault.number(earlier_faults + index + 1);
+            fault.set_number(earlier_faults + index + 1);
         }
         Some(block)
     }
@@ -388,7 +388,7 @@ impl Program {
         }
 
         for (site, progress) in &self.sites {
-            let possible = strikes::at(site, &progress.stats, &self.allowed).len();
+            let possible = strikes::faults_at(site, &progress.stats, &self.allowed).len();
             coverage.strikes_possible += possible;
             coverage.strikes_tried += progress.hits.min(possible);
         }

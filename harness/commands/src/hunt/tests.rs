@@ -9,8 +9,8 @@ use tally_disk::{Site, SiteStats};
 use tally_history::{Effect, FaultRecord, Victim};
 
 use super::aim::{Aim, TimeAllowance};
-use super::allowed::{Allowed, STORAGE};
-use super::case::{Case, end};
+use super::allowed::{Allowed, STORAGE_KINDS};
+use super::case::{Case, last_end};
 use super::coverage::outlasts_next;
 use super::explain::explain;
 use super::progress::SiteProgress;
@@ -53,14 +53,14 @@ fn variations_are_valid_differ_and_stay_within_the_file() {
         for fault in &case.faults {
             assert!(
                 fault.length
-                    <= if fault.get("kind") == Some("pause") {
+                    <= if fault.text_of("kind") == Some("pause") {
                         2000
                     } else {
                         1000
                     }
             );
-            assert_eq!(fault.get("names"), fault.get("state").and(Some("any")));
-            states.extend(fault.get("state").map(str::to_owned));
+            assert_eq!(fault.text_of("names"), fault.text_of("state").and(Some("any")));
+            states.extend(fault.text_of("state").map(str::to_owned));
         }
     }
     assert_eq!(states.len(), 3);
@@ -70,7 +70,7 @@ fn variations_are_valid_differ_and_stay_within_the_file() {
 #[test]
 fn every_variation_leaves_time_to_recover_from_its_last_fault() {
     let original = parse(FILE);
-    let tail = |case: &Case| case.measure - end(&case.faults);
+    let tail = |case: &Case| case.measure - last_end(&case.faults);
     for seed in 0..30 {
         assert!(tail(&vary(&original, seed)) >= tail(&original), "seed {seed}");
     }
@@ -82,7 +82,11 @@ fn any_six_runs_in_a_row_try_each_of_three_faults_alone() {
     for first in 0..30 {
         let kinds = |seed| {
             let case = vary(&original, seed);
-            let kinds: BTreeSet<_> = case.faults.iter().filter_map(|fault| fault.get("kind")).collect();
+            let kinds: BTreeSet<_> = case
+                .faults
+                .iter()
+                .filter_map(|fault| fault.text_of("kind"))
+                .collect();
             Vec::from_iter(kinds).join(" ")
         };
         let tried: BTreeSet<_> = (first..first + 6).map(kinds).collect();
@@ -100,9 +104,11 @@ fn shrinking_keeps_exactly_what_the_bug_needs() {
         let text = case.text().unwrap();
         parse(&text);
         let mut faults = case.faults.iter();
-        let is_paused = faults.any(|fault| fault.get("kind") == Some("pause") && fault.length >= 1000);
+        let is_paused = faults.any(|fault| fault.text_of("kind") == Some("pause") && fault.length >= 1000);
         Some(
-            is_paused && faults.any(|fault| fault.get("kind") == Some("power-loss")) && text.contains("00/s"),
+            is_paused
+                && faults.any(|fault| fault.text_of("kind") == Some("power-loss"))
+                && text.contains("00/s"),
         )
     });
     let faults: Vec<String> = shrunk.faults.iter().map(ToString::to_string).collect();
@@ -171,9 +177,9 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
         original: &original,
         allowed,
         seed: 1,
-        restart: 100,
-        gap: 150,
-        deadline: 10_000,
+        restart_time: 100,
+        time_for_writes: 150,
+        recovery_deadline: 10_000,
         ready_timeout: 10_000,
         allowance: TimeAllowance::Brief,
     };
@@ -201,10 +207,10 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
                 _ => 0,
             };
 
-            for _ in strikes::at(&site, &progress.stats, allowed) {
+            for _ in strikes::faults_at(&site, &progress.stats, allowed) {
                 let mut block = aim.strike(&site, &progress, None).unwrap();
                 for (index, fault) in block.faults.iter_mut().enumerate() {
-                    fault.number(index);
+                    fault.set_number(index);
                 }
                 cases.push(parse(&aim.case(&[block]).text().unwrap()));
                 progress.record_attempt(true);
@@ -218,13 +224,13 @@ fn values<'a>(cases: &'a [Case], key: &str) -> BTreeSet<&'a str> {
     cases
         .iter()
         .flat_map(|case| &case.faults)
-        .filter_map(|fault| fault.get(key))
+        .filter_map(|fault| fault.text_of(key))
         .collect()
 }
 
 #[test]
 fn aimed_cases_use_exactly_the_kinds_of_the_file_and_end_with_its_hardest_restart() {
-    for kinds in [&STORAGE[..], &["kill"], &["stop", "disk-full"]] {
+    for kinds in [&STORAGE_KINDS[..], &["kill"], &["stop", "disk-full"]] {
         let cases = aimed(kinds, "");
         assert_eq!(values(&cases, "kind"), kinds.iter().copied().collect());
         assert!(
@@ -298,7 +304,7 @@ fn some_stalls_outlast_a_lease_and_still_overlap_nothing() {
     let mut longest = 0;
     for case in (0..30).map(|seed| vary(&original, seed)) {
         assert_eq!(case.episodes().len(), case.faults.len());
-        assert!(end(&case.faults) < case.measure);
+        assert!(last_end(&case.faults) < case.measure);
         longest = case
             .faults
             .iter()
@@ -327,7 +333,7 @@ fn few_tears_are_all_tried_and_many_evenly() {
         let faults = cases
             .iter()
             .map(|case| &case.faults[0])
-            .filter(|fault| fault.get("state") == Some(state));
+            .filter(|fault| fault.text_of("state") == Some(state));
         let tears: Vec<_> = faults
             .filter_map(|fault| fault.keys.get("tear")?.as_integer())
             .collect();
@@ -373,7 +379,7 @@ fault = [
         let allowed = &Allowed::of(&parse(&text), &experiment)[0];
 
         assert_eq!(
-            !strikes::at(&site, &SiteStats::default(), allowed).is_empty(),
+            !strikes::faults_at(&site, &SiteStats::default(), allowed).is_empty(),
             is_struck
         );
     }

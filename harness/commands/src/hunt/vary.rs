@@ -10,7 +10,7 @@ use tally_workloads::Stream;
 use toml::Value;
 
 use super::allowed::{KILL, POWER_LOSS, STOP};
-use super::case::{Case, Occurrence, end, moved};
+use super::case::{Case, Occurrence, last_end, moved};
 
 /// The most episodes of one run.
 const MAX_EPISODES: usize = 100;
@@ -24,7 +24,10 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         .into_iter()
         .partition(|episode| episode[0].is_at_startup());
     // The file's own mean pause is taken as the time that the service needs to recover.
-    let time_under_faults: u64 = episodes.iter().map(|episode| end(episode) - episode[0].at).sum();
+    let time_under_faults: u64 = episodes
+        .iter()
+        .map(|episode| last_end(episode) - episode[0].at)
+        .sum();
     let mean_pause = original.measure.saturating_sub(time_under_faults) / (episodes.len() as u64 + 1);
     let mut groups = group_by_origin(&episodes);
     // Every other run repeats one group, each in turn, because one fault can mask another (swarm testing).
@@ -36,7 +39,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
     let max_draws = if episodes.is_empty() { 0 } else { MAX_EPISODES };
     for _ in 0..max_draws {
         // Each pause is between 0.5 and 1.5 times the mean.
-        let at = end(&faults) + mean_pause / 2 + random.below(mean_pause + 1);
+        let at = last_end(&faults) + mean_pause / 2 + random.below(mean_pause + 1);
         // Groups are drawn without replacement, so that each is used before any is repeated.
         if undrawn.is_empty() {
             undrawn.extend(&groups);
@@ -47,7 +50,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
             // Half of the time, the fault is shortened by up to three quarters.
             alone.length -= random.below(2) * random.below(alone.length * 3 / 4 + 1);
         }
-        if end(&episode) > original.measure {
+        if last_end(&episode) > original.measure {
             break;
         }
         faults.extend(episode);
@@ -55,7 +58,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
     faults.extend(follow_up(original, &faults, mean_pause));
 
     for (index, fault) in faults.iter_mut().enumerate() {
-        fault.number(index + 1);
+        fault.set_number(index + 1);
         if fault.kind() == POWER_LOSS {
             vary_power_loss(fault, &mut random);
         }
@@ -66,10 +69,10 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
 
     let mut case = original.clone();
     // The service needs time to recover from the last fault too.
-    let load_after_faults = original.measure.saturating_sub(end(&original.faults));
+    let load_after_faults = original.measure.saturating_sub(last_end(&original.faults));
     case.measure = case
         .measure
-        .max(end(&faults) + load_after_faults.min(mean_pause * 3 / 2));
+        .max(last_end(&faults) + load_after_faults.min(mean_pause * 3 / 2));
     case.seed = seed;
     case.faults = faults;
     case
@@ -87,7 +90,7 @@ fn follow_up(original: &Case, faults: &[Occurrence], mean_pause: u64) -> Option<
         .iter()
         .all(|fault| fault.kind() != restart.kind());
     is_missing.then(|| Occurrence {
-        at: end(faults) + mean_pause,
+        at: last_end(faults) + mean_pause,
         ..restart.clone()
     })
 }
@@ -97,7 +100,7 @@ fn follow_up(original: &Case, faults: &[Occurrence], mean_pause: u64) -> Option<
 fn stall_past_lease(lease: u64, faults: &mut [Occurrence], random: &mut Stream) {
     let stalls = (0..faults.len()).filter(|&index| {
         let fault = &faults[index];
-        let is_alone = end(&faults[..index]) < fault.at
+        let is_alone = last_end(&faults[..index]) < fault.at
             && faults.get(index + 1).is_none_or(|next| fault.end() < next.at);
         is_alone && fault.is_stall()
     });
@@ -134,12 +137,12 @@ fn vary_power_loss(fault: &mut Occurrence, random: &mut Stream) {
         ("state", choose(&["synced", "torn", "reordered"], random).into()),
         ("names", choose(&["kept", "ordered"], random).into()),
     ];
-    let adds_trigger = fault.get("on").is_none() && random.below(3) == 0;
+    let adds_trigger = fault.text_of("on").is_none() && random.below(3) == 0;
     if adds_trigger {
         drawn.push(("on", choose(&["write", "sync"], random).into()));
         drawn.push(("during", choose(&["load", "recovery"], random).into()));
     }
-    if adds_trigger || fault.get("on").is_some() {
+    if adds_trigger || fault.text_of("on").is_some() {
         drawn.push(("nth", (1 + random.below(MAX_NTH) as i64).into()));
     }
     for (key, value) in drawn {

@@ -80,7 +80,7 @@ pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Opti
             clip(&mut problem.help);
             let problem = match problem.file {
                 Some(_) => problem,
-                None => problem.of(Some(&args.file.display().to_string())),
+                None => problem.in_file(Some(&args.file.display().to_string())),
             };
             output.error(&problem.to_string(), None);
             output.document(&json!({ "problems": [problem.to_string()] }));
@@ -215,7 +215,7 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
             .matches('\n')
             .count() as u64
             + 1;
-        TableError::new(flaw.message, flaw.help).at(line)
+        TableError::new(flaw.message, flaw.help).at_line(line)
     })?;
     let (mut requests, other_servers) = requests_to_server(&imported.requests, args.host.as_deref())?;
     // A later request may need a value from the headers of a static file.

@@ -27,6 +27,6 @@ pub(super) fn write(file: &Path, secrets: &[Secret]) -> Result<(), TableError> {
             format!("cannot be written: {error}"),
             "name a file that is not there",
         )
-        .of(Some(&name))
+        .in_file(Some(&name))
     })
 }

@@ -150,17 +150,17 @@ fn target_table(
         put("http", text("2"));
     }
     // curl's `--location` follows redirects.
-    if connection.location {
+    if connection.follows_redirects {
         put("redirects", Value::Integer(MAX_REDIRECTS));
     }
-    if let Some(timeout) = connection.patience {
+    if let Some(timeout) = connection.timeout {
         put("timeout", text(&format!("{}ms", timeout.as_millis().max(1))));
     }
     if let Some(address) = &connection.connect_to {
         put("connect_to", text(&connect_to(address)?));
     }
     let files = [
-        ("ca", &connection.authorities),
+        ("ca", &connection.ca_file),
         ("cert", &connection.certificate),
         ("key", &connection.key),
     ];

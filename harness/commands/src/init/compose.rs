@@ -35,7 +35,7 @@ pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Resu
         .collect();
     if services
         .iter()
-        .all(|service| service.ports().is_empty() && !service.is_published())
+        .all(|service| service.candidate_ports().is_empty() && !service.is_published())
     {
         return Err((
             format!(
@@ -142,7 +142,7 @@ impl Draft {
         let application = load_receivers[0];
         let names = toml::Value::Array(load_receivers.iter().map(|service| text(service.name)).collect());
         draft.target = format!("services = {names}   # those that receive the load\n");
-        if let [port] = application.ports()[..] {
+        if let [port] = application.candidate_ports()[..] {
             draft.target += &format!("port = {port}   # inside the container\n");
             draft.add_protocol(application, port);
         } else {

@@ -25,7 +25,7 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
     let mut compared = Vec::new();
     for plan in plans {
         let file_gates = plan
-            .first()
+            .first_experiment()
             .into_iter()
             .flat_map(|first| &first.compare)
             .flat_map(|compare| &compare.fail_if);
@@ -105,7 +105,7 @@ fn compare(
         Some(directory) => conclude(&settings.runs_dir, directory, gates, output),
         None => (Exit::Environment, None),
     };
-    let name = plan.first().map_or("", |first| first.name.as_str());
+    let name = plan.first_experiment().map_or("", |first| first.name.as_str());
     Compared {
         names: plan
             .arms
@@ -153,7 +153,7 @@ pub(super) fn plan(
         _ => Arm::parse_all(names, &original, &|text| Arm::of_service(text, &original)).map(|mut arms| {
             // Two named programs are compared with each other; a single one with the program of the file.
             if arms.len() < 2 {
-                arms.push(Arm::own("file".to_owned()));
+                arms.push(Arm::unchanged("file".to_owned()));
             }
             let uses_live_table = false;
             (arms, uses_live_table)
@@ -294,8 +294,7 @@ fn must_send_same_requests(
 }
 
 /// Prints what each comparison would do and touch, and the order of its trials.
-#[deprecated = "print_dry_run"]
-pub(super) fn explain(plans: &[ComparisonPlan], settings: &Settings, output: &Output) -> Exit {
+pub(super) fn print_dry_run(plans: &[ComparisonPlan], settings: &Settings, output: &Output) -> Exit {
     let mut documents = Vec::new();
     for plan in plans {
         let Some(first) = plan.experiments.first().and_then(|pairs| pairs.first()) else {

@@ -64,7 +64,7 @@ impl Comparison {
         let unit = self
             .left
             .unit()
-            .together(self.right.unit())
+            .common_with(self.right.unit())
             .unwrap_or(Unit::Number);
         let left_text = self.left.show(left, unit);
         let right_text = self.right.show(right, unit);
@@ -123,8 +123,8 @@ impl Term {
     /// 0.99` is shown as 99%.
     fn show(&self, value: Option<f64>, unit: Unit) -> String {
         match (self, value) {
-            (Self::Constant { value, .. }, _) => unit.with_digits(*value),
-            (_, Some(value)) => format!("{self} = {}", unit.with_digits(value)),
+            (Self::Constant { value, .. }, _) => unit.format_value(*value),
+            (_, Some(value)) => format!("{self} = {}", unit.format_value(value)),
             (_, None) => format!("{self} = no data"),
         }
     }

@@ -77,7 +77,7 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
     };
     let left = term(left_side, metrics)?;
     let right = term(right_side, metrics)?;
-    if left.unit().together(right.unit()).is_none() {
+    if left.unit().common_with(right.unit()).is_none() {
         return Err(unit_mismatch(&left, &right, right_side.span));
     }
     let comparator = if negated {
@@ -168,9 +168,9 @@ fn expected(wanted: &str, span: Span) -> Diagnostic {
 
 fn arithmetic(sign: char, left: Term, right: Term, span: Span) -> Parsed<Term> {
     let unit = match sign {
-        '+' | '-' => left.unit().together(right.unit()),
+        '+' | '-' => left.unit().common_with(right.unit()),
         '*' => left.unit().times(right.unit()),
-        _ => left.unit().over(right.unit()),
+        _ => left.unit().divided_by(right.unit()),
     };
     let Some(unit) = unit else {
         let (left, right) = (left.unit().describe(), right.unit().describe());

@@ -36,8 +36,7 @@ impl Unit {
     }
 
     /// The common unit of two operands or sides of a comparison, if they fit together.
-    #[deprecated = "common_with"]
-    pub(crate) const fn together(self, other: Self) -> Option<Self> {
+    pub(crate) const fn common_with(self, other: Self) -> Option<Self> {
         match (self, other) {
             (Self::Number, Self::Number) => Some(Self::Number),
             (Self::Number | Self::Count, Self::Number | Self::Count) => Some(Self::Count),
@@ -57,8 +56,7 @@ impl Unit {
     }
 
     /// The unit of a quotient, if the quotient has a meaning.
-    #[deprecated = "divided_by"]
-    pub(crate) fn over(self, other: Self) -> Option<Self> {
+    pub(crate) fn divided_by(self, other: Self) -> Option<Self> {
         match (self, other) {
             (unit, Self::Number | Self::Share) => Some(unit),
             (unit, divisor) if unit == divisor => Some(Self::Number),
@@ -68,8 +66,7 @@ impl Unit {
     }
 
     /// Formats a value of this unit for display.
-    #[deprecated = "format_value"]
-    pub fn with_digits(self, value: f64) -> String {
+    pub fn format_value(self, value: f64) -> String {
         match self {
             Self::Number | Self::Count => format_number(value),
             Self::Share => format!("{}%", format_percent(value * 100.0)),

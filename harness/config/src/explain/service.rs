@@ -24,10 +24,10 @@ pub(super) fn explain(
     write_service(service, trials, total_duration, &mut target)?;
     let loads = service.loads.iter().map(describe_requests).collect();
     Ok(Explanation {
-        target,
+        target_section: target,
         loads,
-        max_closed: MAX_CLOSED_SERVICE.into(),
-        inconclusive: Vec::new(),
+        max_closed_requests: MAX_CLOSED_SERVICE.into(),
+        inconclusive_reasons: Vec::new(),
     })
 }
 

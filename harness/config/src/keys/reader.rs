@@ -153,7 +153,7 @@ impl Reader {
                 && first.key != entry.key
             {
                 // The key is given in two spellings, such as `max_rate` and `max-rate`.
-                diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
+                diagnostics.report_duplicate_key(&entry.key_place, &first.key, &entry.key);
             }
         }
         for key in reader.missing_keys() {
@@ -314,8 +314,12 @@ impl Reader {
     }
 
     /// Reports that the table lacks something.
-    #[deprecated = "report_incomplete"]
-    pub fn lacks(&self, message: impl Into<String>, help: impl Into<String>, diagnostics: &mut Diagnostics) {
+    pub fn report_incomplete(
+        &self,
+        message: impl Into<String>,
+        help: impl Into<String>,
+        diagnostics: &mut Diagnostics,
+    ) {
         diagnostics
             .at(&self.place, "F0202", message)
             .label("in this table")
@@ -345,8 +349,7 @@ impl Reader {
     }
 
     /// Reports each of `keys` that the file gives without `needed`.
-    #[deprecated = "refuse_without"]
-    pub fn only_with(&self, keys: &[&str], needed: &str, diagnostics: &mut Diagnostics) {
+    pub fn refuse_without(&self, keys: &[&str], needed: &str, diagnostics: &mut Diagnostics) {
         if !self.has(needed) {
             let help = format!("add `{needed}`, or remove it");
             self.no_effect(keys, &format!("without `{needed}`"), &help, diagnostics);
@@ -354,8 +357,7 @@ impl Reader {
     }
 
     /// Reports `second` if the file also gives `first`. Returns whether it does.
-    #[deprecated = "refuse_together"]
-    pub fn not_both(
+    pub fn refuse_together(
         &self,
         [first, second]: [&str; 2],
         message: &str,

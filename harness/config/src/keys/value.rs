@@ -7,7 +7,7 @@ use std::time::Duration;
 use tally_workloads::Rate;
 
 use super::reader::{Field, FromValue, Reader, Table};
-use super::{Kind, MAX_COUNT, RESERVED};
+use super::{Kind, MAX_COUNT, RESERVED_NAMES};
 use crate::diagnose::{Diagnostics, one_of, quoted};
 use crate::document::{Node, Value};
 use crate::units;
@@ -23,7 +23,7 @@ impl<'a> Field<'a> {
 
     /// The documented name of a value of [`Kind::Choice`].
     pub fn choice(&self, diagnostics: &mut Diagnostics) -> Option<&'static str> {
-        let node = self.node.as_text();
+        let node = self.node.coerced_to_text();
         let text = self.element(&node).text(diagnostics)?;
         let key = self.name;
         let Kind::Choice { of, aliases, instead } = self.kind else {
@@ -79,7 +79,7 @@ impl<'a> Field<'a> {
         let value = match &self.node.value {
             Value::Integer(number) => number.to_string(),
             Value::Float(number) => number.to_string(),
-            Value::Beyond(text) | Value::Text { text, .. } => text.clone(),
+            Value::HugeInteger(text) | Value::Text { text, .. } => text.clone(),
             other => other.describe().to_owned(),
         };
         let message = format!("`{}` cannot be {value}", self.name);
@@ -113,7 +113,7 @@ impl<'a> Field<'a> {
         let number = match &self.node.value {
             Value::Integer(number) => Some(*number),
             // It does not fit an `i64`, so it fails the bounds below.
-            Value::Beyond(_) => None,
+            Value::HugeInteger(_) => None,
             _ => {
                 return self
                     .node
@@ -144,7 +144,7 @@ impl<'a> Field<'a> {
                 (Value::Array(items), Kind::Headers) if !items.is_empty() => items,
                 _ => std::slice::from_ref(&entry.node),
             };
-            pairs.extend(nodes.iter().map(Node::as_text).filter_map(|node| {
+            pairs.extend(nodes.iter().map(Node::coerced_to_text).filter_map(|node| {
                 if node.text().is_none() && !matches!(self.kind, Kind::Values) {
                     return node
                         .wrong_type(format!("the values of `{}` are strings", self.name), diagnostics);
@@ -182,7 +182,7 @@ impl<'a> Field<'a> {
 
 impl FromValue for String {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let node = field.node.as_text();
+        let node = field.node.coerced_to_text();
         let text = match field.kind {
             Kind::Choice { .. } => field.choice(diagnostics)?,
             // Free text may be written as a number or a boolean; a name may not.
@@ -213,7 +213,7 @@ impl FromValue for String {
                 .help("a name has 1 to 40 of the characters A-Z, a-z, 0-9 and -");
             return None;
         }
-        if matches!(field.kind, Kind::Folder) && (text.starts_with('-') || RESERVED.contains(&text)) {
+        if matches!(field.kind, Kind::Folder) && (text.starts_with('-') || RESERVED_NAMES.contains(&text)) {
             diagnostics
                 .at(
                     &field.node.place,
@@ -223,7 +223,7 @@ impl FromValue for String {
                 .label("reserved on the command line")
                 .help(format!(
                     "it must start with a letter or digit, and cannot be {}",
-                    RESERVED.join(" or ")
+                    RESERVED_NAMES.join(" or ")
                 ));
             return None;
         }
@@ -275,7 +275,7 @@ impl FromValue for f64 {
         let number = match field.node.value {
             Value::Float(number) => number,
             Value::Integer(number) => number as Self,
-            Value::Beyond(_) => Self::INFINITY,
+            Value::HugeInteger(_) => Self::INFINITY,
             _ => {
                 return field
                     .node
@@ -369,9 +369,9 @@ impl<T: FromValue> FromValue for Vec<T> {
         let read = |item: &Node| {
             if !expects_strings || item.text().is_some() {
                 T::from_value(&field.element(item), diagnostics)
-            } else if matches!(field.kind, Kind::Texts) && item.as_text().text().is_some() {
+            } else if matches!(field.kind, Kind::Texts) && item.coerced_to_text().text().is_some() {
                 // Numbers and booleans are accepted as text: `["sleep", 5]`.
-                T::from_value(&field.element(&item.as_text()), diagnostics)
+                T::from_value(&field.element(&item.coerced_to_text()), diagnostics)
             } else {
                 item.wrong_type(format!("`{name}` is a list of strings"), diagnostics)
             }

@@ -36,7 +36,7 @@ pub(super) fn read(load: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opt
         .find(|table| !table.has(required_key) || table.has(forbidden_key))
     {
         let help = "write `{ for = \"30s\", users = 50 }` or `{ for = \"30s\", rate = \"50/s\" }`";
-        mismatched.lacks(
+        mismatched.report_incomplete(
             "either all stages have `users`, or all have `rate`",
             help,
             diagnostics,

@@ -7,7 +7,7 @@ use super::Service;
 
 /// Whether its path is relative to the target's URL. A whole URL and a captured one are not.
 fn is_relative(request: &Request) -> bool {
-    let is_grpc = request.is_call();
+    let is_grpc = request.is_grpc();
     !request.is_absolute && !is_grpc && request.path.text().starts_with('/')
 }
 

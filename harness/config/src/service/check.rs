@@ -126,7 +126,7 @@ pub(crate) fn read_checks(
             body: keys.body.clone(),
             ..Content::default()
         };
-        let request = content.complete(keys.request.as_ref(), table, diagnostics);
+        let request = content.apply_to_request(keys.request.as_ref(), table, diagnostics);
 
         if keys.when == Moment::Response {
             let read_back_keys = [
@@ -141,14 +141,14 @@ pub(crate) fn read_checks(
             table.no_effect(&read_back_keys, "for responses to the load", help, diagnostics);
         } else if !table.has("request") {
             let help = "add the read-back request: `request = \"GET /orders/{{ id }}\"`";
-            table.lacks("`request` is missing for `when = \"after\"`", help, diagnostics);
+            table.report_incomplete("`request` is missing for `when = \"after\"`", help, diagnostics);
         }
 
         let (Some(name), Some(that)) = (keys.name.clone(), that) else {
             continue;
         };
         if checks.iter().any(|check| check.name == name) {
-            diagnostics.same_name(&table.place_of("name"), "check", &name);
+            diagnostics.report_duplicate_name(&table.place_of("name"), "check", &name);
         }
         let read_back_request = if keys.when == Moment::After { request } else { None };
         let after = read_back_request.map(|request| ReadBack {

@@ -59,7 +59,7 @@ impl Service {
         let nodes = self
             .targets()
             .into_iter()
-            .filter(|node| node.cluster.is_some() && self.is_addressed(node));
+            .filter(|node| node.cluster.is_some() && self.is_reached_directly(node));
         nodes.map(|node| node.name.clone()).collect()
     }
 
@@ -93,7 +93,7 @@ impl Service {
     /// Checks that `follow` is used with a cluster, and names a role that its nodes declare.
     pub(super) fn check_follow(&self, target: &Reader, diagnostics: &mut Diagnostics) {
         self.only_with_cluster(target, "follow", diagnostics);
-        target.only_with(&["follow_deposed"], "follow", diagnostics);
+        target.refuse_without(&["follow_deposed"], "follow", diagnostics);
         let targets = self.targets();
         let (Some(role), Some(node)) = (&self.client.follow, targets.first()) else {
             return;

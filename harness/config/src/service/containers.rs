@@ -51,8 +51,7 @@ impl Service {
     }
 
     /// The endpoints outside the service whose connections from its nodes a network fault can affect.
-    #[deprecated = "external_endpoints"]
-    pub const fn outsiders(&self) -> &'static [&'static str] {
+    pub const fn external_endpoints(&self) -> &'static [&'static str] {
         if self.workload.is_some() {
             &[API_SERVER]
         } else {
@@ -68,8 +67,8 @@ impl Service {
         target: &Reader,
         diagnostics: &mut Diagnostics,
     ) {
-        target.only_with(&["services", "project"], "compose", diagnostics);
-        target.only_with(&["pods"], "workload", diagnostics);
+        target.refuse_without(&["services", "project"], "compose", diagnostics);
+        target.refuse_without(&["pods"], "workload", diagnostics);
         if let Some(path) = &keys.compose {
             let help = "Compose starts the service: remove it";
             target.refuse(&["command", "container", "workload"], help, diagnostics);
@@ -114,7 +113,7 @@ impl Service {
                 .as_ref()
                 .is_some_and(|workload| workload.object.kind == WorkloadKind::Pods)
             {
-                target.lacks(
+                target.report_incomplete(
                     "pods that are selected by labels need `pods`",
                     "say how many there are: `pods = 3`",
                     diagnostics,
@@ -157,7 +156,7 @@ fn node_ports(
     // Every named port needs a number, and without named ports the key `port` must give one.
     if ports.iter().any(|port| port.fixed.is_none()) || ports.is_empty() && !target.has("port") {
         let help = "add the port inside the containers, `port = 5432`, or several: `ports = { sql = 5432, api = 8008 }`";
-        target.lacks(
+        target.report_incomplete(
             "[target] does not say on which port the nodes listen",
             help,
             diagnostics,
@@ -270,7 +269,7 @@ fn compose_nodes(
             names[0],
             names.join(", ")
         );
-        target.lacks(
+        target.report_incomplete(
             "[target] does not say which services receive the load",
             help,
             diagnostics,
@@ -312,7 +311,7 @@ fn compose_nodes(
                 name.clone()
             };
             if nodes.iter().any(|(_, other)| other.name == name) {
-                diagnostics.same_name(&target.place_of("compose"), "node", &name);
+                diagnostics.report_duplicate_name(&target.place_of("compose"), "node", &name);
             }
             nodes.push((service.name.clone(), container_node(name, cluster)));
         }

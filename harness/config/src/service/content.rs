@@ -59,18 +59,17 @@ impl crate::FromValue for FormField {
 
 impl Content {
     /// Adds the headers and body to the `request` of `table`.
-    #[deprecated = "apply_to_request"]
-    pub(super) fn complete(
+    pub(super) fn apply_to_request(
         &self,
         request: Option<&Request>,
         table: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> Option<Request> {
         let keys = [&["headers"][..], &BODIES].concat();
-        table.only_with(&keys, "request", diagnostics);
+        table.refuse_without(&keys, "request", diagnostics);
         let mut request = request?.clone();
         let is_command = request.syntax.is_some();
-        let is_grpc = request.is_call();
+        let is_grpc = request.is_grpc();
         if is_command {
             table.refuse(
                 &keys,
@@ -88,7 +87,7 @@ impl Content {
         let mut bodies = BODIES.into_iter().filter(|key| table.has(key));
         if let (Some(first), Some(second)) = (bodies.next(), bodies.next()) {
             let message = format!("a request has `{first}` or `{second}`, not both");
-            table.not_both([first, second], &message, "leave one of them out", diagnostics);
+            table.refuse_together([first, second], &message, "leave one of them out", diagnostics);
         }
 
         request.headers = self.headers.clone();
@@ -159,7 +158,7 @@ fn add_header_if_absent(request: &mut Request, name: &str, value: &Template) -> 
 fn read_part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
     let keys = &table.keys;
     if table.has("value") == table.has("file") {
-        table.lacks(
+        table.report_incomplete(
             "a part has either `value` or `file`",
             "write `{ name = \"photo\", file = \"cat.png\" }`",
             diagnostics,

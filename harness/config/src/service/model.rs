@@ -189,11 +189,12 @@ impl FromValue for Operation {
             },
             diagnostics,
         )?;
-        let request = table
-            .keys
-            .content
-            .0
-            .complete(table.keys.request.as_ref(), &table, diagnostics)?;
+        let request =
+            table
+                .keys
+                .content
+                .0
+                .apply_to_request(table.keys.request.as_ref(), &table, diagnostics)?;
         Some(Self {
             request,
             table: Some(table),
@@ -276,7 +277,7 @@ impl Operation {
         let read_expression =
             |key: &str, field_of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
                 let table = self.table.as_ref()?;
-                if !function.results.contains(&key) {
+                if !function.result_keys.contains(&key) {
                     table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
                 }
                 field_of(&table.keys).clone()
@@ -300,7 +301,7 @@ impl ModelKeys {
         diagnostics: &mut Diagnostics,
     ) -> Option<(ModelSpec, Vec<Request>)> {
         let model_keys: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
-        load.only_with(&model_keys, "model", diagnostics);
+        load.refuse_without(&model_keys, "model", diagnostics);
         let model = self.model?.with(&self.promises(load));
         let kind = model.kind();
 
@@ -334,7 +335,7 @@ impl ModelKeys {
             diagnostics,
         );
         for key in required.iter().filter(|key| !load.has(key)) {
-            load.lacks(
+            load.report_incomplete(
                 format!("`{key}` is missing {context}"),
                 format!("say how it is sent: `{key} = \"...\"`"),
                 diagnostics,
@@ -359,8 +360,8 @@ impl ModelKeys {
         let spec = ModelSpec {
             model,
             operations,
-            keys: self.keys.unwrap_or(kind.keys),
-            writes_per_key: self.writes_per_key.unwrap_or(kind.writes_per_key),
+            keys: self.keys.unwrap_or(kind.default_keys),
+            writes_per_key: self.writes_per_key.unwrap_or(kind.default_writes_per_key),
             values: self.values,
             hold: self.hold,
         };
@@ -376,12 +377,12 @@ impl ModelKeys {
                 diagnostics,
             );
         } else {
-            load.only_with(&["begin"], "commit", diagnostics);
-            load.only_with(&["commit"], "begin", diagnostics);
+            load.refuse_without(&["begin"], "commit", diagnostics);
+            load.refuse_without(&["commit"], "begin", diagnostics);
         }
         if self.delivery != DeliveryKind::AtLeast {
             let message = "a queue with `ack` delivers an element again if that request fails";
-            load.not_both(
+            load.refuse_together(
                 ["ack", "delivery"],
                 message,
                 "write `delivery = \"at-least-once\"`",

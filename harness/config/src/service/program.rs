@@ -90,8 +90,7 @@ pub struct ConfigFile {
 
 impl Program {
     /// The templates that configure it: its commands, environment and files.
-    #[deprecated = "templates"]
-    pub fn words(&self) -> impl Iterator<Item = &Template> {
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.templates_by_key().map(|(_, template)| template)
     }
 
@@ -121,7 +120,7 @@ impl Program {
 
     /// The keys of the ports that its configuration refers to.
     pub fn port_references(&self) -> impl Iterator<Item = &str> {
-        self.words()
+        self.templates()
             .flat_map(Template::names)
             .filter_map(|name| match name {
                 Name::Port(port) => Some(port.as_deref().unwrap_or(&self.name)),
@@ -157,8 +156,7 @@ impl Service {
     }
 
     /// The first program that needs the nodes to be separate hosts: it uses their addresses, or its nodes have the same fixed port.
-    #[deprecated = "node_needing_own_host"]
-    pub fn separate_host(&self) -> Option<&Program> {
+    pub fn node_needing_own_host(&self) -> Option<&Program> {
         self.programs
             .iter()
             .find(|node| node.uses_host || node.shares_ports())
@@ -301,13 +299,13 @@ pub(super) fn read_programs(
                 involves_cluster && shares_name
             };
             if programs.iter().any(|(_, other)| clashes(other)) {
-                diagnostics.same_name(&table.place_of("name"), "program or node", &node.name);
+                diagnostics.report_duplicate_name(&table.place_of("name"), "program or node", &node.name);
             }
             programs.push((table, Program { uses_host, ..node }));
         }
     }
 
-    target.only_with(&["user", "files", "init"], command_key, diagnostics);
+    target.refuse_without(&["user", "files", "init"], command_key, diagnostics);
     if target.has(command_key) {
         // Mistakes in these keys were reported when `[target]` was read.
         let discarded = &mut Diagnostics::default();

@@ -9,7 +9,9 @@ use tally_workloads::Fingerprint;
 use super::content::Content;
 use super::model::{ModelKeys, ModelSpec};
 use super::scenario::{self, Addressed, ResponseKeys, Scenario, ScenarioKeys};
-use super::variables::{built_in, counters, if_declared, located, model_variables, require_in_request};
+use super::variables::{
+    counters, initially_set, model_variables, reject_undeclared, report_parse_error, require_in_request,
+};
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
@@ -81,7 +83,7 @@ impl RequestSpec {
         if let Some(model) = &self.model {
             return model.step_names();
         }
-        let steps = self.scenario.iter().flat_map(Scenario::measured);
+        let steps = self.scenario.iter().flat_map(Scenario::measured_steps);
         steps.map(|step| step.name.clone()).collect()
     }
 
@@ -117,8 +119,7 @@ impl RequestSpec {
 
     /// The JSON that stands for these requests in the fingerprint. Paths are left out once the contents of the files
     /// are hashed.
-    #[deprecated = "fingerprint_json"]
-    pub(super) fn fingerprinted(&self) -> String {
+    pub(super) fn fingerprint_json(&self) -> String {
         let mut spec = self.clone();
         // Groups change nothing that is sent.
         if let Some(scenario) = &mut spec.scenario {
@@ -294,7 +295,7 @@ impl RequestKeys {
         if is_single_step {
             return None;
         }
-        let is_grpc = spec.requests.iter().any(Request::is_call);
+        let is_grpc = spec.requests.iter().any(Request::is_grpc);
         Some(ServiceCheck {
             name: name.to_owned(),
             that: conditions.to_check(load, is_grpc, diagnostics)?,
@@ -320,9 +321,9 @@ impl RequestKeys {
             });
         }
 
-        load.only_with(&["on_failure"], "steps", diagnostics);
-        load.only_with(&["relogin"], "login", diagnostics);
-        load.only_with(&["rows", "columns"], "data", diagnostics);
+        load.refuse_without(&["on_failure"], "steps", diagnostics);
+        load.refuse_without(&["relogin"], "login", diagnostics);
+        load.refuse_without(&["rows", "columns"], "data", diagnostics);
         let sends_commands = load.scheme.is_some();
         if sends_commands {
             load.refuse(
@@ -372,21 +373,21 @@ impl RequestKeys {
 
     /// A load whose requests are independent of each other.
     fn to_plain_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
-        require_in_request(load, &built_in(load), diagnostics);
+        require_in_request(load, &initially_set(load), diagnostics);
         self.refuse_generated_keys(load, diagnostics);
         let single_request = self.request.as_ref().map(|addressed| &addressed.request);
         let mut requests = Vec::new();
-        requests.extend(self.content.0.complete(single_request, load, diagnostics));
+        requests.extend(self.content.0.apply_to_request(single_request, load, diagnostics));
         for table in &self.requests {
             let content = &table.keys.content.0;
-            requests.extend(content.complete(table.keys.request.as_ref(), table, diagnostics));
+            requests.extend(content.apply_to_request(table.keys.request.as_ref(), table, diagnostics));
         }
 
         let mut sources = ["request", "requests", "targets"]
             .into_iter()
             .filter(|key| load.has(key));
         let Some(first) = sources.next() else {
-            load.lacks(
+            load.report_incomplete(
                 "`request` is missing in [[load]]",
                 "add `request = \"GET /\"`: the method and path to send",
                 diagnostics,
@@ -395,7 +396,7 @@ impl RequestKeys {
         };
         if let Some(second) = sources.next() {
             let message = format!("a load has `{first}` or `{second}`, not both");
-            load.not_both(
+            load.refuse_together(
                 [first, second],
                 &message,
                 "leave one of them out, or write two loads",
@@ -409,7 +410,7 @@ impl RequestKeys {
                 .help("write `[[load.requests]]` with `request = \"GET /\"` below it");
         }
 
-        load.not_both(
+        load.refuse_together(
             ["writes", "reads"],
             "a request reads a key or writes it, not both",
             "write two loads",
@@ -460,10 +461,10 @@ impl RequestKeys {
 impl FromValue for Template {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         // A number or a boolean is accepted as its text.
-        let text_node = field.node.as_text();
+        let text_node = field.node.coerced_to_text();
         let template = Self::parse(field.element(&text_node).text(diagnostics)?);
-        located(
-            if_declared(template, field.parent, Self::unknown_variables),
+        report_parse_error(
+            reject_undeclared(template, field.parent, Self::unknown_variables),
             field.node,
             diagnostics,
         )
@@ -477,8 +478,8 @@ impl FromValue for Check {
             Some(scheme) => Self::of_commands(text, scheme.syntax),
             None => Self::parse(text),
         };
-        located(
-            if_declared(check, field.parent, Self::unknown_variables),
+        report_parse_error(
+            reject_undeclared(check, field.parent, Self::unknown_variables),
             field.node,
             diagnostics,
         )
@@ -497,8 +498,8 @@ impl FromValue for Request {
                 .map(|line| line.unknown_variables(known))
                 .unwrap_or_default()
         };
-        located(
-            if_declared(request, field.parent, unknown_variables),
+        report_parse_error(
+            reject_undeclared(request, field.parent, unknown_variables),
             field.node,
             diagnostics,
         )

@@ -75,8 +75,7 @@ impl Link {
 
 impl Service {
     /// Whether the load goes to `node` itself, and not to a `url` in front of it.
-    #[deprecated = "is_reached_directly"]
-    pub(super) const fn is_addressed(&self, node: &Program) -> bool {
+    pub(super) const fn is_reached_directly(&self, node: &Program) -> bool {
         // Either nothing is in front of the nodes, or this node has its own URL.
         self.url.is_none() && !self.is_balanced() || node.url.is_some()
     }
@@ -84,7 +83,7 @@ impl Service {
     /// The name of the first node that receives the load.
     pub fn first_target_name(&self) -> &str {
         match self.targets().first() {
-            Some(first) if self.is_addressed(first) => &first.name,
+            Some(first) if self.is_reached_directly(first) => &first.name,
             _ => DEFAULT_SERVICE_NAME,
         }
     }
@@ -136,7 +135,7 @@ impl Service {
         let mut links = self.declared_links();
         let has_fixed_port = self.ports().iter().any(|(_, port)| port.fixed.is_some());
         let asks_for_namespaces =
-            self.topology.links == Some(LinkMode::Namespaces) || self.separate_host().is_some();
+            self.topology.links == Some(LinkMode::Namespaces) || self.node_needing_own_host().is_some();
         let may_use_namespaces =
             self.has_cluster() || has_fixed_port || asks_for_namespaces || self.has_containers();
         // Without namespaces, a fault reaches only the links that can go through a proxy.
@@ -178,7 +177,7 @@ impl Service {
         // by URL.
         for from in self.nodes().filter(|node| node.url.is_none()) {
             links.extend(
-                self.outsiders()
+                self.external_endpoints()
                     .iter()
                     .map(|to| link(&from.name, to, &Port::default(), false)),
             );
@@ -243,7 +242,7 @@ impl Service {
                 diagnostics,
             );
         }
-        if let (Some(node), Some(LinkMode::Proxy)) = (self.separate_host(), self.topology.links) {
+        if let (Some(node), Some(LinkMode::Proxy)) = (self.node_needing_own_host(), self.topology.links) {
             let help = format!(
                 "`{}` needs namespaces for `{{{{ host }}}}` or its fixed ports: remove it",
                 node.group()
@@ -259,7 +258,7 @@ impl Service {
             .iter()
             .filter(|port| names.contains(&port.name.as_str()))
         {
-            diagnostics.same_name(
+            diagnostics.report_duplicate_name(
                 &table.place_of("dependencies"),
                 "program or dependency",
                 &duplicate.name,

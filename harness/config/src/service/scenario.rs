@@ -169,14 +169,12 @@ impl Scenario {
     }
 
     /// The steps that are measured: those of the login and of an iteration.
-    #[deprecated = "measured_steps"]
-    pub fn measured(&self) -> &[Step] {
+    pub fn measured_steps(&self) -> &[Step] {
         &self.steps[self.login.start..self.teardown]
     }
 
     /// The flows of the setup, the login and the teardown.
-    #[deprecated = "setup_login_teardown"]
-    pub fn flows_around(&self) -> [Flow; 3] {
+    pub fn setup_login_teardown(&self) -> [Flow; 3] {
         let ranges = [
             0..self.login.start,
             self.login.clone(),
@@ -243,7 +241,7 @@ impl Scenario {
 
     /// The names of all variables, sorted.
     pub fn variables(&self) -> Vec<String> {
-        let other_flows = self.flows_around();
+        let other_flows = self.setup_login_teardown();
         let mut all: Vec<String> = other_flows
             .iter()
             .chain([&self.flow])
@@ -282,8 +280,7 @@ impl Scenario {
     }
 
     /// The think times that the steps and groups of an iteration set explicitly.
-    #[deprecated = "explicit_think_times"]
-    pub fn own_pauses(&self) -> impl Iterator<Item = Think> {
+    pub fn explicit_think_times(&self) -> impl Iterator<Item = Think> {
         let steps = self.steps[self.login.end..self.teardown].iter();
         let blocks = flow::blocks(&self.flow).into_iter();
         steps
@@ -296,7 +293,7 @@ impl Scenario {
         let is_in_group = move |index: usize| {
             (self.groups.iter()).any(|group| group.name == name && group.steps.contains(&index))
         };
-        let steps = (self.login.start..).zip(self.measured());
+        let steps = (self.login.start..).zip(self.measured_steps());
         steps
             .filter(move |(index, step)| step.name == name || is_in_group(*index))
             .map(|(_, step)| step)
@@ -304,8 +301,7 @@ impl Scenario {
 
     /// Adds the load's headers to the `request` of a read-back, except those with a variable that may be unset after a
     /// write.
-    #[deprecated = "with_read_back_headers"]
-    pub fn read_back(&self, request: &Request) -> Request {
+    pub fn with_read_back_headers(&self, request: &Request) -> Request {
         self.with_headers(request, &self.read_back_variables)
     }
 

@@ -3,7 +3,7 @@
 
 use tally_request::Template;
 
-use super::variables::located;
+use super::variables::report_parse_error;
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{CustomKind, Field, FromValue, Kind};
@@ -24,7 +24,7 @@ impl FromValue for Structured {
             return Template::from_value(field, diagnostics).map(Self);
         }
         let text = to_json(field, field.node, diagnostics)?;
-        located(Template::structured(&text), field.node, diagnostics).map(Self)
+        report_parse_error(Template::structured(&text), field.node, diagnostics).map(Self)
     }
 }
 
@@ -48,7 +48,10 @@ fn to_json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Opt
         }
         Value::Text { .. } => json_string(Template::from_value(&field.element(node), diagnostics)?.text()),
         // Other values, such as numbers and booleans, are written without quotes.
-        _ => field.element(&node.as_text()).text(diagnostics)?.to_owned(),
+        _ => field
+            .element(&node.coerced_to_text())
+            .text(diagnostics)?
+            .to_owned(),
     })
 }
 

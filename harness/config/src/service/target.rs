@@ -106,7 +106,7 @@ pub(crate) fn read_target(
         program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
     }
 
-    target.only_with(&["connect_to"], "url", diagnostics);
+    target.refuse_without(&["connect_to"], "url", diagnostics);
     let workload = workload::read(&keys.workload.0, target, diagnostics);
     let managed = runtime::read(&keys.runtime.0, file, target, diagnostics);
     if managed.is_none()
@@ -116,7 +116,7 @@ pub(crate) fn read_target(
             .any(|key| target.has(key))
     {
         let help = "add `url = \"http://127.0.0.1:8080\"`, or a `[[program]]` that starts it";
-        target.lacks("[target] does not say where the service is", help, diagnostics);
+        target.report_incomplete("[target] does not say where the service is", help, diagnostics);
     }
     check_client_certificate(target, diagnostics);
 
@@ -258,8 +258,9 @@ fn detect_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diag
             .any(|targets| std::ptr::eq(targets, node))
     };
     let is_over_http = file.scheme.is_none();
-    let is_grpc_call =
-        |node: &&Node| is_over_http && !is_targets_file(node) && node.text().is_some_and(Request::names_call);
+    let is_grpc_call = |node: &&Node| {
+        is_over_http && !is_targets_file(node) && node.text().is_some_and(Request::names_grpc_call)
+    };
     let (calls, http_requests): (Vec<&Node>, Vec<&Node>) =
         request_nodes(file).into_iter().partition(is_grpc_call);
     if calls.is_empty() {
@@ -290,7 +291,7 @@ fn detect_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diag
             .label("here")
             .help("remove it");
     }
-    target.only_with(&["import_paths"], "proto", diagnostics);
+    target.refuse_without(&["import_paths"], "proto", diagnostics);
     true
 }
 

@@ -65,8 +65,7 @@ pub(super) fn declares_id(load: &Reader) -> bool {
 
 /// The variables that count as set when `load` begins. If another load declares `id`, it is a variable throughout the
 /// file, but in this load it still has its built-in value.
-#[deprecated = "initially_set"]
-pub(super) fn built_in(load: &Reader) -> Vec<String> {
+pub(super) fn initially_set(load: &Reader) -> Vec<String> {
     let id = load.variables.iter().find(|name| *name == "id");
     match id {
         Some(id) if !declares_id(load) => vec![id.clone()],
@@ -141,8 +140,7 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
 
 /// Turns `parsed` into an error if it uses a variable that the file does not declare. `undeclared_uses` lists those uses, given
 /// the declared names.
-#[deprecated = "reject_undeclared"]
-pub(crate) fn if_declared<T>(
+pub(crate) fn reject_undeclared<T>(
     parsed: Result<T, ParseError>,
     table: &Reader,
     undeclared_uses: impl Fn(&T, &[String]) -> Vec<ParseError>,
@@ -155,14 +153,13 @@ pub(crate) fn if_declared<T>(
 }
 
 /// Reports a syntax error in the string `node` at its place in the file.
-#[deprecated = "report_parse_error"]
-pub(super) fn located<T>(
+pub(super) fn report_parse_error<T>(
     parsed: Result<T, ParseError>,
     node: &Node,
     diagnostics: &mut Diagnostics,
 ) -> Option<T> {
     let report = |error: ParseError| {
-        let place = node.inside(error.start, error.end);
+        let place = node.place_of_range(error.start, error.end);
         diagnostics
             .at(&place, "F0460", error.message)
             .label("here")
@@ -184,8 +181,8 @@ pub(super) fn condition(
         None if is_grpc => Check::of_grpc(text),
         None => Check::parse(text),
     };
-    located(
-        if_declared(check, table, Check::unknown_variables),
+    report_parse_error(
+        reject_undeclared(check, table, Check::unknown_variables),
         node,
         diagnostics,
     )
@@ -267,7 +264,7 @@ fn report_unset(
                     };
                     diagnostics
                         .at(
-                            &node.inside(start, start + name.len()),
+                            &node.place_of_range(start, start + name.len()),
                             "F0461",
                             format!("`{name}` is used before it is set"),
                         )

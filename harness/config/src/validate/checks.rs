@@ -32,7 +32,7 @@ pub(super) fn check(
         for (load, spec) in loads() {
             // A read-back can name a load, but not one of its steps.
             if check.after.is_none() {
-                let steps = spec.scenario.iter().flat_map(Scenario::measured);
+                let steps = spec.scenario.iter().flat_map(Scenario::measured_steps);
                 selectable_names.extend(steps.map(|step| format!("{load}.{}", step.name)));
             }
             selectable_names.push(load.clone());

@@ -67,7 +67,7 @@ fn check_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnost
             )
             .label("outside of the measure phase")
             .help("`at` counts from the start of the measure phase");
-    } else if fault.at.saturating_add(fault.span()) > measure {
+    } else if fault.at.saturating_add(fault.max_duration()) > measure {
         table
             .invalid(
                 "for",
@@ -105,8 +105,8 @@ fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostic
     let Some(every) = fault.every else {
         return;
     };
-    if every <= fault.span() {
-        let [length, every] = [fault.span(), every].map(format_duration);
+    if every <= fault.max_duration() {
+        let [length, every] = [fault.max_duration(), every].map(format_duration);
         table
             .invalid(
                 "every",
@@ -116,7 +116,7 @@ fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostic
             )
             .label("it would never be over")
             .help("write more than `for`, and leave time to recover");
-    } else if fault.times(measure).nth(MAX_OCCURRENCES).is_some() {
+    } else if fault.start_times(measure).nth(MAX_OCCURRENCES).is_some() {
         table
             .invalid(
                 "every",
@@ -171,9 +171,9 @@ fn check_schedule(
 /// The end of the first occurrence of `other` that overlaps one of `fault`.
 fn end_of_overlap(fault: &Fault, other: &Fault, measure: Duration) -> Option<Duration> {
     let spans = |fault: &Fault| {
-        let length = fault.span();
+        let length = fault.max_duration();
         fault
-            .times(measure)
+            .start_times(measure)
             .take(MAX_OCCURRENCES)
             .map(move |at| at..at.saturating_add(length))
     };

@@ -36,8 +36,9 @@ impl Experiment {
     pub fn timed_groups(&self, name: &str) -> Vec<Group> {
         let is_timed = |group: &&Group| {
             let selected = Some(format!("{name}.{}", group.name));
-            (self.expectations.iter())
-                .any(|expectation| expectation.times_groups() && expectation.selection.load == selected)
+            (self.expectations.iter()).any(|expectation| {
+                expectation.uses_group_duration() && expectation.selection.load == selected
+            })
         };
         let groups = self
             .scenario_of(name)
@@ -57,7 +58,7 @@ fn check_group(
     let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
     let Some(selected) = expectation.selection.load.as_deref() else {
         let help = "add `load = \"LOAD.GROUP\"`, where GROUP is the `name` of an entry with `steps`";
-        return table.lacks("`group_duration` needs a group", help, diagnostics);
+        return table.report_incomplete("`group_duration` needs a group", help, diagnostics);
     };
     if let Some(other) = metrics.find(|metric| *metric != Metric::GroupDuration) {
         let message = format!("`{}` is not measured for a group as a whole", other.name());
@@ -116,7 +117,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help("name its load");
         }
 
-        if expectation.times_groups() {
+        if expectation.uses_group_duration() {
             check_group(experiment, expectation, table, diagnostics);
         } else {
             report_if_unknown(
@@ -238,6 +239,6 @@ fn can_be_narrowed_by(key: &str, metric: Metric) -> bool {
             key == "load"
         }
         _ if metric.as_custom().is_some() => true,
-        _ => (metric.is_safety() && key == "load") || (metric.is_of_requests() && key != "status"),
+        _ => (metric.is_safety() && key == "load") || (metric.is_request_count() && key != "status"),
     }
 }

@@ -122,7 +122,7 @@ impl<'a> Reader<'a> {
     /// The next element.
     pub(super) fn value(&mut self) -> Parsed<Value> {
         self.skip()?;
-        self.allowance.count()?;
+        self.allowance.count_value()?;
         let start = self.rest;
         match self.character()? {
             '[' => self.items("]").map(Value::Array),

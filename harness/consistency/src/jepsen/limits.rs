@@ -25,8 +25,7 @@ impl Allowance {
         self.depth -= 1;
     }
 
-    #[deprecated = "count_value"]
-    pub(super) fn count(&mut self) -> Result<(), String> {
+    pub(super) fn count_value(&mut self) -> Result<(), String> {
         self.values += 1;
         if self.values > MAX_VALUES {
             return Err(format!("this event has more than {MAX_VALUES} values"));
@@ -50,13 +49,13 @@ pub(super) fn check_json(text: &str) -> Result<(), String> {
             _ if is_in_string => {}
             b'[' | b'{' => {
                 allowance.enter()?;
-                allowance.count()?;
+                allowance.count_value()?;
             }
             // The end of the event itself.
             b']' | b'}' if allowance.depth <= 1 => break,
             b']' | b'}' => allowance.leave(),
             // Each separator is followed by one more key or value.
-            b',' | b':' => allowance.count()?,
+            b',' | b':' => allowance.count_value()?,
             _ => {}
         }
     }

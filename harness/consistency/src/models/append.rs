@@ -21,7 +21,7 @@ use crate::symbol::{Symbol, Symbols};
 
 const READ: &Function = &Function::read(Returns::List);
 const APPEND: &Function = &Function {
-    results: &[],
+    result_keys: &[],
     ..Function::write(
         "append",
         "append: appends `{{ value }}` to the list `{{ key }}`, and creates it if necessary.",
@@ -40,7 +40,7 @@ const COMMIT: &Function = &Function {
 };
 const TRANSACTION: &Function = &Function {
     variables: &["value"],
-    results: &["value", "applied"],
+    result_keys: &["value", "applied"],
     returns: Returns::Steps,
     recorded_as: Some("txn"),
     ..Function::write(
@@ -226,7 +226,7 @@ struct Clients {
 
 impl Generator for Clients {
     fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        if let Some(((function, _), key)) = self.lists.opening(None) {
+        if let Some(((function, _), key)) = self.lists.try_next_goal(None) {
             return transaction(vec![self.lists.call(function, key)]);
         }
         let extra_steps = if self.has_several_steps {
@@ -236,7 +236,7 @@ impl Generator for Clients {
         };
         let steps = (0..=extra_steps).map(|_| {
             let function = if draw(1) == 0 { READ } else { APPEND };
-            let key = self.lists.draw_below(self.max_elements, draw);
+            let key = self.lists.draw_with_room(self.max_elements, draw);
             self.lists.call(function, key)
         });
         transaction(steps.collect())
@@ -261,7 +261,7 @@ impl Generator for Clients {
         if !self.has_several_steps {
             return None;
         }
-        let first = self.lists.draw_below(self.max_elements, draw);
+        let first = self.lists.draw_with_room(self.max_elements, draw);
         let other_key = self.lists.active.iter().copied().find(|key| *key != first);
         let second = if number.is_multiple_of(2) {
             first
@@ -278,7 +278,7 @@ impl Generator for Clients {
 
     fn final_reads(&self) -> Vec<Call> {
         self.lists
-            .each(READ)
+            .call_per_key(READ)
             .into_iter()
             .map(|read| Call {
                 key: read.key,

@@ -40,7 +40,7 @@ const TRANSFER: &Function = &Function {
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[READ, WRITE, TRANSFER],
     forms: &[(&["write", "transfer", "read"], &[])],
-    keys: 1,
+    default_keys: 1,
     needs_final_reads: true,
     ..Kind::new(
         "bank",
@@ -163,13 +163,13 @@ impl Model for Bank {
             is_tested |= check_key(history, &indices, report);
         }
         if !is_tested {
-            report.untested("no bank was read after a transfer, with a total to compare with");
+            report.note_untested("no bank was read after a transfer, with a total to compare with");
         }
     }
 
     fn exposure(&self, history: &History) -> Exposure {
         let mut coverage = Exposure {
-            across: "transfers from before FAULT read after it",
+            across_fault_name: "transfers from before FAULT read after it",
             ..Exposure::new("transfers that were read back")
         };
         for indices in history.by_key() {
@@ -182,7 +182,7 @@ impl Model for Bank {
             let Some(final_read_start) = ops().filter(|op| op.is_final).map(|op| op.start).max() else {
                 continue;
             };
-            if final_ledger(history, &indices).is_exact() {
+            if final_ledger(history, &indices).can_try_all_outcomes() {
                 coverage.retained.extend(
                     ops()
                         .filter(|op| is_transfer(op))
@@ -310,7 +310,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
             });
         } else if op.is_final
             && !opening_balances.is_empty()
-            && let Some(why) = ledger.objection(balances)
+            && let Some(why) = ledger.discrepancy(balances)
         {
             report.add(Anomaly::WrongBalance, || {
                 let (name, bank) = names();
@@ -471,6 +471,6 @@ impl Generator for Clients {
     fn missing(&self, key: u32, reply: &Reply) -> usize {
         // Balances do not show how many transfers are missing, so any discrepancy counts as one.
         let bank = self.banks.get(&key);
-        usize::from(bank.is_some_and(|(ledger, _)| ledger.objection(&reply.amounts).is_some()))
+        usize::from(bank.is_some_and(|(ledger, _)| ledger.discrepancy(&reply.amounts).is_some()))
     }
 }

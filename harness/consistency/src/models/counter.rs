@@ -29,7 +29,7 @@ const ADD_PERCENT: u64 = 80;
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[READ, ADD],
     forms: &[(&["add", "read"], &["read_your_writes"])],
-    keys: 1,
+    default_keys: 1,
     is_last_read_final: true,
     ..Kind::new("counter", "Every increment counts exactly once.")
 };
@@ -84,7 +84,7 @@ impl Model for Counter {
             self.check_key(history, &indices, report);
         }
         if !history.operations.iter().any(Operation::is_acknowledged_write) {
-            report.untested("no add was acknowledged");
+            report.note_untested("no add was acknowledged");
         }
     }
 
@@ -343,7 +343,7 @@ impl Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        if let Some(((function, _), key)) = self.counters.opening(None) {
+        if let Some(((function, _), key)) = self.counters.try_next_goal(None) {
             return self.call(function, key);
         }
         let function = if draw(99) < ADD_PERCENT { ADD } else { READ };
@@ -362,13 +362,13 @@ impl Generator for Clients {
         let known = self.counters.state_mut(call.key);
         if call.function == ADD {
             known.acknowledged += 1;
-            self.counters.wrote(call.key);
+            self.counters.note_write(call.key);
         } else {
             // Only a value above 0 shows that reads work.
             let value = *reply.amounts.first().filter(|value| **value > 0)?;
             known.highest_read = known.highest_read.max(value);
         }
-        self.counters.reach((call.function, true));
+        self.counters.mark_reached((call.function, true));
         None
     }
 
@@ -378,7 +378,7 @@ impl Generator for Clients {
     }
 
     fn final_reads(&self) -> Vec<Call> {
-        self.counters.each(READ)
+        self.counters.call_per_key(READ)
     }
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {

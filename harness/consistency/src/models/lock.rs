@@ -22,7 +22,7 @@ use crate::symbol::Symbols;
 use crate::timeline::MILLISECOND;
 
 const PREPARE: &Function = &Function {
-    results: &["capture"],
+    result_keys: &["capture"],
     ..Function::auxiliary(
         "prepare",
         "lock: is sent before each `acquire`, to create a lease or a session.",
@@ -30,7 +30,7 @@ const PREPARE: &Function = &Function {
 };
 const ACQUIRE: &Function = &Function {
     variables: &["key?", "value?"],
-    results: &["applied", "value", "capture"],
+    result_keys: &["applied", "value", "capture"],
     returns: Returns::Token,
     declined_by: &[409, 412, 423],
     ..Function::write("acquire", "lock: takes `{{ key }}` for the owner `{{ value }}`.")
@@ -41,14 +41,14 @@ const RENEW: &Function = &Function::auxiliary(
 );
 const RELEASE: &Function = &Function {
     variables: &["key?", "value?"],
-    results: &[],
+    result_keys: &[],
     ..Function::write("release", "lock: releases `{{ key }}`.")
 };
 
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[PREPARE, ACQUIRE, RENEW, RELEASE],
     forms: &[(&["acquire", "release"], &["prepare", "renew", "hold", "lease"])],
-    keys: 1,
+    default_keys: 1,
     has_holders: true,
     ..Kind::new(
         "lock",
@@ -146,14 +146,14 @@ impl Model for Lock {
         let locks = history.by_key().into_iter();
         let mut found = Exposure {
             retained: locks
-                .flat_map(|indices| check::contention(history, &indices, self.lease))
+                .flat_map(|indices| check::contended_intervals(history, &indices, self.lease))
                 .collect(),
             remedy: if self.lease.is_some() {
                 "send several requests per `lease`: raise `rate`, or use several `users`"
             } else {
                 CONCURRENCY_REMEDY
             },
-            across: "acquires of a lock held across FAULT",
+            across_fault_name: "acquires of a lock held across FAULT",
             ..Exposure::new("acquires while another client held the lock")
         };
         found.require_outcome("releases", history, "release", Outcome::Ok);
@@ -189,7 +189,7 @@ struct Clients {
 impl Clients {
     /// The request that follows `call` in its iteration, and the pause before it in nanoseconds.
     fn follow_up(&self, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
-        let next = |function| call.then(function, ended.applied());
+        let next = |function| call.followed_by(function, ended.applied());
         // After an unknown outcome the client may hold the lock. Releasing it is safe only if the release names the
         // owner.
         let should_release_in_doubt = ended.is_unknown() && self.release_names_owner;
@@ -198,7 +198,7 @@ impl Clients {
             PREPARE if is_applied => {
                 // The lease may already be running, so the acquire counts from the `prepare`.
                 let acquire = Call {
-                    since: ended.sent,
+                    began_at: ended.sent,
                     ..next(ACQUIRE)
                 };
                 Some((acquire, 0))
@@ -235,7 +235,8 @@ impl Generator for Clients {
         let drawn_key = draw(u64::from(self.workload.keys) - 1) as u32;
         Call::new(
             self.first_function,
-            self.contention.begin(at.timeline, at.user, drawn_key, at.now),
+            self.contention
+                .begin_attempt(at.timeline, at.user, drawn_key, at.now),
             self.last_owner,
         )
     }
@@ -249,11 +250,11 @@ impl Generator for Clients {
         };
         if let Some(attempt) = attempt {
             self.contention
-                .end(at.timeline, at.user, attempt, ended.node, at.now);
+                .end_attempt(at.timeline, at.user, attempt, ended.node, at.now);
         }
         let (next, mut pause) = self.follow_up(call, ended)?;
         if next.function == RELEASE
-            && let Some(due) = self.contention.hold(at.timeline, at.user, at.now)
+            && let Some(due) = self.contention.schedule_release(at.timeline, at.user, at.now)
         {
             pause = pause.max(due - at.now);
         }

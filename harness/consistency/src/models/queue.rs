@@ -24,7 +24,7 @@ const ENQUEUE: &Function = &Function {
 };
 const DEQUEUE: &Function = &Function {
     variables: &["key?"],
-    results: &["value", "capture"],
+    result_keys: &["value", "capture"],
     returns: Returns::Value,
     removes: true,
     ..Function::write(
@@ -40,7 +40,7 @@ const ACK: &Function = &Function::auxiliary(
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[ENQUEUE, DEQUEUE, ACK],
     forms: &[(&["enqueue", "dequeue"], &["ack", "delivery", "fifo"])],
-    keys: 1,
+    default_keys: 1,
     ..Kind::new(
         "queue",
         "Elements are delivered as `delivery` and `fifo` promise.",
@@ -114,7 +114,7 @@ impl Model for Queue {
 
     fn exposure(&self, history: &History) -> Exposure {
         let mut found = Exposure {
-            across: "elements queued across FAULT",
+            across_fault_name: "elements queued across FAULT",
             ..Exposure::new("deliveries")
         };
         let ordered_deliveries = history
@@ -190,7 +190,7 @@ struct Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        let (is_dequeue, key) = if let Some(((function, _), key)) = self.queues.opening(None) {
+        let (is_dequeue, key) = if let Some(((function, _), key)) = self.queues.try_next_goal(None) {
             // Concurrent dequeues of the opening must not use up the backlog.
             (
                 function == DEQUEUE && self.queues.state(key).backlog >= MIN_BACKLOG,
@@ -199,8 +199,8 @@ impl Generator for Clients {
         } else {
             let percentile = draw(99);
             let key = self.queues.draw(draw);
-            let must_keep_backlog =
-                self.queues.state(key).backlog <= MIN_BACKLOG && at.timeline.is_near(at.now);
+            let must_keep_backlog = self.queues.state(key).backlog <= MIN_BACKLOG
+                && at.timeline.is_fault_imminent_or_active(at.now);
             (percentile >= ENQUEUE_PERCENT && !must_keep_backlog, key)
         };
         self.queues.state_mut(key).backlog -= i64::from(is_dequeue);
@@ -218,19 +218,19 @@ impl Generator for Clients {
                 queue.backlog += 1;
                 // It takes two elements to show their order.
                 if queue.backlog >= MIN_BACKLOG {
-                    self.queues.reach((ENQUEUE, true));
+                    self.queues.mark_reached((ENQUEUE, true));
                 }
-                self.queues.wrote(call.key);
+                self.queues.note_write(call.key);
             }
             (DEQUEUE, Some(&[value, ..])) => {
                 if !queue.expected.remove(&value) {
                     queue.delivered_early.insert(value);
                 }
-                self.queues.reach((DEQUEUE, true));
+                self.queues.mark_reached((DEQUEUE, true));
                 if self.has_ack {
                     let ack = Call {
                         value,
-                        ..call.then(ACK, reply)
+                        ..call.followed_by(ACK, reply)
                     };
                     return Some((ack, 0));
                 }
@@ -243,7 +243,7 @@ impl Generator for Clients {
     }
 
     fn final_reads(&self) -> Vec<Call> {
-        self.queues.each(DEQUEUE)
+        self.queues.call_per_key(DEQUEUE)
     }
 
     fn missing(&self, key: u32, _: &Reply) -> usize {

@@ -26,7 +26,7 @@ use crate::report::{Class, Report};
 use crate::symbol::{Symbol, Symbols};
 
 const READ: &Function = &Function {
-    results: &["value", "capture"],
+    result_keys: &["value", "capture"],
     ..Function::read(Returns::Value)
 };
 const WRITE: &Function = &Function::write(
@@ -76,7 +76,9 @@ impl Model for Register {
         goals.retain(|(function, _)| workload.has(function));
         let has_versions = workload.get(READ).is_some_and(|read| read.captures);
         // Versions may start again after a delete.
-        if has_versions && (workload.values.is_some() || workload.has_retries || workload.has(DELETE)) {
+        if has_versions
+            && (workload.distinct_values.is_some() || workload.has_retries || workload.has(DELETE))
+        {
             return Err(Refusal {
                 message: format!(
                     "the load `{}` compares versions, so each must belong to one value, and each value to one version",
@@ -99,7 +101,7 @@ impl Model for Register {
         if call.function == CAS {
             json!([call.operands[0], call.value])
         } else {
-            call.written()
+            call.written_value()
         }
     }
 
@@ -172,7 +174,7 @@ struct Clients {
 impl Clients {
     /// Replaces the registers that were written last, so that no write hides what a fault does to them.
     fn retire_written_keys(&mut self) {
-        while let Some(key) = self.keys.written.pop_front() {
+        while let Some(key) = self.keys.recently_written.pop_front() {
             self.keys.replace(key);
             self.unread_retired.push_back(key);
         }
@@ -188,7 +190,7 @@ impl Clients {
         draw: &mut Draw<'_>,
     ) -> Call {
         let mut call = self.keys.call(function, key);
-        if let Some(values) = self.workload.values {
+        if let Some(values) = self.workload.distinct_values {
             call.value = 1 + draw(u64::from(values) - 1);
         }
         if function != CAS {
@@ -228,16 +230,21 @@ impl Clients {
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
         let Moment { timeline, now, .. } = at;
-        let fault_progress = [timeline.announced(now), timeline.started(now), timeline.ended];
+        let fault_progress = [
+            timeline.announced_count(now),
+            timeline.started_count(now),
+            timeline.ended,
+        ];
         if self.fault_progress != fault_progress {
             self.fault_progress = fault_progress;
             self.retire_written_keys();
         }
         // A delete could leave the first fault nothing to lose.
-        let must_postpone_delete =
-            self.keys.written.len() <= 1 && !self.keys.has_replaced() && timeline.is_imminent(now);
+        let must_postpone_delete = self.keys.recently_written.len() <= 1
+            && !self.keys.has_replaced()
+            && timeline.is_fault_imminent(now);
         if let Some(((function, should_apply), key)) =
-            self.keys.opening(must_postpone_delete.then_some(DELETE))
+            self.keys.try_next_goal(must_postpone_delete.then_some(DELETE))
         {
             return self.call(function, key, !should_apply, draw);
         }
@@ -246,7 +253,7 @@ impl Generator for Clients {
         // The mix is 20 % cas, 5 % deletes, 25 % writes and 50 % reads. Writes replace the operations that the load
         // lacks, and half of the reads go to retired registers while any is unread.
         let function = match percentile {
-            _ if self.keys.written.is_empty() && timeline.is_imminent(now) => WRITE,
+            _ if self.keys.recently_written.is_empty() && timeline.is_fault_imminent(now) => WRITE,
             0..20 if self.workload.has(CAS) => CAS,
             20..25 if self.workload.has(DELETE) && !must_postpone_delete => DELETE,
             0..50 => WRITE,
@@ -264,8 +271,8 @@ impl Generator for Clients {
 
     fn observe(&mut self, at: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         // A fault takes effect a little after its planned start, and what was written until then is most at risk.
-        if ended.reply.is_none() && self.faults_at_last_failure < at.timeline.started(at.now) {
-            self.faults_at_last_failure = at.timeline.started(at.now);
+        if ended.reply.is_none() && self.faults_at_last_failure < at.timeline.started_count(at.now) {
+            self.faults_at_last_failure = at.timeline.started_count(at.now);
             self.retire_written_keys();
         }
         let reply = ended.reply.as_ref()?;
@@ -282,27 +289,27 @@ impl Generator for Clients {
                     known.truncate(1);
                     known.insert(0, (*value, version.clone()));
                 }
-                if !self.keys.is_active(key) && at.timeline.ended >= at.timeline.announced(at.now) {
+                if !self.keys.is_active(key) && at.timeline.ended >= at.timeline.announced_count(at.now) {
                     self.unread_retired.retain(|other| *other != key);
                 }
             }
             DELETE => {
                 *self.keys.state_mut(key) = None;
-                self.keys.written.retain(|other| *other != key);
+                self.keys.recently_written.retain(|other| *other != key);
             }
             _ => {
                 *self.keys.state_mut(key) = Some(call.value);
-                self.keys.wrote(key);
+                self.keys.note_write(key);
             }
         }
         // Only a read that returns a value shows that reads work.
         if call.function != READ || !reply.elements().is_empty() {
-            self.keys.reach((call.function, reply.is_applied));
+            self.keys.mark_reached((call.function, reply.is_applied));
         }
         None
     }
 
     fn final_reads(&self) -> Vec<Call> {
-        self.keys.each(READ)
+        self.keys.call_per_key(READ)
     }
 }

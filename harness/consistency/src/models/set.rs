@@ -27,7 +27,7 @@ const ADD_PERCENT: u64 = 80;
 pub(crate) const KIND: &Kind = &Kind {
     functions: &[READ, ADD],
     forms: &[(&["add", "read"], &["read_your_writes", "writes_per_key"])],
-    writes_per_key: 256,
+    default_writes_per_key: 256,
     is_last_read_final: true,
     ..Kind::new("set", "Elements that were added are found, once, and no others.")
 };
@@ -90,11 +90,11 @@ struct Clients {
 
 impl Generator for Clients {
     fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        if let Some(((function, _), key)) = self.sets.opening(None) {
+        if let Some(((function, _), key)) = self.sets.try_next_goal(None) {
             return self.sets.call(function, key);
         }
         let function = if draw(99) < ADD_PERCENT { ADD } else { READ };
-        let key = self.sets.draw_below(self.max_elements, draw);
+        let key = self.sets.draw_with_room(self.max_elements, draw);
         self.sets.call(function, key)
     }
 
@@ -104,7 +104,7 @@ impl Generator for Clients {
     }
 
     fn final_reads(&self) -> Vec<Call> {
-        self.sets.each(READ)
+        self.sets.call_per_key(READ)
     }
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {
@@ -154,7 +154,7 @@ fn check(history: &History, read_your_writes: bool, report: &mut Report) {
         }
     }
     if !ops.iter().any(|op| op.is_acknowledged_write()) {
-        report.untested("no add was acknowledged");
+        report.note_untested("no add was acknowledged");
     }
 }
 
@@ -212,7 +212,7 @@ impl Element {
             .min_by_key(|read| ops[*read].end);
         if let Some(read) = first_seen.filter(|read| adds().all(|add| ops[*read].end < ops[add].start)) {
             return report.add(Anomaly::Unexpected, || {
-                history.unexpected(read, value, self.adds.first().copied())
+                history.explain_unexpected_value(read, value, self.adds.first().copied())
             });
         }
 

@@ -30,7 +30,7 @@ fn every_model_is_stored_under_its_name_and_has_a_key_for_each_operation() {
         assert_eq!(json!(AnyModel::named(kind.name))["name"], kind.name);
         for function in kind.functions {
             assert!(
-                kind.takes(function.name)
+                kind.has_optional_key(function.name)
                     || kind
                         .forms
                         .iter()

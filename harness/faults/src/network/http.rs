@@ -11,7 +11,7 @@ const ALL_REQUESTS_PPM: u32 = 1_000_000;
 
 pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<HttpFault> {
     if keys.status.is_none() && keys.delay.is_none() {
-        fault.lacks(
+        fault.report_incomplete(
             "nothing happens to the requests",
             "add `status = 503` or `delay = \"2s\"`",
             diagnostics,
@@ -124,7 +124,7 @@ pub(super) fn read_links(
             format!("the port on which `{first_victim}` serves HTTP is not known"),
             "add the port inside its container: `ports = 8080`",
         )
-    } else if service.separate_host().is_some() && !service.nodes_of(first_victim).is_empty() {
+    } else if service.node_needing_own_host().is_some() && !service.nodes_of(first_victim).is_empty() {
         (
             "kind",
             "`http` cannot get between nodes that have addresses of their own".to_owned(),

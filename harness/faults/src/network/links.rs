@@ -176,13 +176,13 @@ pub(super) fn nodes_named(
             found.insert(LOAD.to_owned());
         } else if name == PEERS && service.kind().has(Feature::PeerLinks) {
             found.extend(service.nodes().map(|node| node.name.clone()));
-        } else if service.outsiders().contains(&name.as_str()) {
+        } else if service.external_endpoints().contains(&name.as_str()) {
             found.insert(name.clone());
         } else {
             let known = [
                 service.program_names(),
                 vec![CLIENTS, PEERS],
-                service.outsiders().to_vec(),
+                service.external_endpoints().to_vec(),
             ]
             .concat();
             unknown_name(fault, key, ("program", name), &known, diagnostics);

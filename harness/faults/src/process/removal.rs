@@ -13,10 +13,10 @@ pub(super) fn build<'a>(capabilities: &'a Capabilities<'_>, injection: Injection
     endless.duration = NEVER;
     Ok(Box::new(Removal {
         nodes: capabilities
-            .nodes
+            .role_source
             .as_deref()
             .ok_or_else(|| injection.unsupported())?,
-        kill: capabilities.primitive(&Primitive::Process(ProcessFault::Kill), endless)?,
+        kill: capabilities.build_primitive(&Primitive::Process(ProcessFault::Kill), endless)?,
         injection,
         victims: String::new(),
         is_kill_confirmed: false,

@@ -64,8 +64,7 @@ pub(super) struct Class {
     is_unconfirmed: bool,
     session_expired: bool,
     /// Whether the requests went to another origin than the target.
-    #[deprecated = "is_other_origin"]
-    pub(super) elsewhere: bool,
+    pub(super) is_other_origin: bool,
     /// Whether it is a write, if the experiment says so.
     is_write: Option<bool>,
 }
@@ -141,12 +140,12 @@ impl Classes {
             followed_redirect: done.redirects > 0,
             is_unconfirmed: done.unconfirmed,
             session_expired: done.session_expired,
-            elsewhere: done.elsewhere,
+            is_other_origin: done.elsewhere,
             is_write: is_register_write.or(done.needs_read_back.then_some(true)),
         };
         // In a load with a consistency model, every operation but `read` counts as a write.
         if op.input.is_some() {
-            class.is_write = Some(self.step(&class) != Some("read"));
+            class.is_write = Some(self.step_name(&class) != Some("read"));
         }
         *self.indices.entry(class).or_insert_with(|| {
             let is_error_response = done.cause.is_some() && done.status.is_some();
@@ -159,13 +158,11 @@ impl Classes {
         })
     }
 
-    #[deprecated = "load_name"]
-    pub(super) fn load(&self, class: &Class) -> Option<&str> {
+    pub(super) fn load_name(&self, class: &Class) -> Option<&str> {
         Some(&self.contract.loads.get(usize::from(class.load))?.name)
     }
 
-    #[deprecated = "step_name"]
-    pub(super) fn step(&self, class: &Class) -> Option<&str> {
+    pub(super) fn step_name(&self, class: &Class) -> Option<&str> {
         Some(
             self.contract
                 .loads
@@ -175,13 +172,11 @@ impl Classes {
         )
     }
 
-    #[deprecated = "node_name"]
-    pub(super) fn node(&self, class: &Class) -> Option<&str> {
+    pub(super) fn node_name(&self, class: &Class) -> Option<&str> {
         Some(self.contract.nodes.get(usize::from(class.node?))?)
     }
 
-    #[deprecated = "request_line"]
-    pub(super) fn request(&self, class: &Class) -> &str {
+    pub(super) fn request_line(&self, class: &Class) -> &str {
         self.requests.name(class.request).unwrap_or_default()
     }
 
@@ -190,7 +185,7 @@ impl Classes {
         // Older histories have 200 for a success in any protocol.
         let is_http = !class.has_named_status
             && !self.contract.has_named_statuses
-            && !self.request(class).starts_with("GRPC ");
+            && !self.request_line(class).starts_with("GRPC ");
         if class.status == 0 {
             return None;
         }
@@ -227,13 +222,15 @@ impl Classes {
                 .load
                 .as_deref()
                 .is_none_or(|name| match name.split_once('.') {
-                    Some((load, step)) => self.load(class) == Some(load) && self.step(class) == Some(step),
-                    None => self.load(class) == Some(name),
+                    Some((load, step)) => {
+                        self.load_name(class) == Some(load) && self.step_name(class) == Some(step)
+                    }
+                    None => self.load_name(class) == Some(name),
                 });
             let matches_node = selection
                 .node
                 .as_deref()
-                .is_none_or(|name| self.node(class) == Some(name));
+                .is_none_or(|name| self.node_name(class) == Some(name));
             let matches_status = selection.status.as_deref().is_none_or(|name| {
                 self.status(class).as_deref() == Some(name)
                     || class.status.to_string() == name
@@ -251,11 +248,10 @@ impl Classes {
     }
 
     /// For each class, whether a success acknowledges a write. If the experiment declares no writes, the method decides.
-    #[deprecated = "is_write_by_class"]
-    pub(super) fn writes(&self) -> Vec<bool> {
+    pub(super) fn is_write_by_class(&self) -> Vec<bool> {
         let declares_writes = self.all.iter().any(|class| class.is_write == Some(true));
         let is_write = |class: &Class| {
-            let method = self.request(class).split(' ').next().unwrap_or_default();
+            let method = self.request_line(class).split(' ').next().unwrap_or_default();
             let is_read_method = ["GET", "HEAD", "OPTIONS", "SELECT"]
                 .iter()
                 .any(|read| read.eq_ignore_ascii_case(method));
@@ -267,7 +263,7 @@ impl Classes {
     fn is_tolerated(&self, class: &Class) -> bool {
         let load = self.contract.loads.get(usize::from(class.load));
         let has_failed_check = class.check != 0;
-        has_failed_check && load.is_some_and(|load| load.tolerance_of(class.step).is_some())
+        has_failed_check && load.is_some_and(|load| load.tolerance_index(class.step).is_some())
     }
 
     /// Whether the experiment allows the failures of this class: an expired session, or a check with a tolerance.

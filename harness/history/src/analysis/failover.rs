@@ -113,7 +113,7 @@ impl Analysis {
             });
         let (new_leader, elected_at) = election.unzip();
         let old_leader = match hit_leader {
-            Some(leader) if !fault.is_step() => leader,
+            Some(leader) if !fault.is_operator_action() => leader,
             // An operator's step on the leader, or a fault that missed it, is a failover only if a new leader was elected.
             _ if new_leader.is_some() => old_leaders.first()?,
             _ => return None,
@@ -139,7 +139,7 @@ impl Analysis {
             old_leader: old_leader.clone(),
             new_leader: new_leader.cloned(),
             time_to_new_leader: elected_at.map(|at| at - effective_at),
-            time_to_first_write: gaps::resumed(&writes, span).map(|at| at - effective_at),
+            time_to_first_write: gaps::resumed_at(&writes, span).map(|at| at - effective_at),
         })
     }
 
@@ -167,7 +167,7 @@ impl Analysis {
         selection: &Selection,
         is_counted_node: impl Fn(Option<&str>) -> bool,
     ) -> Vec<bool> {
-        let is_write = self.classes.writes();
+        let is_write = self.classes.is_write_by_class();
         let selected = self.classes.select(selection);
         self.classes
             .all
@@ -176,7 +176,7 @@ impl Analysis {
             .map(|(index, class)| {
                 is_write[index]
                     && selected[index] == ClassMatch::Selected
-                    && is_counted_node(self.classes.node(class))
+                    && is_counted_node(self.classes.node_name(class))
             })
             .collect()
     }

@@ -27,7 +27,7 @@ impl Analysis {
         let mut parts = BTreeMap::new();
         self.rows.scan(&[Window::ALWAYS], |row| {
             let is_chosen =
-                is_chosen_class[row.class as usize] && !self.classes.all[row.class as usize].elsewhere;
+                is_chosen_class[row.class as usize] && !self.classes.all[row.class as usize].is_other_origin;
             if !is_chosen {
                 return;
             }
@@ -52,8 +52,7 @@ impl Analysis {
 
 /// The response that ends the longest pause which begins in `span`; none if no response came after `span`. The very first response
 /// will not do, because it may have been under way when the fault struck.
-#[deprecated = "resumed_at"]
-pub(super) fn resumed(responses: &[u64], span: Window) -> Option<u64> {
+pub(super) fn resumed_at(responses: &[u64], span: Window) -> Option<u64> {
     if *responses.last()? < span.to {
         return None;
     }

@@ -60,8 +60,8 @@ impl Analysis {
         }
         // Only the group of an endpoint has a request line, so the others pass an empty one.
         let mut groupings = [
-            self.group_by(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
-            self.group_by(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
+            self.group_by(|class| Some((class.load, classes.load_name(class)?.to_owned(), ""))),
+            self.group_by(|class| Some((class.node, classes.node_name(class)?.to_owned(), ""))),
             self.group_by_endpoint(),
         ];
 
@@ -109,9 +109,9 @@ impl Analysis {
     fn group_by_endpoint(&self) -> Grouping {
         let classes = &self.classes;
         self.group_by(|class| {
-            let load = classes.load(class)?;
-            let request = classes.request(class);
-            let Some(step) = classes.step(class) else {
+            let load = classes.load_name(class)?;
+            let request = classes.request_line(class);
+            let Some(step) = classes.step_name(class) else {
                 let sort_key = (class.load, None, request);
                 return Some((sort_key, load.to_owned(), request));
             };

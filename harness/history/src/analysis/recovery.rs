@@ -68,7 +68,7 @@ impl Analysis {
             };
             self.rows.scan(&[before_success], |row| {
                 if is_selected[row.class as usize] {
-                    first_due = first_due.min(row.intended);
+                    first_due = first_due.min(row.window_time);
                 }
             });
             arrivals.insert(0, first_due);
@@ -78,8 +78,7 @@ impl Analysis {
 
     /// Like [`Analysis::number_of`], but returns a lower bound on a fault's time, such as its time to recover.
     /// It exists even if an outage never ended.
-    #[deprecated = "lower_bound"]
-    pub fn at_least(
+    pub fn lower_bound(
         &self,
         selection: &Selection,
         function: Function,

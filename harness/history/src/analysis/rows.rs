@@ -58,14 +58,14 @@ impl Rows {
 
     pub(super) fn push(&mut self, row: Row) {
         self.count += 1;
-        self.last_due = self.last_due.max(row.intended);
+        self.last_due = self.last_due.max(row.window_time);
         // Requests complete almost in the order in which they were due. If this keeps the rows sorted, sorting is one pass.
         let later_rows = self
             .open_chunk
             .iter()
             .rev()
             .take(MAX_INSERTION_DISTANCE)
-            .take_while(|other| other.intended > row.intended);
+            .take_while(|other| other.window_time > row.window_time);
         self.open_chunk
             .insert(self.open_chunk.len() - later_rows.count(), row);
         if self.open_chunk.len() == ROWS_PER_CHUNK {
@@ -75,12 +75,12 @@ impl Rows {
 
     /// Makes the rows that were pushed visible to queries.
     pub(super) fn close_chunk(&mut self) {
-        self.open_chunk.sort_unstable_by_key(|row| row.intended);
+        self.open_chunk.sort_unstable_by_key(|row| row.window_time);
         let Some((first, last)) = self.open_chunk.first().zip(self.open_chunk.last()) else {
             return;
         };
-        let first = first.intended;
-        let last = last.intended;
+        let first = first.window_time;
+        let last = last.window_time;
         // Only full chunks go to the file, so that the offset of each follows from its index.
         let is_full = self.open_chunk.len() == ROWS_PER_CHUNK;
         if is_full && !self.is_in_memory && self.write_open_chunk().is_err() {
@@ -137,7 +137,7 @@ impl Rows {
             rows.extend_from_slice(in_memory);
         }
         if let Some(cutoff) = self.cutoff {
-            rows.retain(|row| row.end != End::Stopped && row.intended < cutoff);
+            rows.retain(|row| row.end != End::Stopped && row.window_time < cutoff);
         }
     }
 
@@ -179,9 +179,9 @@ impl Rows {
         for (position, index) in order.iter().enumerate() {
             rows.clear();
             self.load(*index, &mut buffer, &mut rows);
-            for same_second in rows.chunk_by(|a, b| a.intended / SECOND == b.intended / SECOND) {
+            for same_second in rows.chunk_by(|a, b| a.window_time / SECOND == b.window_time / SECOND) {
                 pending
-                    .entry(same_second[0].intended / SECOND)
+                    .entry(same_second[0].window_time / SECOND)
                     .or_default()
                     .extend_from_slice(same_second);
             }
@@ -205,13 +205,13 @@ impl Rows {
         let mut last_due = 0;
         self.scan(&[Window::ALWAYS], |row| {
             if row.end != End::Dropped {
-                cutoff = cutoff.max(row.intended + 1);
+                cutoff = cutoff.max(row.window_time + 1);
             }
         });
         self.cutoff = Some(cutoff);
         self.scan(&[Window::ALWAYS], |row| {
             count += 1;
-            last_due = last_due.max(row.intended);
+            last_due = last_due.max(row.window_time);
         });
         self.count = count;
         self.last_due = last_due;
@@ -261,7 +261,7 @@ mod tests {
                 to: to * SECOND,
             });
             rows.scan(&spans, |row| found.push(*row));
-            found.sort_by_key(|row| row.intended);
+            found.sort_by_key(|row| row.window_time);
             assert_eq!(found, (100..1_000).map(row).collect::<Vec<_>>());
             rows.by_second(|second, rows| seconds.push((second, rows.len())));
             assert_eq!(seconds, (0..10).map(|second| (second, 100)).collect::<Vec<_>>());

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::classes::ClassMatch;
 use super::{Analysis, LAST_SECOND, SECOND};
-use crate::health::SETTLING;
+use crate::health::SETTLING_TIME;
 use crate::record::FaultRecord;
 use crate::row::{End, Row};
 use crate::selection::Selection;
@@ -96,7 +96,7 @@ impl Analysis {
 
             let is_mostly_good = || good_minus_bad.get(&endpoint).is_none_or(|balance| *balance > 0);
             let counts_as_bad = is_bad(row) && is_mostly_good();
-            let has_hung = counts_as_bad && row.duration().is_none() && wait.length() >= SETTLING;
+            let has_hung = counts_as_bad && row.duration().is_none() && wait.length() >= SETTLING_TIME;
             requests_of_load += u64::from(span.contains(wait.from));
             // A request that was due before the span counts in it only if it hung after a fault.
             if span.contains(wait.from) || (has_hung && follows_fault(wait, &faults)) {

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use super::standard::Standard;
 use super::timeline::Slot;
-use super::{Episode, MAX_NOISE_DURATION, SETTLING};
+use super::{Episode, MAX_NOISE_DURATION, SETTLING_TIME};
 
 /// An outage is proven once the bad requests are this many times as likely with it as within the error budget.
 const PROOF_ODDS: f64 = 10_000.0;
@@ -64,11 +64,9 @@ fn outage_shares(budget: f64) -> [f64; 2] {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     /// Until when it certainly lasted.
-    #[deprecated = "proven_until"]
-    pub(super) proven: Option<u64>,
+    pub(super) proven_until: Option<u64>,
     /// When the last bad request that may belong to it was sent.
-    #[deprecated = "last_bad_sent"]
-    pub(super) last: u64,
+    pub(super) last_bad_sent: u64,
     pub(super) quiet: Quiet,
 }
 
@@ -121,7 +119,7 @@ impl<'a> Stretch<'a> {
             .filter(|slot| slot.served > 0 && slot.last_served >= sent);
         later
             // A slot may also hold earlier requests, whose responses must not count.
-            .map(|slot| slot.first_arrival.max(sent.saturating_add(slot.fastest)))
+            .map(|slot| slot.first_arrival.max(sent.saturating_add(slot.shortest_latency)))
             .min()
     }
 
@@ -133,15 +131,14 @@ impl<'a> Stretch<'a> {
     }
 
     /// The outage of a lane that has declined writes since the end of the fault, and acknowledged none.
-    #[deprecated = "declined_writes_outage"]
-    pub(super) fn without_acknowledgement(&self, failures: Option<Outage>) -> Option<Outage> {
+    pub(super) fn declined_writes_outage(&self, failures: Option<Outage>) -> Option<Outage> {
         let last_declined = self.slots.iter().map(|slot| slot.last_declined).max()?;
         if last_declined <= self.episode.end || self.first_success(self.episode.end).is_some() {
             return None;
         }
         Some(Outage {
-            proven: failures.and_then(|outage| outage.proven),
-            last: failures.map_or(last_declined, |outage| outage.last.max(last_declined)),
+            proven_until: failures.and_then(|outage| outage.proven_until),
+            last_bad_sent: failures.map_or(last_declined, |outage| outage.last_bad_sent.max(last_declined)),
             quiet: Quiet::Lull,
         })
     }
@@ -159,7 +156,7 @@ impl<'a> Stretch<'a> {
         let [partial_share, total_share] = outage_shares(budget.strict);
         let scan = |marks, share| self.scan(marks, budget.strict, share, latest_start);
         let marks_until = |at: u64| marks.partition_point(|mark| mark.at <= at);
-        let marks_near_fault = &marks[..marks_until(self.episode.end.saturating_add(SETTLING))];
+        let marks_near_fault = &marks[..marks_until(self.episode.end.saturating_add(SETTLING_TIME))];
         let scattered = scan(marks_near_fault, partial_share).filter(|run| {
             run.last < observed_until && self.quiet(&marks, run.last, observed_until) == Quiet::Lasting
         });
@@ -177,8 +174,8 @@ impl<'a> Stretch<'a> {
         let [partial_proof, total_proof] = outage_shares(budget.lenient)
             .map(|share| self.scan(&marks, budget.lenient, share, latest_start)?.proven);
         Some(Outage {
-            proven: partial_proof.max(total_proof).min(Some(last)),
-            last,
+            proven_until: partial_proof.max(total_proof).min(Some(last)),
+            last_bad_sent: last,
             quiet: self.quiet(&marks, last, observed_until),
         })
     }
@@ -201,7 +198,7 @@ impl<'a> Stretch<'a> {
             // A request that Tally cut off counts as failed only after an unusually long wait.
             let failed = slot.failed + if has_waited_long { slot.cut_off } else { 0 };
             let (good, bad, at) =
-                if symptom == Symptom::FailedOrSlow && slot.fastest > self.standard.slow_threshold {
+                if symptom == Symptom::FailedOrSlow && slot.shortest_latency > self.standard.slow_threshold {
                     (0, failed + slot.served, slot.last_failed.max(slot.last_served))
                 } else {
                     (slot.served, failed, slot.last_failed.max(slot.first_sent))
@@ -309,16 +306,16 @@ impl<'a> Stretch<'a> {
     fn quiet(&self, marks: &[Mark], last: u64, observed_until: u64) -> Quiet {
         let episode = self.episode;
         let quiet_time = observed_until.saturating_sub(last);
-        if last <= episode.deadline && observed_until >= episode.deadline.saturating_add(SETTLING) {
+        if last <= episode.deadline && observed_until >= episode.deadline.saturating_add(SETTLING_TIME) {
             return Quiet::Lasting;
         }
 
         // An outage that has paused before may only be pausing again.
-        let from = episode.planned_end.min(last.saturating_sub(SETTLING));
+        let from = episode.planned_end.min(last.saturating_sub(SETTLING_TIME));
         let longest_lull = longest_lull_between(marks, from, last);
 
         // If the load ends soon after the fault, the last quarter of that time has to suffice.
-        let required_quiet_time = SETTLING.min(observed_until.saturating_sub(episode.end) / 4);
+        let required_quiet_time = SETTLING_TIME.min(observed_until.saturating_sub(episode.end) / 4);
         if quiet_time < 2 * longest_lull {
             Quiet::Lull
         } else if quiet_time < required_quiet_time {

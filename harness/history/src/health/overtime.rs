@@ -8,7 +8,7 @@
 
 use super::outage::{Stretch, Symptom};
 use super::timeline::{Lane, Timeline};
-use super::{Episode, JudgedLane, MAX_NOISE_DURATION, NEVER, SETTLING, SYMPTOMS};
+use super::{Episode, JudgedLane, MAX_NOISE_DURATION, NEVER, SETTLING_TIME, SYMPTOMS};
 use crate::record::FaultRecord;
 use crate::window::Window;
 
@@ -29,15 +29,13 @@ const SUCCESSES_AFTER_LATE_RECOVERY: u64 = 20;
 
 impl Timeline {
     /// Whether its loads can go on. Those of a plug-in, which has no contract, cannot.
-    #[deprecated = "supports_overtime"]
-    pub(super) const fn has_overtime(&self) -> bool {
+    pub(super) const fn supports_overtime(&self) -> bool {
         !self.contract.loads.is_empty()
     }
 
     /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline. All `faults` are over, and the
     /// overtime has lasted for `overdue` nanoseconds beyond the deadline.
-    #[deprecated = "undecided_loads"]
-    pub fn open_loads(&self, faults: &[FaultRecord], overdue: u64) -> Vec<u16> {
+    pub fn undecided_loads(&self, faults: &[FaultRecord], overdue: u64) -> Vec<u16> {
         let mut episodes = self.episodes(faults);
         // Later requests say nothing about a fault that another has followed, or about one that is still in effect.
         episodes.retain(|episode| episode.next_fault_at == NEVER && episode.end != NEVER);
@@ -75,7 +73,8 @@ impl JudgedLane<'_> {
         let Some(outage) = course.outage else {
             return false;
         };
-        let has_missed_deadline = outage.proven > Some(episode.deadline.saturating_add(SHORTEST_STREAK));
+        let has_missed_deadline =
+            outage.proven_until > Some(episode.deadline.saturating_add(SHORTEST_STREAK));
         if has_missed_deadline {
             return false;
         }
@@ -85,7 +84,8 @@ impl JudgedLane<'_> {
 
         // Errors that are too few to show an outage yet may be the first of many.
         let observed_until = Stretch::new(load.slots, load.standard, episode).last_sent();
-        if observed_until.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last) {
+        if observed_until.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last_bad_sent)
+        {
             return true;
         }
 
@@ -98,7 +98,7 @@ impl JudgedLane<'_> {
             self
         };
         let (_, successes) = counted_lane.failed_and_served(Window {
-            from: outage.last,
+            from: outage.last_bad_sent,
             to: u64::MAX,
         });
         let required_successes = if course.lasted == 0 {
@@ -121,7 +121,7 @@ impl JudgedLane<'_> {
         // A service has to work for as long as it had failed without a fault, because it may be flapping.
         let end_of_streak = |from: u64, length: u64| {
             (from + length)
-                .min(episode.deadline.saturating_add(SETTLING))
+                .min(episode.deadline.saturating_add(SETTLING_TIME))
                 .max(from + SHORTEST_STREAK)
         };
         let mut streak_end = end_of_streak(recovered, outage_length);

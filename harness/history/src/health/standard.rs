@@ -85,7 +85,7 @@ impl Standard {
         let successes = baseline_slots[baseline_slots.len() / 2..]
             .iter()
             .filter(|slot| slot.served > 0);
-        let mut latencies: Vec<u64> = successes.map(|slot| slot.fastest).collect();
+        let mut latencies: Vec<u64> = successes.map(|slot| slot.shortest_latency).collect();
         latencies.sort_unstable();
         let p90_latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
         let max_ordinary_wait =

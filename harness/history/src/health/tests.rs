@@ -112,7 +112,7 @@ fn explained(faults: &[(u64, u64)], loads: &[Vec<Request>]) -> Vec<FaultRecord> 
     for request in loads.iter().flatten().rev() {
         timeline.add(Line::Request(&request.record()));
     }
-    timeline.explain(&mut faults);
+    timeline.record_recoveries(&mut faults);
     faults
 }
 
@@ -393,7 +393,7 @@ fn a_load_goes_on_only_while_its_outage_is_open() {
     ] {
         let requests = [load(0, 20, failing(2_000..until)), load(1, 20, failing(0..0))];
         let faults = explained(&[(2_000, healed)], &requests);
-        let open = recorded(&requests.concat()).open_loads(&faults, 0);
+        let open = recorded(&requests.concat()).undecided_loads(&faults, 0);
         assert_eq!(open, Vec::from_iter(is_open.then_some(0)), "{healed} {until}");
     }
 }
@@ -420,7 +420,7 @@ fn an_outage_that_only_a_restart_ends_is_no_recovery() {
         let mut faults = explained(&[(2_000, 3_000), (3_300, 4_000)], &requests);
         first.clone_into(&mut faults[0].kind);
         second.clone_into(&mut faults[1].kind);
-        timeline.explain(&mut faults);
+        timeline.record_recoveries(&mut faults);
 
         assert_eq!(faults[0].recovered.is_some(), is_recovery, "{first} {second}");
         let lapse = timeline.unrecovered(&faults).map(|found| found.lapse);

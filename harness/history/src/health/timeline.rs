@@ -50,7 +50,7 @@ impl Request {
     /// Splits a stream of events into a success at its first event and, if it was reset, a failure at that moment. The
     /// time for which it stayed open does not count as waiting. Any other request stays whole.
     fn split_stream(self, RequestRecord { op, done }: &RequestRecord) -> [Option<Self>; 2] {
-        let Some(wait) = done.first_event() else {
+        let Some(wait) = done.time_to_first_event() else {
             return [Some(self), None];
         };
         let opening = Self {
@@ -88,8 +88,7 @@ pub(super) struct Slot {
     /// When the last declined write was sent.
     pub(super) last_declined: u64,
     /// The shortest time from sending to a success.
-    #[deprecated = "shortest_latency"]
-    pub(super) fastest: u64,
+    pub(super) shortest_latency: u64,
     /// When the first successful response arrived.
     pub(super) first_arrival: u64,
     /// When the last client stopped waiting.
@@ -106,7 +105,7 @@ impl Slot {
             Fate::Served => {
                 self.served += 1;
                 self.last_served = self.last_served.max(sent);
-                self.fastest = self.fastest.min(end.saturating_sub(sent));
+                self.shortest_latency = self.shortest_latency.min(end.saturating_sub(sent));
                 self.first_arrival = self.first_arrival.min(end);
             }
             Fate::Failed | Fate::Rejected => {
@@ -149,7 +148,7 @@ impl Timeline {
 
     /// Adds a line of the history, if it is a request that says something about the service.
     pub fn add(&mut self, line: Line<'_>) {
-        match line.with_overtime() {
+        match line.overtime_as_request() {
             Line::Request(record) => {
                 let Some(request) = self.classify(record) else {
                     return;
@@ -210,7 +209,7 @@ impl Timeline {
             Fate::Served
         } else if done.cause == Some(Cause::Stopped) {
             Fate::CutOff
-        } else if matches!(done.outage(), None | Some(Cause::Refused)) {
+        } else if matches!(done.outage_cause(), None | Some(Cause::Refused)) {
             Fate::Rejected
         } else {
             Fate::Failed
@@ -234,7 +233,7 @@ impl Timeline {
         {
             let empty = Slot {
                 first_sent: sent,
-                fastest: u64::MAX,
+                shortest_latency: u64::MAX,
                 first_arrival: u64::MAX,
                 ..Slot::default()
             };
@@ -254,8 +253,8 @@ fn plugin_request(row: Row) -> Option<Request> {
         End::Unanswered | End::Dropped | End::Undecided | End::Stopped => return None,
     };
     Some(Request {
-        sent: row.intended.saturating_add(row.lag()?),
-        end: row.intended.saturating_add(row.waited().unwrap_or(0)),
+        sent: row.window_time.saturating_add(row.lag()?),
+        end: row.window_time.saturating_add(row.waited().unwrap_or(0)),
         fate,
     })
 }

@@ -6,7 +6,7 @@ use crate::cluster::Failover;
 use crate::record::FaultRecord;
 use crate::scaling::Scaling;
 use crate::summary::{FaultTimes, Summary, WindowSummary};
-use crate::validity::is_decided;
+use crate::validity::has_enough_samples;
 use crate::window::{Window, without_occurrence};
 
 /// As the name of a window, selects `always`.
@@ -44,9 +44,8 @@ impl Summary {
         }
     }
 
-    /// Like [`Summary::decided`], for one load or step.
-    #[deprecated = "reliable_number_of_load"]
-    pub fn decided_of(&self, load: &str, function: Function, metric: Metric) -> Option<f64> {
+    /// Like [`Summary::reliable_number`], for one load or step.
+    pub fn reliable_number_of_load(&self, load: &str, function: Function, metric: Metric) -> Option<f64> {
         let breakdown = self.breakdown.as_ref()?;
         let always = self.window(DEFAULT_WINDOW)?;
         let group = breakdown
@@ -65,19 +64,18 @@ impl Summary {
             windows: vec![window],
             ..Self::default()
         };
-        group_summary.decided(function, metric)
+        group_summary.reliable_number(function, metric)
     }
 
     /// A function of a metric over the whole measure phase, for headlines and comparisons; none for a percentile of too few
     /// values.
-    #[deprecated = "reliable_number"]
-    pub fn decided(&self, function: Function, metric: Metric) -> Option<f64> {
+    pub fn reliable_number(&self, function: Function, metric: Metric) -> Option<f64> {
         let value = self.number(function, metric, DEFAULT_WINDOW)?;
         let count = self.number(Function::Count, metric, DEFAULT_WINDOW);
         let has_enough_values = function
             .share()
             .zip(count)
-            .is_none_or(|(share, count)| is_decided(count as u64, share));
+            .is_none_or(|(share, count)| has_enough_samples(count as u64, share));
         has_enough_values.then_some(value)
     }
 }

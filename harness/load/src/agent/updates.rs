@@ -40,7 +40,7 @@ pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
             .scenario
             .as_ref()
             .filter(|scenario| scenario.spec.has_setup())?;
-        let (session, _options) = scenario.prepared.get()?;
+        let (session, _options) = scenario.after_setup.get()?;
         Some((index, session.clone()))
     });
     let sessions: Vec<_> = sessions.collect();
@@ -124,12 +124,11 @@ impl Updates {
     }
 
     /// Gives each scenario the variables of its setup. They arrive before the start time does.
-    #[deprecated = "apply_setup_sessions"]
-    pub(super) fn prepare(&self, loads: &BoundLoads, options: &Options) {
+    pub(super) fn apply_setup_sessions(&self, loads: &BoundLoads, options: &Options) {
         for (load, session) in self.sessions.get().into_iter().flatten() {
             if let Some(scenario) = &loads.load(*load).scenario {
                 scenario
-                    .prepared
+                    .after_setup
                     .get_or_init(|| (session.clone(), options.clone()));
             }
         }

@@ -81,7 +81,7 @@ fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<Reque
         is_down &= transport.now() < give_up_at;
         while let Some(call) = next.take() {
             for (_, mut attempt) in send(model, &[call], transport, None, cx)? {
-                is_down &= attempt.record.done.outage().is_some();
+                is_down &= attempt.record.done.outage_cause().is_some();
                 // A probe may have a follow-up, which is sent only after a reply.
                 next = attempt.reply.and(attempt.next).map(|(call, _)| call);
                 // Without its input, the record is no operation of the model.

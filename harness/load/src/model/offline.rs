@@ -62,7 +62,7 @@ pub fn run_models(
         let send = |requests: &Requests<'_>| {
             let is_overtime = requests.overtime.is_some();
             let record = |done: Completed| {
-                unused.note(done.position);
+                unused.mark_used(done.position);
                 lock_timeline().add(Line::Request(&done.record));
                 if is_overtime {
                     recorder.overtime_request(done.position, done.record, &done.captured);
@@ -84,7 +84,8 @@ pub fn run_models(
         let mut interval_start = reader.transport.now();
         let overdue_at = overdue_from(plan, reader.faults, recovery_limit, interval_start);
         let give_up_at = overdue_at.saturating_add(tally_history::LONGEST_PROOF_TIME);
-        let open_loads = |now: u64| lock_timeline().open_loads(reader.faults, now.saturating_sub(overdue_at));
+        let open_loads =
+            |now: u64| lock_timeline().undecided_loads(reader.faults, now.saturating_sub(overdue_at));
         while interval_start < give_up_at && open_loads(interval_start).contains(&model.load) {
             let overtime = Overtime::new(
                 plan,

@@ -21,7 +21,7 @@ impl PreparedRequest {
         if !status.is_success() {
             return Ok(status);
         }
-        let Some(condition) = self.error.as_ref() else {
+        let Some(condition) = self.error_condition.as_ref() else {
             return Ok(status);
         };
 
@@ -49,7 +49,8 @@ impl PreparedRequest {
     /// Fails if a successful response has the form of an error, and the target has no `error` that says what it means. It could
     /// be a failure or "not found", so no checker may take it as data.
     pub(crate) fn require_data(&self, response: &Response) -> Result<(), String> {
-        if self.error.is_some() || !matches!(self.protocol.status(response), Status::Http(200..300)) {
+        if self.error_condition.is_some() || !matches!(self.protocol.status(response), Status::Http(200..300))
+        {
             return Ok(());
         }
 

@@ -20,11 +20,9 @@ pub(super) struct Commands {
     /// The default readiness probe.
     pub(super) probe: &'static str,
     /// The error for a user who may not send that probe. It shows that the server is up and has accepted the login.
-    #[deprecated = "probe_denied_code"]
-    pub(super) probe_denied: Option<&'static str>,
+    pub(super) probe_denied_code: Option<&'static str>,
     /// The error codes which mean that the login is wrong, and not that the server is still starting.
-    #[deprecated = "wrong_login_codes"]
-    pub(super) wrong_login: &'static [&'static str],
+    pub(super) wrong_login_codes: &'static [&'static str],
 }
 
 fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
@@ -112,7 +110,8 @@ impl Protocol for Commands {
     fn is_ready(&self, _: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
         // The message must quote the probe, as in `'ping'`, since another command may have been denied.
         let is_probe_denied = |code: &str, message: &str| {
-            self.probe_denied == Some(code) && message.to_uppercase().contains(&format!("'{}'", self.probe))
+            self.probe_denied_code == Some(code)
+                && message.to_uppercase().contains(&format!("'{}'", self.probe))
         };
         match self.error(response) {
             (None, _) => Ok(()),
@@ -126,6 +125,6 @@ impl Protocol for Commands {
     }
 
     fn rejects_login(&self, response: &Response) -> bool {
-        error_code(response).is_some_and(|code| self.wrong_login.contains(&code))
+        error_code(response).is_some_and(|code| self.wrong_login_codes.contains(&code))
     }
 }

@@ -23,6 +23,6 @@ pub(super) const DRIVER: Commands = Commands {
             .with_preamble(DRIVER_KEY.as_bytes())
     },
     probe: "ping",
-    probe_denied: None,
-    wrong_login: &[],
+    probe_denied_code: None,
+    wrong_login_codes: &[],
 };

@@ -14,7 +14,7 @@ pub(super) const POSTGRES: Commands = Commands {
     },
     codec: |login, _| CodecFactory::postgres(login),
     probe: "SELECT 1",
-    probe_denied: None,
+    probe_denied_code: None,
     // The SQLSTATE codes for an invalid authorization, a wrong password and an unknown database.
-    wrong_login: &["28000", "28P01", "3D000"],
+    wrong_login_codes: &["28000", "28P01", "3D000"],
 };

@@ -36,8 +36,8 @@ pub(super) const RESP: Commands = Commands {
     },
     codec: |login, _| CodecFactory::resp(login),
     probe: "PING",
-    probe_denied: Some("NOPERM"),
-    wrong_login: &["WRONGPASS", "NOAUTH"],
+    probe_denied_code: Some("NOPERM"),
+    wrong_login_codes: &["WRONGPASS", "NOAUTH"],
 };
 
 /// The commands of Redis 7.0, as `COMMAND LIST` gives them, and common later ones.

@@ -9,8 +9,8 @@ const MAX_NAMED_FAULTS: usize = 4;
 
 /// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
-    let last_known_at = write.at.max(write.seen);
-    let missed_at = write.missed.unwrap_or(u64::MAX);
+    let last_known_at = write.acked_at.max(write.last_seen_at);
+    let missed_at = write.first_missed_at.unwrap_or(u64::MAX);
     let is_suspect = |fault: &&FaultRecord| {
         fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed_at
     };
@@ -20,18 +20,17 @@ pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultR
 }
 
 /// Describes when a write was acknowledged and last seen, as in "1.500 s into the trial, 0.500 s before `kill`".
-#[deprecated = "describe_timing"]
-pub(super) fn moment(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
+pub(super) fn describe_timing(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
     let seconds = |nanos: u64| nanos as f64 / 1e9;
-    let mut text = format!("{:.3} s into the trial", seconds(write.at));
+    let mut text = format!("{:.3} s into the trial", seconds(write.acked_at));
     // Zero means that no read-back has found the write.
-    if write.seen > 0 {
-        text += &format!(", still there at {:.3} s", seconds(write.seen));
+    if write.last_seen_at > 0 {
+        text += &format!(", still there at {:.3} s", seconds(write.last_seen_at));
     }
     let Some((first, later)) = suspects.split_first() else {
         return text;
     };
-    text += &match begin(first).checked_sub(write.at.max(write.seen)) {
+    text += &match begin(first).checked_sub(write.acked_at.max(write.last_seen_at)) {
         Some(before) => format!(", {:.3} s before `{}`", seconds(before), first.name),
         None => format!(", during `{}`", first.name),
     };
@@ -100,12 +99,12 @@ mod tests {
                     ordinal: 0,
                     n: 0,
                 },
-                at,
-                seen,
-                missed: Some(missed),
+                acked_at: at,
+                last_seen_at: seen,
+                first_missed_at: Some(missed),
                 lacking_node: None,
             };
-            moment(write, &suspects(&faults, write))
+            describe_timing(write, &suspects(&faults, write))
         };
         assert_eq!(
             text(1_500_000_000, 0, 9_000_000_000),

@@ -18,8 +18,7 @@ use crate::scenario::read_back as scenario;
 
 /// The request number (`{{ n }}`) of the item that was never written: the largest value of a 32-bit column, which a
 /// load reaches only after a day at 25,000 requests per second.
-#[deprecated = "UNWRITTEN_NUMBER"]
-pub(super) const UNWRITTEN: u64 = i32::MAX as u64;
+pub(super) const UNWRITTEN_NUMBER: u64 = i32::MAX as u64;
 /// How many characters at the end of a random id are changed.
 const CHANGED_SUFFIX_CHARS: usize = 8;
 /// How often the control is sent if the service is busy or silent.
@@ -38,24 +37,23 @@ pub(super) enum EmptyReply {
 
 impl Reader<'_> {
     /// Runs the control with values like those of `write`, and records it.
-    #[deprecated = "run_control"]
-    pub(super) fn control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
+    pub(super) fn run_control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
         let (write, captured) = self.recorder.acked(write);
         let check = pass.check;
         let record = ReadBack {
             n: u64::from(write.position.n),
-            check: pass.index,
+            check: pass.check_index,
             control: true,
             found: Found::Gone,
             ..ReadBack::default()
         };
 
-        let (record, empty_reply) = scenario::masked(self.loads, write.position, || {
+        let (record, empty_reply) = scenario::with_credentials_masked(self.loads, write.position, || {
             self.with_unwritten_like_request(
                 check,
                 write.position,
                 &captured,
-                UNWRITTEN,
+                UNWRITTEN_NUMBER,
                 |values, names_other_item| {
                     if check.is_constant {
                         let detail = format!(
@@ -104,7 +102,7 @@ impl Reader<'_> {
     pub(super) fn fail_control(&self, pass: &Pass<'_>, n: u32, detail: String) {
         let record = ReadBack {
             n: n.into(),
-            check: pass.index,
+            check: pass.check_index,
             at: self.transport.now(),
             control: true,
             found: Found::Kept,
@@ -132,7 +130,7 @@ impl Reader<'_> {
             };
             let row: Vec<Cell> = values.row.iter().map(unwritten_cell).collect();
             let values = Values { row: &row, ..*values };
-            let has_key = check.item.iter().any(|name| matches!(name, Name::Row(_)));
+            let has_key = check.item_names.iter().any(|name| matches!(name, Name::Row(_)));
             if has_key && check.request.bound.check(&values).is_ok() {
                 self.send_control(check, &values)
             } else {
@@ -141,7 +139,7 @@ impl Reader<'_> {
         })
     }
 
-    /// [`Reader::vary_name`] with the values of a request of the load.
+    /// [`Reader::with_unwritten_values`] with the values of a request of the load.
     fn with_unwritten_like_request<T>(
         &self,
         check: &ReadBackCheck,
@@ -150,15 +148,14 @@ impl Reader<'_> {
         n: u64,
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
-        self.loads.values_after(position, captured, |values| {
-            self.vary_name(check, position.load, values, n, use_values)
+        self.loads.values_with_capture(position, captured, |values| {
+            self.with_unwritten_values(check, position.load, values, n, use_values)
         })
     }
 
     /// Makes up the values of an item that was never written: a copy of `values` with the number `n` and with unused ids.
     /// `use_values` gets that copy, and whether the check's request is then valid and names another item.
-    #[deprecated = "with_unwritten_values"]
-    pub(super) fn vary_name<T>(
+    pub(super) fn with_unwritten_values<T>(
         &self,
         check: &ReadBackCheck,
         load: u16,
@@ -169,7 +166,7 @@ impl Reader<'_> {
         let mut id = String::new();
         let unwritten_capture = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
-        let mut names_other_item = check.item.iter().any(|name| {
+        let mut names_other_item = check.item_names.iter().any(|name| {
             matches!(name, Name::Id | Name::Number)
                 || (*name == Name::Captured && unwritten_capture.is_some())
         });
@@ -219,7 +216,7 @@ impl Reader<'_> {
                         .as_ref()
                         .map(|response| check.request.status(response));
                     conclusive_reply = match status {
-                        Some(status) if !status.leaves_open() => Some(exchange.clone()),
+                        Some(status) if !status.leaves_existence_unknown() => Some(exchange.clone()),
                         _ => None,
                     };
                 },
@@ -327,7 +324,7 @@ fn unwritten_id(id: &str) -> Option<String> {
     let word = &id[start..end];
     // A number of up to nine digits is taken as serial, and is below the ten-digit replacement.
     let other = if word.len() < 10 && word.parse::<u32>().is_ok() {
-        UNWRITTEN.to_string()
+        UNWRITTEN_NUMBER.to_string()
     } else {
         let (head, tail) = word.split_at(word.len().checked_sub(CHANGED_SUFFIX_CHARS)?);
         // Each character stays in its class, so that hexadecimal stays hexadecimal. A class is its first

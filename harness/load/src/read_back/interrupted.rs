@@ -8,7 +8,7 @@ use tally_history::{Found, ReadBack, Transcript};
 use tally_request::Values;
 use tally_trial::TrialError;
 
-use super::control::UNWRITTEN;
+use super::control::UNWRITTEN_NUMBER;
 use super::{Pace, Pass, Reader, Round};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, decoded, describe, operands};
@@ -29,7 +29,7 @@ impl Reader<'_> {
             return Ok(());
         }
         let unwritten = |n| self.read_unwritten(pass.check, acknowledged, n);
-        let unwritten_replies = [unwritten(UNWRITTEN)?, unwritten(UNWRITTEN - 1)?];
+        let unwritten_replies = [unwritten(UNWRITTEN_NUMBER)?, unwritten(UNWRITTEN_NUMBER - 1)?];
         if !pass.check.on_all_nodes {
             return self.settle_interrupted(pass, None, writes, &unwritten_replies);
         }
@@ -70,7 +70,7 @@ impl Reader<'_> {
                     let is_cut_off = exchange.sent.failure == Some(Failure::Stopped);
                     let record = match inconclusive_reads.remove(&position.n) {
                         Some(previous) if is_cut_off => previous,
-                        _ => scenario::masked(loads, position, || {
+                        _ => scenario::with_credentials_masked(loads, position, || {
                             self.interrupted_record(pass, position, exchange, unwritten_replies)
                         }),
                     };
@@ -123,7 +123,7 @@ impl Reader<'_> {
             let (finding, why) = self.judge_interrupted(pass, exchange, values, unwritten_replies);
             let mut record = ReadBack {
                 n: position.n.into(),
-                check: pass.index,
+                check: pass.check_index,
                 sent: exchange.sent.sent_ns,
                 at: exchange.sent.last_byte_ns,
                 found: finding,
@@ -197,7 +197,7 @@ impl Reader<'_> {
 /// difference proves a partial write only if the value is the same for both of those items and does not contain
 /// their key.
 fn compare_with_missing(actual: &[String], [first, second]: [&[String]; 2], n: u64) -> Found {
-    let unwritten_key = UNWRITTEN.to_string();
+    let unwritten_key = UNWRITTEN_NUMBER.to_string();
     let mut finding = Found::Gone;
     for ((actual, first), second) in actual.iter().zip(first).zip(second) {
         let expected_if_absent = first.replace(&unwritten_key, &n.to_string());

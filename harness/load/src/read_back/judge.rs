@@ -31,9 +31,10 @@ impl Reader<'_> {
             EmptyReply::Undecided | EmptyReply::Kept => None,
         };
         let judge_without_scenario = || {
-            self.loads.values_after(write.position, &captured, |values| {
-                found(self.loads, check, exchange, values, missing)
-            })
+            self.loads
+                .values_with_capture(write.position, &captured, |values| {
+                    found(self.loads, check, exchange, values, missing)
+                })
         };
 
         pending.needs_follow_up = false;
@@ -47,16 +48,16 @@ impl Reader<'_> {
         }
 
         // A renamed item that is missing is searched for under its other names.
-        let other_name_count = scenario::other_names(self.loads, write.position, check).len();
+        let other_name_count = scenario::sessions_for_other_names(self.loads, write.position, check).len();
         let is_searching = other_name_count > 0 && usize::from(pending.names_tried) <= other_name_count;
         let read = scenario::Read {
             exchange,
             missing,
-            is_early: pass.early,
-            is_searching,
+            is_during_load: pass.is_early,
+            has_more_names: is_searching,
         };
-        let (found, why) =
-            scenario::found(self.loads, write.position, check, read).unwrap_or_else(judge_without_scenario);
+        let (found, why) = scenario::judge_read(self.loads, write.position, check, read)
+            .unwrap_or_else(judge_without_scenario);
         if !is_searching && found != Found::Kept {
             // The next read starts again with the latest name.
             pending.names_tried = 0;
@@ -81,14 +82,18 @@ impl Reader<'_> {
                 None
             };
             pending.node = node;
-            pending.hits = 0;
+            pending.hits_since_miss = 0;
             self.recorder.update(pending.write, |write| {
-                write.missed.get_or_insert(exchange.sent.last_byte_ns);
+                write.first_missed_at.get_or_insert(exchange.sent.last_byte_ns);
                 write.lacking_node = node;
             });
-        } else if found == Found::Kept && write.missed.is_some() && !pass.early && !can_choose_node {
-            pending.hits += 1;
-            pending.needs_follow_up = pending.hits < HITS_AFTER_MISS;
+        } else if found == Found::Kept
+            && write.first_missed_at.is_some()
+            && !pass.is_early
+            && !can_choose_node
+        {
+            pending.hits_since_miss += 1;
+            pending.needs_follow_up = pending.hits_since_miss < HITS_AFTER_MISS;
         }
         (found, why)
     }
@@ -114,7 +119,7 @@ impl Reader<'_> {
 
         let wants_absence = || {
             self.loads
-                .values_after(position, captured, |values| demands_absence(load, check, values))
+                .values_with_capture(position, captured, |values| demands_absence(load, check, values))
         };
         if has_content || wants_absence() {
             check.observed().note_state(&steps, Found::Kept);

@@ -44,8 +44,7 @@ impl Reader<'_> {
 }
 
 /// The number of entries in a reply, or a number that grows with it. 0 unless the check reads a listing.
-#[deprecated = "entry_count"]
-pub(super) fn entries(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exchange) -> usize {
+pub(super) fn entry_count(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exchange) -> usize {
     if !check.is_listing && !check.observed().shares_requests {
         return 0;
     }

@@ -94,7 +94,7 @@ impl Transport for Network {
             realtime: false,
             standby: false,
             exchanges: Some(sender),
-            keep: false,
+            keeps_records: false,
             ..self.options.clone()
         };
 

@@ -17,8 +17,7 @@ pub(super) struct Pending {
     /// The node that has to be asked, because it lacked the write.
     pub(super) node: Option<u16>,
     /// How often it has been found since the last miss.
-    #[deprecated = "hits_since_miss"]
-    pub(super) hits: u8,
+    pub(super) hits_since_miss: u8,
     /// The last read has to be confirmed at once: by another hit, or under another name.
     pub(super) needs_follow_up: bool,
     /// The reply is empty but passes the check. Only the reply for an item that was never written can show whether
@@ -54,10 +53,11 @@ impl Pending {
         let (write, captured) = recorder.acked(self.write);
         // After the first miss, other name 0 is read, and so on. Past the end of the list, it is the latest name again.
         if let Some(index) = self.names_tried.checked_sub(1)
-            && let Some(session) = scenario::other_names(loads, write.position, check).get(usize::from(index))
+            && let Some(session) =
+                scenario::sessions_for_other_names(loads, write.position, check).get(usize::from(index))
         {
             return use_values(&session.values(&loads.load(write.position.load).rows));
         }
-        loads.values_after(write.position, &captured, use_values)
+        loads.values_with_capture(write.position, &captured, use_values)
     }
 }

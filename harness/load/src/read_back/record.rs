@@ -14,8 +14,12 @@ use crate::scenario::read_back as scenario;
 
 impl Reader<'_> {
     /// Judges a response, and records it if it adds something to what the history has of the write.
-    #[deprecated = "judge_and_record"]
-    pub(super) fn record(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> Found {
+    pub(super) fn judge_and_record(
+        &self,
+        pass: &Pass<'_>,
+        pending: &mut Pending,
+        exchange: &Exchange,
+    ) -> Found {
         if self.is_premature_not_found(pass, exchange) {
             // It is read again like a miss, but shows neither a loss nor a deletion.
             pending.needs_follow_up = false;
@@ -25,7 +29,7 @@ impl Reader<'_> {
         // `judge` may move on to another name of the item, but the evidence has to show the request that was sent.
         let as_requested = *pending;
         let (found, why) = self.judge(pass, pending, exchange);
-        let is_unproven = self.is_unproven(pass, pending.write, exchange, found);
+        let is_unproven = self.set_aside_if_unproven(pass, pending.write, exchange, found);
         if pending.is_undecided || pending.needs_follow_up {
             return found;
         }
@@ -34,7 +38,7 @@ impl Reader<'_> {
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
         let overwritten_in_scenario = scenario::is_overwritten(self.loads, write.position, check);
-        let is_shared = check.is_shared && overwritten_in_scenario.is_none();
+        let is_shared = check.may_share_item && overwritten_in_scenario.is_none();
         let overwritten = overwritten_in_scenario.unwrap_or_else(|| {
             is_shared
                 && pass
@@ -44,12 +48,13 @@ impl Reader<'_> {
         });
 
         // After a fault the service gets `within` again, to catch up.
-        let visible_by = write.at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
+        let visible_by =
+            write.acked_at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
         let provisional = is_unproven || (found.is_miss() && sent < Some(visible_by));
         let adds_to_history = match found {
             // A shared item may be overwritten before the final read.
-            Found::Kept => !pass.early || write.missed.is_some() || (is_shared && !overwritten),
-            Found::Unknown if pass.early => false,
+            Found::Kept => !pass.is_early || write.first_missed_at.is_some() || (is_shared && !overwritten),
+            Found::Unknown if pass.is_early => false,
             // A result that repeats the recorded one is left out.
             Found::Unknown => {
                 let is_first = !pending.has_recorded_unknown;
@@ -68,7 +73,7 @@ impl Reader<'_> {
 
         let mut line = ReadBack {
             n: u64::from(write.position.n),
-            check: pass.index,
+            check: pass.check_index,
             node: pass.pace.node,
             at: exchange.sent.last_byte_ns,
             found,
@@ -84,11 +89,11 @@ impl Reader<'_> {
             } else {
                 pending.server_errors
             },
-            early: pass.early,
+            early: pass.is_early,
             overwritten,
             ..ReadBack::default()
         };
-        if found != Found::Kept || write.missed.is_some() {
+        if found != Found::Kept || write.first_missed_at.is_some() {
             line.sent = sent;
             line.transcript = Some(Transcript {
                 request: as_requested.with_values(self.loads, self.recorder, check, |values| {
@@ -107,7 +112,7 @@ impl Reader<'_> {
             line.detail = format!(
                 "`{}`{on_node}: {why}; acknowledged {}",
                 check.name,
-                blame::moment(write, &suspects)
+                blame::describe_timing(write, &suspects)
             );
             match &suspects[..] {
                 [only] => line.fault = Some(only.name.clone()),
@@ -124,6 +129,6 @@ impl Reader<'_> {
         let response = exchange.response.as_ref();
         response.is_some_and(|response| pass.check.request.protocol.status(response).is_gone())
             && (self.routing_deadline(pass.load, pass.timeout))
-                .is_some_and(|deadline| pass.early || exchange.sent.sent_ns < Some(deadline))
+                .is_some_and(|deadline| pass.is_early || exchange.sent.sent_ns < Some(deadline))
     }
 }

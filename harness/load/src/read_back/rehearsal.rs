@@ -22,7 +22,7 @@ use tally_trial::TrialError;
 
 use self::item::{Item, Snapshot};
 use self::witness::Witness;
-use super::control::UNWRITTEN;
+use super::control::UNWRITTEN_NUMBER;
 use super::table::is_unseen;
 use super::{Pace, Reader};
 use crate::empty_reply::Empty;
@@ -99,7 +99,7 @@ impl Reader<'_> {
 
         let doubts = &self.loads.doubts;
         (doubts.lock().unwrap_or_else(PoisonError::into_inner)).extend(doubt.clone());
-        self.store_table();
+        self.store_rehearsal();
         Ok(doubt)
     }
 
@@ -144,7 +144,7 @@ impl Reader<'_> {
         if let Some(exchange) = &exchange {
             let status = (exchange.response.as_ref()).map(|response| check.request.status(response));
             let outcome = match status {
-                Some(status) if !status.leaves_open() => Outcome::Ok,
+                Some(status) if !status.leaves_existence_unknown() => Outcome::Ok,
                 _ => Outcome::Unknown,
             };
             let op = Op::new(position.n.into(), position.load, &check.line, 0);
@@ -274,7 +274,7 @@ impl<'a> Rehearsal<'a> {
         let sightings = |step| {
             self.witnesses
                 .iter()
-                .map(move |witness| witness.observed.sees(step))
+                .map(move |witness| witness.observed.sees_effect_of(step))
         };
         self.witnesses.iter().all(Witness::is_satisfied)
             && !self.writing_steps().any(|step| is_unseen(sightings(step)))
@@ -283,7 +283,7 @@ impl<'a> Rehearsal<'a> {
     /// The position of the next iteration; none if the load needs all its rows, or if its writes must all be in its history.
     fn next_position(&self) -> Option<RequestPosition> {
         let load = self.load;
-        if !load.takes_extra_writes {
+        if !load.allows_extra_writes {
             return None;
         }
 
@@ -292,14 +292,14 @@ impl<'a> Rehearsal<'a> {
         let ordinal = if load.has_login() {
             load.rows.last_ordinal() - earlier_iterations
         } else {
-            load.rows.spare(earlier_iterations)?
+            load.rows.spare_ordinal(earlier_iterations)?
         };
         // The two largest numbers are reserved for reading items that were never written.
         let offset = 2 + self.reader.loads.extra_numbers.fetch_add(1, Ordering::Relaxed);
         Some(RequestPosition {
             load: self.load_index,
             ordinal,
-            n: UNWRITTEN as u32 - offset,
+            n: UNWRITTEN_NUMBER as u32 - offset,
         })
     }
 
@@ -412,7 +412,7 @@ impl<'a> Rehearsal<'a> {
             Some(user) => vec![user],
             None if !load.has_login() => vec![position.ordinal],
             // The rows can run out, so only one that the load leaves over may be used.
-            None if load.rows.supply().is_some() => Vec::from_iter(load.rows.spare(0)),
+            None if load.rows.single_use_count().is_some() => Vec::from_iter(load.rows.spare_ordinal(0)),
             None => vec![position.ordinal, 0],
         };
         for user in candidates {
@@ -440,7 +440,7 @@ impl<'a> Rehearsal<'a> {
         if let Some(scenario) = &self.load.scenario {
             let changes_nothing = |step: &usize| {
                 let mut witnesses = self.witnesses.iter();
-                !scenario.steps[*step].sets_compared
+                !scenario.steps[*step].sets_compared_variable
                     && witnesses.all(|witness| witness.observed.changes.get(step) == Some(&Change::Unchanged))
             };
             let steps = self.succeeded_steps.iter().copied().filter(changes_nothing);
@@ -457,7 +457,7 @@ fn ending_of(done: &Completion) -> Ending {
     match done.status {
         // Each further try would take a whole timeout.
         None if done.cause == Some(Cause::Timeout) => Ending::Aborted,
-        Some(status) if !status.leaves_open() && !status.may_be_temporary() => Ending::Refused,
+        Some(status) if !status.leaves_existence_unknown() && !status.may_be_temporary() => Ending::Refused,
         _ => Ending::Retryable,
     }
 }

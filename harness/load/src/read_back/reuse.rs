@@ -15,7 +15,7 @@ impl Reader<'_> {
     /// Records that the check proves nothing if two of the `found` writes got the same id, with a fault between them.
     /// If ids also repeat without a fault, the writes are upserts, and nothing is recorded.
     pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
-        let item_names = &pass.check.item;
+        let item_names = &pass.check.item_names;
         // Reuse hides a loss only if the check identifies the item by no value that Tally chose.
         if self.faults.is_empty()
             || item_names
@@ -35,7 +35,7 @@ impl Reader<'_> {
             };
             if let Some(id) = id {
                 let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(id);
-                assigned_ids.push([hash, write.at, write.position.n.into()]);
+                assigned_ids.push([hash, write.acked_at, write.position.n.into()]);
             }
         }
         let reuse = self.first_reuse(&mut assigned_ids);

@@ -189,27 +189,29 @@ impl Reader<'_> {
                 progress.excess_server_errors.get() + if is_server_error { 1 } else { -1 };
             progress.excess_server_errors.set(excess_server_errors);
             // An early pass has no timeout, so it cannot show that the errors last.
-            pending.is_unreadable = !pass.early
+            pending.is_unreadable = !pass.is_early
                 && is_server_error
                 && excess_server_errors >= MIN_EXCESS_SERVER_ERRORS
                 && sent_at >= give_up_at;
             pending.server_errors = progress.server_errors.get() + u32::from(is_server_error);
             progress.server_errors.set(pending.server_errors);
 
-            let found = scenario::masked(loads, position, || self.record(pass, pending, exchange));
+            let found = scenario::with_credentials_masked(loads, position, || {
+                self.judge_and_record(pass, pending, exchange)
+            });
             if found != Found::Unknown {
                 progress.last_conclusive_at.set(at);
                 progress.excess_server_errors.set(0);
                 progress.server_errors.set(0);
                 progress.is_timeout_extended.set(false);
             }
-            has_timed_out.set(!pass.early && found == Found::Unknown && sent_at >= give_up_at);
+            has_timed_out.set(!pass.is_early && found == Found::Unknown && sent_at >= give_up_at);
 
             pending.was_read = true;
             pending.is_settled = match found {
                 Found::Kept => !pending.needs_follow_up,
                 // An early pass leaves the write to the final one, unless it has already recorded a miss.
-                Found::Unknown => pass.early && pending.miss_is_provisional.is_none(),
+                Found::Unknown => pass.is_early && pending.miss_is_provisional.is_none(),
                 // A missing write may still appear until the deadline.
                 _ => sent_at >= pass.deadline,
             };
@@ -218,7 +220,7 @@ impl Reader<'_> {
                 .set(progress.settled.get() + usize::from(pending.is_settled));
             if pending.is_settled && found == Found::Kept {
                 let list = if pending.is_undecided {
-                    &pass.undecided
+                    &pass.undecided_writes
                 } else {
                     &progress.kept
                 };
@@ -238,15 +240,17 @@ impl Reader<'_> {
         if captured.is_empty() {
             return !scenario::is_changing(self.loads, write.position);
         }
-        let checked = self.loads.values_after(write.position, &captured, |values| {
-            pass.check.request.bound.check(values)
-        });
-        if !pass.early
+        let checked = self
+            .loads
+            .values_with_capture(write.position, &captured, |values| {
+                pass.check.request.bound.check(values)
+            });
+        if !pass.is_early
             && let Err(error) = &checked
         {
             let line = ReadBack {
                 n: u64::from(write.position.n),
-                check: pass.index,
+                check: pass.check_index,
                 at: self.transport.now(),
                 found: Found::Unknown,
                 detail: format!("`{}`: {}", pass.check.name, error.message),

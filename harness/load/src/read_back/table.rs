@@ -11,8 +11,7 @@ use crate::requests::{BoundLoad, ReadBackCheck};
 
 impl Reader<'_> {
     /// Writes or replaces the trial's `rehearsal.json`.
-    #[deprecated = "store_rehearsal"]
-    pub(super) fn store_table(&self) {
+    pub(super) fn store_rehearsal(&self) {
         let doubts = self.loads.doubts.lock().unwrap_or_else(PoisonError::into_inner);
         let mut table = Rehearsal {
             doubts: doubts.clone(),
@@ -61,7 +60,10 @@ pub(super) fn is_unseen(sightings: impl Iterator<Item = Option<bool>>) -> bool {
 fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
     let Some(scenario) = &load.scenario else { return };
     for (step, spec) in scenario.spec.steps.iter().enumerate() {
-        let sightings = load.read_backs.iter().map(|check| check.observed().sees(step));
+        let sightings = load
+            .read_backs
+            .iter()
+            .map(|check| check.observed().sees_effect_of(step));
         if spec.effect.is_none() || !is_unseen(sightings) {
             continue;
         }

@@ -14,7 +14,7 @@ use tally_history::{Doubt, Found};
 use tally_request::{Presence, Values};
 use tally_trial::TrialError;
 
-use super::control::UNWRITTEN;
+use super::control::UNWRITTEN_NUMBER;
 use super::{Pass, Reader, Writes, listing};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, decoded, describe};
@@ -23,8 +23,7 @@ use crate::requests::{ReadBackCheck, RequestPosition};
 use crate::scenario::read_back as scenario;
 
 /// What to do about a check that has never held.
-#[deprecated = "NEVER_HELD_REMEDY"]
-pub(super) const NEVER_HELD: &str = "correct the check if it is wrong, or raise `within` if the item needs longer; if the request is no write, name the load that writes in `load` of the check";
+pub(super) const NEVER_HELD_REMEDY: &str = "correct the check if it is wrong, or raise `within` if the item needs longer; if the request is no write, name the load that writes in `load` of the check";
 
 /// The misses of a pass that prove nothing yet.
 #[derive(Debug, Default)]
@@ -62,7 +61,7 @@ impl CatchAllReply {
     /// Returns whether a miss may be such a reply. If that is still untested, notes the suspicion.
     fn consider_miss(&mut self, check: &ReadBackCheck, exchange: &Exchange) -> bool {
         if check.is_listing
-            || !check.observed().has_seen_nothing
+            || !check.observed().has_seen_empty_reply
             || Empty::of(&check.request, exchange).is_some()
         {
             return false;
@@ -90,8 +89,7 @@ fn catch_all_doubt(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {
 }
 
 /// Points to a field that the check reads and the response lacks, as with a misspelling; empty if there is none.
-#[deprecated = "missing_field_hint"]
-pub(super) fn missing_field(check: &ReadBackCheck, exchange: &Exchange) -> String {
+pub(super) fn missing_field_hint(check: &ReadBackCheck, exchange: &Exchange) -> String {
     let remark = decoded(check, exchange, |view| {
         let parts = check.count.iter().chain([&check.that]);
         let mut fields = parts.flat_map(tally_request::BoundCheck::fields);
@@ -118,10 +116,15 @@ fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
 impl Reader<'_> {
     /// Whether the read-back of `write` is a miss that proves nothing. If so, it is kept for
     /// [`Self::settle_unproven`].
-    #[deprecated = "set_aside_if_unproven"]
-    pub(super) fn is_unproven(&self, pass: &Pass<'_>, write: u32, exchange: &Exchange, found: Found) -> bool {
+    pub(super) fn set_aside_if_unproven(
+        &self,
+        pass: &Pass<'_>,
+        write: u32,
+        exchange: &Exchange,
+        found: Found,
+    ) -> bool {
         let check = pass.check;
-        let entries = listing::entries(self.loads, check, exchange);
+        let entries = listing::entry_count(self.loads, check, exchange);
         let is_longest_listing = {
             let mut observed = check.observed();
             observed.longest_listing = observed.longest_listing.max(entries);
@@ -141,7 +144,7 @@ impl Reader<'_> {
                     .is_miss()
             };
             if found == Found::Kept && check.is_listing && !unproven.passed_by_absence {
-                unproven.passed_by_absence = self.loads.values_after(position, &captured, is_absent);
+                unproven.passed_by_absence = self.loads.values_with_capture(position, &captured, is_absent);
             }
             return false;
         }
@@ -181,17 +184,19 @@ impl Reader<'_> {
         exchange: &Exchange,
     ) -> Doubt {
         let (write, captured) = self.recorder.acked(write);
-        let read = self.loads.values_after(write.position, &captured, |values| {
-            check.request.transcript(values)
-        });
+        let read = self
+            .loads
+            .values_with_capture(write.position, &captured, |values| {
+                check.request.transcript(values)
+            });
         let cause = format!(
             "the check `{}` never held after `{request}` of the load `{}` ({read} -> {}){}",
             check.name,
             self.loads.load(write.position.load).name,
             describe(exchange, &check.request),
-            missing_field(check, exchange)
+            missing_field_hint(check, exchange)
         );
-        Doubt::new(cause, NEVER_HELD)
+        Doubt::new(cause, NEVER_HELD_REMEDY)
     }
 
     /// Reads the writes with such misses once more, now that all responses are known. Returns those that were found.
@@ -204,14 +209,14 @@ impl Reader<'_> {
             ..
         } = pass.unproven.take();
         writes.remove_all(found);
-        writes.remove_all(&pass.undecided.borrow());
+        writes.remove_all(&pass.undecided_writes.borrow());
 
         let listing_may_be_full = passed_by_absence || (listing_may_be_full && writes.count() > 0);
         // If further items make the listing longer, it was not full.
         let mut doubt = None;
         if listing_may_be_full && let Some(write) = writes.newest_first().chain(found.newest_first()).next() {
             let user = scenario::user_of(self.loads, self.recorder.acked(write).0.position);
-            let listing_has_grown = self.listing_grows(pass.load, pass.index, user, pass.timeout)?;
+            let listing_has_grown = self.listing_grows(pass.load, pass.check_index, user, pass.timeout)?;
             pass.unproven.get_mut().listing_has_grown = listing_has_grown;
             doubt = (passed_by_absence && !listing_has_grown).then(|| full_page_doubt(pass.check));
         }
@@ -221,7 +226,7 @@ impl Reader<'_> {
         if matches!(catch_all, CatchAllReply::Suspected)
             && let Some(write) = writes.newest_first().next()
         {
-            unwritten_reply = self.read_unwritten(pass.check, write, UNWRITTEN)?;
+            unwritten_reply = self.read_unwritten(pass.check, write, UNWRITTEN_NUMBER)?;
         }
         let content = unwritten_reply.filter(|reply| Empty::of(&pass.check.request, reply).is_none());
         let content = content.and_then(|reply| body_text(pass.check, &reply));

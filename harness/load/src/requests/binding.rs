@@ -87,7 +87,7 @@ impl BoundLoads {
                 iterations: spec.iterations,
                 records_iterations,
                 // A model or a register would read a value that its history does not explain.
-                takes_extra_writes: spec.model.is_none() && spec.register.is_none(),
+                allows_extra_writes: spec.model.is_none() && spec.register.is_none(),
                 is_rehearsed: !spec.is_unrehearsed && !awaits_first_write(plan),
                 has_users: bound.has_users || records_iterations || needs_users,
                 ..bound
@@ -154,7 +154,7 @@ impl BoundLoad {
         let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
 
         let read_back_scope = Scope {
-            captures: capture.is_some(),
+            has_capture: capture.is_some(),
             ..scope.clone()
         };
         let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
@@ -163,7 +163,7 @@ impl BoundLoad {
             check
                 .request
                 .bound
-                .reads_back(requests.iter().map(|request| &request.bound), capture.as_ref());
+                .make_read_back_of(requests.iter().map(|request| &request.bound), capture.as_ref());
         }
 
         for request in requests
@@ -306,7 +306,7 @@ pub(crate) fn model_scope(spec: &RequestSpec, scope: &Scope) -> Scope {
     let mut scope = scope.clone();
     if spec.model.is_some() {
         scope.variables = spec.file_variables(0);
-        scope.captures = true;
+        scope.has_capture = true;
     }
     scope
 }

@@ -8,8 +8,7 @@ use super::steps::checks_of;
 
 /// The checks of the load `name`. They are in the order of `BoundLoad::checks`, because the history stores
 /// their results by position.
-#[deprecated = "of_load"]
-pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<CheckContract> {
+pub(super) fn of_load(name: &str, spec: &RequestSpec, service: &Service) -> Vec<CheckContract> {
     let Some(scenario) = &spec.scenario else {
         let checks = service.checks_of(name, false);
         return checks
@@ -19,7 +18,7 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Check
 
     let mut contracts = Vec::new();
     // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before them.
-    for (number, step) in (0_u16..).zip(scenario.measured()) {
+    for (number, step) in (0_u16..).zip(scenario.measured_steps()) {
         let index = scenario.login.start + usize::from(number);
         for check in checks_of(name, scenario, index, service) {
             contracts.push(check_contract(&check.name, &check.that, Some(number)));

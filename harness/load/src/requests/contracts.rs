@@ -13,9 +13,13 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
     let contracts = loads.map(|(load, spec)| {
         let has_response_check = |name: &str| service.checks_of(name, false).next().is_some();
         let has_checks = has_response_check(&load.name)
-            || spec.scenario.iter().flat_map(Scenario::measured).any(|step| {
-                step.check.is_some() || has_response_check(&format!("{}.{}", load.name, step.name))
-            });
+            || spec
+                .scenario
+                .iter()
+                .flat_map(Scenario::measured_steps)
+                .any(|step| {
+                    step.check.is_some() || has_response_check(&format!("{}.{}", load.name, step.name))
+                });
 
         let groups = experiment.timed_groups(&load.name).into_iter();
         // Each metric is a name, and whether its samples are durations.
@@ -31,11 +35,11 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
             users: load.pattern.users(),
             iterations: spec.iterations.count(&load.pattern),
             optional_steps: (0..)
-                .zip(spec.scenario.iter().flat_map(Scenario::measured))
+                .zip(spec.scenario.iter().flat_map(Scenario::measured_steps))
                 .filter_map(|(number, step)| step.is_optional.then_some(number))
                 .collect(),
-            checks: checks::of(&load.name, spec, service),
-            tolerances: tolerances::of(&load.name, spec, service),
+            checks: checks::of_load(&load.name, spec, service),
+            tolerances: tolerances::of_load(&load.name, spec, service),
             metrics: metrics.into_iter().collect(),
             has_checks,
             model: spec.model.as_ref().map(|model_spec| ModelContract {

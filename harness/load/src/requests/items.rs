@@ -99,8 +99,7 @@ pub(crate) struct Table {
     /// For each key that several items share, by its hash: `[latest, second latest]` creation time.
     latest_creations: BTreeMap<u64, [u64; 2]>,
     /// By how many nanoseconds the clocks of two agents may differ.
-    #[deprecated = "clock_skew_ns"]
-    pub(crate) skew: u64,
+    pub(crate) clock_skew_ns: u64,
     /// Whether an agent may have created items that it did not report.
     pub(crate) is_incomplete: bool,
     /// The login state of each user, by the user's number.
@@ -165,8 +164,7 @@ pub(crate) struct Reader {
     /// Such a review has taken place.
     pub(crate) is_reviewed: bool,
     /// The read-back has paused since the user's last login, so the session may have expired in the meantime.
-    #[deprecated = "has_paused_since_login"]
-    pub(crate) is_aged: bool,
+    pub(crate) has_paused_since_login: bool,
 }
 
 impl Items {
@@ -283,7 +281,9 @@ impl Items {
         };
         let (_, own_creation) = item.versions[0].span;
         creations.iter().any(|&created_at| {
-            created_at != NOT_CREATED && created_at != own_creation && created_at + table.skew > since
+            created_at != NOT_CREATED
+                && created_at != own_creation
+                && created_at + table.clock_skew_ns > since
         })
     }
 }

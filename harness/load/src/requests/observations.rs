@@ -85,8 +85,7 @@ pub(crate) struct Observations {
     /// It failed for an item that existed before the load, so it may be a check of deletions.
     pub(crate) fails_for_old_item: bool,
     /// In the rehearsal, a missing item got "not found" or no rows.
-    #[deprecated = "has_seen_empty_reply"]
-    pub(crate) has_seen_nothing: bool,
+    pub(crate) has_seen_empty_reply: bool,
     /// Its request was the same for two items, so it reads a listing, such as that of a category.
     pub(crate) shares_requests: bool,
     /// The most entries that a reply has had, if the check reads a listing.
@@ -123,8 +122,7 @@ impl Observations {
     }
 
     /// Whether a deleted item has come back: `reply` shows a live item, although `steps` deleted it in the rehearsal.
-    #[deprecated = "has_reappeared"]
-    pub(crate) fn has_returned(&self, steps: &[usize], reply: &Mismatch) -> bool {
+    pub(crate) fn has_reappeared(&self, steps: &[usize], reply: &Mismatch) -> bool {
         let flips_check =
             |step: &&usize| matches!(self.changes.get(*step), Some(Change::Write | Change::Delete));
         // A delete may do something else to an item for which the check has never held.
@@ -164,8 +162,7 @@ impl Observations {
     }
 
     /// Whether the `effect` of a step makes a difference to the check; none if there was no occasion to see.
-    #[deprecated = "sees_effect_of"]
-    pub(crate) fn sees(&self, step: usize) -> Option<bool> {
+    pub(crate) fn sees_effect_of(&self, step: usize) -> Option<bool> {
         self.visibility.get(&step).copied()
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn url(origin: &Template, scope: &Scope) -> Result<Url, TrialError> {
         .map_err(|error| invalid((error.message, error.help)))?;
     let has_placeholders = origin.names().next().is_some();
     // Without the environment, the host is unknown. A stand-in lets the rest of the step be validated.
-    let text = if scope.any_environment && has_placeholders {
+    let text = if scope.allows_unset_environment && has_placeholders {
         Some("localhost")
     } else {
         bound.fixed()

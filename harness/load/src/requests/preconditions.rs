@@ -20,7 +20,7 @@ pub(super) fn check(
     service: &Service,
     plan: &Plan,
 ) -> Result<(), TrialError> {
-    let has_reads = loads.loads.iter().any(|load| load.read_value().is_some());
+    let has_reads = loads.loads.iter().any(|load| load.value_extractor().is_some());
     let mut written = HashSet::new();
     for (load, (spec, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
         let name = &experiment.loads[usize::from(load)].name;
@@ -71,7 +71,7 @@ pub(super) fn check(
                 !read_requests.insert(bytes)
             };
             if let Some(position) = positions().find(is_repeated) {
-                let request = loads.masking_row(position, || {
+                let request = loads.with_row_masked(position, || {
                     loads.values(position, |values| bound.request.transcript(values))
                 });
                 return Err(TrialError::input(

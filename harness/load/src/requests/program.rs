@@ -5,7 +5,7 @@ use std::ops::Range;
 use tally_config::{Block, Branch, Repeat, Scenario, Think};
 use tally_request::{BoundCheck, Check, ParseError, Request, Scope, Template};
 
-use super::variables::{Assignment, assignments, indices, variable};
+use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 
 /// The target of a forward jump until the real one is known.
 const UNPATCHED: usize = 0;
@@ -30,11 +30,9 @@ pub(crate) enum Instruction {
     JumpUnless(BoundCheck, usize),
     Jump(usize),
     /// Begins a loop, which has an index in [`Program::loops`].
-    #[deprecated = "EnterLoop"]
-    Enter(usize),
+    EnterLoop(usize),
     /// Begins the next pass of the innermost loop, or ends it and jumps to the target.
-    #[deprecated = "NextPass"]
-    Pass(usize),
+    NextPass(usize),
     End,
 }
 
@@ -55,17 +53,12 @@ pub(crate) struct Program {
     pub(crate) instructions: Vec<Instruction>,
     pub(crate) loops: Vec<Loop>,
     /// The index of the first instruction of the setup. The next three fields give the same for the other parts.
-    #[deprecated = "setup_start"]
-    pub(crate) setup: usize,
-    #[deprecated = "login_start"]
-    pub(crate) login: usize,
-    #[deprecated = "iteration_start"]
-    pub(crate) iteration: usize,
-    #[deprecated = "teardown_start"]
-    pub(crate) teardown: usize,
+    pub(crate) setup_start: usize,
+    pub(crate) login_start: usize,
+    pub(crate) iteration_start: usize,
+    pub(crate) teardown_start: usize,
     /// The variables that conditions test, and that must not keep the value of an earlier iteration.
-    #[deprecated = "condition_variables"]
-    pub(crate) tested: Vec<usize>,
+    pub(crate) condition_variables: Vec<usize>,
 }
 
 impl Program {
@@ -76,12 +69,12 @@ impl Program {
             requests,
             scope,
         };
-        let [setup, login, teardown] = spec.flows_around();
+        let [setup, login, teardown] = spec.setup_login_teardown();
         Ok(Self {
-            setup: compiler.compile_part(&setup)?,
-            login: compiler.compile_part(&login)?,
-            iteration: compiler.compile_part(&spec.flow)?,
-            teardown: compiler.compile_part(&teardown)?,
+            setup_start: compiler.compile_part(&setup)?,
+            login_start: compiler.compile_part(&login)?,
+            iteration_start: compiler.compile_part(&spec.flow)?,
+            teardown_start: compiler.compile_part(&teardown)?,
             ..compiler.program
         })
     }
@@ -114,8 +107,9 @@ impl Compiler<'_> {
     /// Points the jump at index `at`, which was pushed with the target [`UNPATCHED`], to the next instruction.
     fn patch_jump(&mut self, at: usize) {
         let next_index = self.next_index();
-        if let Instruction::Jump(target) | Instruction::JumpUnless(_, target) | Instruction::Pass(target) =
-            &mut self.program.instructions[at]
+        if let Instruction::Jump(target)
+        | Instruction::JumpUnless(_, target)
+        | Instruction::NextPass(target) = &mut self.program.instructions[at]
         {
             *target = next_index;
         }
@@ -181,12 +175,12 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Binds a condition, and adds its variables to [`Program::tested`].
+    /// Binds a condition, and adds its variables to [`Program::condition_variables`].
     fn bind_condition(&mut self, check: Option<&Check>) -> Result<Option<BoundCheck>, ParseError> {
         let Some(check) = check else { return Ok(None) };
         self.program
-            .tested
-            .extend(indices(check.names().iter(), self.scope));
+            .condition_variables
+            .extend(variable_indices(check.names().iter(), self.scope));
         check.bind(self.scope).map(Some)
     }
 
@@ -198,18 +192,18 @@ impl Compiler<'_> {
             let bound = Loop {
                 steps: branch.steps.clone(),
                 repeat: block.repeat,
-                each: assignments(block.each.as_slice(), self.scope)?.pop(),
+                each: bind_assignments(block.each.as_slice(), self.scope)?.pop(),
                 as_long_as: self.bind_condition(block.as_long_as.as_ref())?,
                 until: self.bind_condition(block.until.as_ref())?,
             };
-            self.push(Instruction::Enter(self.program.loops.len()));
+            self.push(Instruction::EnterLoop(self.program.loops.len()));
             self.program.loops.push(bound);
-            loop_start = Some(self.push(Instruction::Pass(UNPATCHED)));
+            loop_start = Some(self.push(Instruction::NextPass(UNPATCHED)));
         }
 
         if !block.set.is_empty() {
             self.emit_require(&block.set, Vec::new());
-            self.push(Instruction::Set(assignments(&block.set, self.scope)?));
+            self.push(Instruction::Set(bind_assignments(&block.set, self.scope)?));
         }
         for metric in &block.metrics {
             self.push(Instruction::Sample(
@@ -238,7 +232,10 @@ impl Compiler<'_> {
             let step = &self.spec.steps[index];
             let checked: Vec<_> = step.check.iter().flat_map(Check::names).collect();
             let names = self.requests[index].templates().flat_map(Template::names);
-            self.emit_require(&step.set, indices(names.chain(&checked), self.scope).collect());
+            self.emit_require(
+                &step.set,
+                variable_indices(names.chain(&checked), self.scope).collect(),
+            );
         }
         self.push(Instruction::Send(steps));
     }
@@ -247,8 +244,8 @@ impl Compiler<'_> {
     /// read, and those `needed` afterwards, unless `set` assigns them first.
     fn emit_require(&mut self, set: &[(String, Template)], mut needed: Vec<usize>) {
         for (name, value) in set.iter().rev() {
-            needed.retain(|other| *other != variable(name, self.scope));
-            needed.extend(indices(value.names(), self.scope));
+            needed.retain(|other| *other != variable_index(name, self.scope));
+            needed.extend(variable_indices(value.names(), self.scope));
         }
         needed.sort_unstable();
         needed.dedup();

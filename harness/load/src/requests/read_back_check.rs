@@ -32,12 +32,10 @@ pub(crate) struct ReadBackCheck {
     /// Whether the check has `atomic`, and so also reads back writes that got no response.
     pub(crate) is_atomic: bool,
     /// The names by which its path or body selects the item.
-    #[deprecated = "item_names"]
-    pub(crate) item: Vec<Name>,
+    pub(crate) item_names: Vec<Name>,
     /// Whether the check uses none of `id`, `n` and `captured`. In a load without steps, a later write can then hide a lost
     /// one.
-    #[deprecated = "may_share_item"]
-    pub(crate) is_shared: bool,
+    pub(crate) may_share_item: bool,
     /// Whether it is the same for all writes, and so says nothing about any of them.
     pub(crate) is_constant: bool,
     /// Whether its request does not name the item, so that it searches the same response for many writes.
@@ -46,8 +44,7 @@ pub(crate) struct ReadBackCheck {
     /// and `captured`. The request may then return several items.
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
-    #[deprecated = "needs_captured_value"]
-    pub(crate) names_captured: bool,
+    pub(crate) needs_captured_value: bool,
     /// Whether it looks at more than the status.
     pub(crate) reads_content: bool,
     /// The headers that it reads, and that no response has had so far.
@@ -67,10 +64,10 @@ impl ReadBackCheck {
     /// Whether its item may exist before the load does anything, because nothing in the item's name is new.
     pub(crate) fn may_name_old_item(&self) -> bool {
         let is_named_by_number_or_row = self
-            .item
+            .item_names
             .iter()
             .any(|name| matches!(name, Name::Number | Name::Row(_)));
-        is_named_by_number_or_row && !self.names_captured && !self.item.contains(&Name::Id)
+        is_named_by_number_or_row && !self.needs_captured_value && !self.item_names.contains(&Name::Id)
     }
 
     /// Binds `check`; `None` if it is not a read-back, but a check of the load's own responses.
@@ -115,13 +112,13 @@ impl ReadBackCheck {
         let that = check.that.bind(scope)?;
         let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
         let request_names: Vec<Name> = (after.request.templates().flat_map(Template::names))
-            .map(|name| name.among(&scope.variables))
+            .map(|name| name.shadowed_by(&scope.variables))
             .collect();
         let is_constant = names.iter().all(is_fixed);
         let is_compared_but_not_sent = |name: Name| is_per_iteration(&name) && !request_names.contains(&name);
         let may_be_search = names
             .iter()
-            .map(|name| name.among(&scope.variables))
+            .map(|name| name.shadowed_by(&scope.variables))
             .any(is_compared_but_not_sent)
             && !request_names.iter().any(is_unique);
 
@@ -130,17 +127,17 @@ impl ReadBackCheck {
             unseen_headers: that.headers().into(),
             absent_operands: OnceLock::new(),
             observed: Mutex::default(),
-            item: path_and_body
+            item_names: path_and_body
                 .flat_map(Template::names)
-                .map(|name| name.among(&scope.variables))
+                .map(|name| name.shadowed_by(&scope.variables))
                 .collect(),
             is_constant,
             is_listing: !is_constant && !request_names.iter().any(is_per_iteration),
-            names_captured: request_names.contains(&Name::Captured),
+            needs_captured_value: request_names.contains(&Name::Captured),
             reads_content: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),
-            is_shared: !names.iter().any(is_unique),
+            may_share_item: !names.iter().any(is_unique),
             name: check.name.clone(),
             on_all_nodes: after.on_all_nodes,
             is_atomic: after.atomic,

@@ -19,7 +19,7 @@ use super::credentials::{SecretKeys, is_within};
 use super::items::{Item, Items, Session, Version};
 use super::origins;
 use super::program::Program;
-use super::variables::{Assignment, assignments, indices, variable};
+use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::access::Access;
 use crate::body_files::searchable;
@@ -35,8 +35,7 @@ pub(crate) struct BoundStep {
     /// The index of its server among the [other origins](origins::urls).
     pub(crate) origin: Option<usize>,
     /// If it follows a captured URL: its request for another origin, without the credentials.
-    #[deprecated = "cross_origin_request"]
-    pub(crate) foreign: Option<PreparedRequest>,
+    pub(crate) cross_origin_request: Option<PreparedRequest>,
     /// The variables that are assigned before the request is sent.
     pub(crate) set: Vec<Assignment>,
     /// The name of each custom metric, and the expression that extracts its sample.
@@ -46,8 +45,7 @@ pub(crate) struct BoundStep {
     /// Without its response, a read-back does not know where the item is or what it should contain.
     pub(crate) needs_response: bool,
     /// It sets a variable that a read-back compares.
-    #[deprecated = "sets_compared_variable"]
-    pub(crate) sets_compared: bool,
+    pub(crate) sets_compared_variable: bool,
 }
 
 impl BoundStep {
@@ -82,7 +80,7 @@ impl BoundStep {
             Some((_, url)) => PreparedRequest::to_origin(&request, scope, url.secure, &url.authority())?,
             None => PreparedRequest::new(&request, service, scope, authority)?,
         };
-        prepared.bound.drop_emptied(&spec.headers);
+        prepared.bound.drop_emptied_headers(&spec.headers);
         for request in foreign.iter_mut().chain([&mut prepared]) {
             request.bound.is_stream = step.stream.is_some();
         }
@@ -93,7 +91,7 @@ impl BoundStep {
         let captures = step
             .captures
             .iter()
-            .map(|capture| Ok((variable(&capture.name, scope), capture.from.bind(scope)?)));
+            .map(|capture| Ok((variable_index(&capture.name, scope), capture.from.bind(scope)?)));
         let metrics = step
             .metrics
             .iter()
@@ -119,12 +117,12 @@ impl BoundStep {
                 ..BoundLoad::default()
             },
             origin: origin.map(|(index, _)| index),
-            foreign,
+            cross_origin_request: foreign,
             captures: captures.collect::<Result<_, ParseError>>()?,
-            set: assignments(&step.set, scope)?,
+            set: bind_assignments(&step.set, scope)?,
             metrics: metrics.collect::<Result<_, ParseError>>()?,
             needs_response: false,
-            sets_compared: false,
+            sets_compared_variable: false,
         })
     }
 
@@ -187,32 +185,26 @@ pub(crate) struct BoundScenario {
     /// The groups whose passes are timed.
     pub(crate) timed_groups: Vec<Group>,
     /// The variables that steps follow as URLs.
-    #[deprecated = "url_variables"]
-    pub(crate) followed: Vec<usize>,
+    pub(crate) url_variables: Vec<usize>,
     /// The variables of [`COUNTERS`], as far as they are used.
     pub(crate) counters: [Option<usize>; 3],
     /// The variables that outlast an iteration: those of the setup and the login.
-    #[deprecated = "lasting_variables"]
-    pub(crate) lasting: Vec<usize>,
+    pub(crate) lasting_variables: Vec<usize>,
     /// The variables that are replaced when a user logs in again for a read-back.
     login_variables: Vec<usize>,
     /// The variables that hold credentials.
-    #[deprecated = "secret_variables"]
-    pub(crate) secrets: Vec<usize>,
+    pub(crate) secret_variables: Vec<usize>,
     /// The columns of the data table that hold credentials.
     secret_columns: Vec<usize>,
     secret_keys: SecretKeys,
     /// The names of all variables.
     names: Vec<String>,
     /// The variables that the service assigns, and by which read-backs find an item.
-    #[deprecated = "key_variables"]
-    pub(crate) key: Vec<usize>,
+    pub(crate) key_variables: Vec<usize>,
     /// The session of a user before any step.
-    #[deprecated = "blank_session"]
-    pub(crate) blank: Session,
+    pub(crate) blank_session: Session,
     /// The session that the setup ended with, and how to send further steps outside the load.
-    #[deprecated = "after_setup"]
-    pub(crate) prepared: OnceLock<(Session, Options)>,
+    pub(crate) after_setup: OnceLock<(Session, Options)>,
     pub(crate) items: Items,
     /// The steps that changed nothing for any check in the rehearsal. Agents do not know them.
     pub(crate) harmless_steps: OnceLock<BTreeSet<usize>>,
@@ -255,7 +247,7 @@ pub(super) fn bind(
 
     for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
         let request = &bound.request().bound;
-        if request.has_given_path() {
+        if request.has_user_supplied_path() {
             // 0 stands for an unknown number of requests, so every row is checked.
             let checked = check_rows(request, &input.rows, 0);
             checked.map_err(|error| flawed(&format!("the step `{name}.{}`", step.name), error))?;
@@ -266,14 +258,14 @@ pub(super) fn bind(
     let mut read_backs = Vec::new();
     for mut check in service.checks_of(name, true).cloned() {
         if let Some(after) = &mut check.after {
-            after.request = spec.read_back(&after.request);
+            after.request = spec.with_read_back_headers(&after.request);
         }
         let bound = ReadBackCheck::bind(&check, service, plan, &scope, authority, &is_per_iteration);
         let place = format!("the check `{}` of the load `{name}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }
     for check in &mut read_backs {
-        check.request.bound.drop_emptied(&spec.headers);
+        check.request.bound.drop_emptied_headers(&spec.headers);
         check_grpc_fields(&check.name, &check.that, check.request.bound.call().into_iter())?;
     }
 
@@ -292,8 +284,8 @@ fn read_back_variables(load: &str, service: &Service, scope: &Scope) -> (Vec<usi
     let mut compared = Vec::new();
     for check in service.checks_of(load, true) {
         let templates = check.after.iter().flat_map(|after| after.request.templates());
-        key.extend(indices(templates.flat_map(Template::names), scope));
-        compared.extend(indices(check.that.names().iter(), scope));
+        key.extend(variable_indices(templates.flat_map(Template::names), scope));
+        compared.extend(variable_indices(check.that.names().iter(), scope));
     }
     (key, compared)
 }
@@ -324,15 +316,17 @@ fn bind_steps(
             .find(|(_, known)| Some(*known) == url.as_ref());
         let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
         let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
-        let sets_key = step.variables().any(|name| key.contains(&variable(name, scope)));
+        let sets_key = step
+            .variables()
+            .any(|name| key.contains(&variable_index(name, scope)));
         let captures_compared = bound
             .captures
             .iter()
             .any(|(variable, _)| compared.contains(variable));
         bound.needs_response = sets_key || captures_compared;
-        bound.sets_compared = step
+        bound.sets_compared_variable = step
             .variables()
-            .any(|name| compared.contains(&variable(name, scope)));
+            .any(|name| compared.contains(&variable_index(name, scope)));
         let conditions = bound.load.checks.iter().map(|(_, check)| check);
         for condition in conditions.chain(bound.captures.iter().map(|(_, from)| from)) {
             check_grpc_fields(&full_name, condition, bound.request().bound.call().into_iter())?;
@@ -356,18 +350,18 @@ fn captured_by_writes(spec: &Scenario, steps: &[BoundStep]) -> Vec<usize> {
 
 /// The variables that outlast an iteration: those of the setup and the login, and the counters.
 fn lasting_variables(spec: &Scenario, scope: &Scope) -> Vec<usize> {
-    let [setup, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
+    let [setup, login, _] = spec.setup_login_teardown().map(|flow| spec.variables_of(&flow));
     setup
         .iter()
         .chain(&login)
         .chain(&spec.counters)
-        .map(|name| variable(name, scope))
+        .map(|name| variable_index(name, scope))
         .collect()
 }
 
 /// The variables of the login. One that the iteration also sets counts only if a step of the login sets it.
 fn login_variables(spec: &Scenario, scope: &Scope) -> Vec<usize> {
-    let [_, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
+    let [_, login, _] = spec.setup_login_teardown().map(|flow| spec.variables_of(&flow));
     let set_by_login_steps: Vec<&String> = spec.steps[spec.login.clone()]
         .iter()
         .flat_map(Step::variables)
@@ -376,7 +370,7 @@ fn login_variables(spec: &Scenario, scope: &Scope) -> Vec<usize> {
     login
         .iter()
         .filter(|name| set_by_login_steps.contains(name) || !set_by_iteration.contains(name))
-        .map(|name| variable(name, scope))
+        .map(|name| variable_index(name, scope))
         .collect()
 }
 
@@ -394,7 +388,8 @@ impl BoundScenario {
                     .position(|known| name.as_variable() == Some(known.as_str()));
                 let [_, iteration, user_iteration] = self.counters;
                 index.is_some_and(|index| {
-                    !self.lasting.contains(&index) || [iteration, user_iteration].contains(&Some(index))
+                    !self.lasting_variables.contains(&index)
+                        || [iteration, user_iteration].contains(&Some(index))
                 })
             }
         }
@@ -416,62 +411,63 @@ impl BoundScenario {
         let assigned = captured_by_writes(spec, &steps);
         key.retain(|variable| assigned.contains(variable));
 
-        let set = assignments(&spec.set, scope)
+        let set = bind_assignments(&spec.set, scope)
             .map_err(|error| flawed(&format!("`set` of the load `{name}`"), error))?;
         let draw = scope.draws.next_seed();
         let mut program = Program::compile(spec, requests, scope)
             .map_err(|error| flawed(&format!("the steps of the load `{name}`"), error))?;
 
         let lasting = lasting_variables(spec, scope);
-        program.tested.retain(|variable| !lasting.contains(variable));
+        program
+            .condition_variables
+            .retain(|variable| !lasting.contains(variable));
 
         let following = requests
             .iter()
             .filter(|request| request.path.starts_with_captured());
-        let followed = indices(following.filter_map(|request| request.path.names().next()), scope).collect();
+        let followed =
+            variable_indices(following.filter_map(|request| request.path.names().next()), scope).collect();
 
         Ok(Self {
             name: name.to_owned(),
             timed_groups: Vec::new(),
-            followed,
+            url_variables: followed,
             spec: spec.clone(),
             steps,
             set,
             program,
-            lasting,
+            lasting_variables: lasting,
             login_variables: login_variables(spec, scope),
             counters: COUNTERS.map(|name| {
                 spec.counters
                     .iter()
                     .any(|used| used == name)
-                    .then(|| variable(name, scope))
+                    .then(|| variable_index(name, scope))
             }),
             secret_keys: secret_keys(&secrets, &definition, scope),
             names: scope.variables.clone(),
-            secrets,
+            secret_variables: secrets,
             secret_columns: secret_columns(&scope.columns, &definition),
-            key,
-            blank: Session {
+            key_variables: key,
+            blank_session: Session {
                 variables: vec![Cell::empty(CellType::Unset); scope.variables.len()],
                 draw,
                 ..Session::default()
             },
-            prepared: OnceLock::new(),
+            after_setup: OnceLock::new(),
             items: Items::default(),
             harmless_steps: OnceLock::new(),
         })
     }
 
     /// The session to read an iteration's item back with: that of its last write, with the credentials of a later login.
-    #[deprecated = "read_back_session"]
-    pub(super) fn reader(&self, iteration: u32) -> Option<Session> {
+    pub(super) fn read_back_session(&self, iteration: u32) -> Option<Session> {
         let item = self.items.get(iteration)?;
-        Some(self.reader_of(&item, &item.versions[item.latest]))
+        Some(self.read_back_session_at(&item, &item.versions[item.latest]))
     }
 
     /// The session of one `version` of an item, with the credentials of a later login if there was one.
-    #[deprecated = "read_back_session_at"]
-    pub(crate) fn reader_of(&self, item: &Item, version: &Version) -> Session {
+    pub(crate) fn read_back_session_at(&self, item: &Item, version: &Version) -> Session {
         let mut session = version.session.clone();
         if let Some(reader) = self.items.lock().readers.get(&item.user)
             && let Some(login) = &reader.session
@@ -502,7 +498,7 @@ impl BoundScenario {
     /// The credentials among the values of a request.
     pub(crate) fn secrets(&self, values: &Values<'_>) -> Vec<String> {
         let variables = self
-            .secrets
+            .secret_variables
             .iter()
             .filter_map(|index| values.variables.get(*index));
         let cells = variables.chain(
@@ -584,7 +580,7 @@ fn secret_variables(
         .iter()
         .flat_map(|request| &request.headers)
         .filter(|(name, _)| is_credential_header(name));
-    let in_credential_headers = indices(headers.flat_map(|(_, value)| value.names()), scope);
+    let in_credential_headers = variable_indices(headers.flat_map(|(_, value)| value.names()), scope);
 
     let sources = credential_sources(definition);
     let sent_as_credentials = scope
@@ -593,7 +589,7 @@ fn secret_variables(
         .filter(|name| sources.iter().any(|path| is_within(path, name)));
     let all = from_login_or_cookie
         .chain(sent_as_credentials)
-        .map(|name| variable(name, scope))
+        .map(|name| variable_index(name, scope))
         .chain(in_credential_headers)
         .chain(credential_indices(&scope.variables));
     Vec::from_iter(all.collect::<BTreeSet<_>>())

@@ -7,15 +7,14 @@ use super::steps::checks_of;
 
 /// A step with `tolerate` has its own limit. The load's covers the other steps that can fail a check, so that unchecked ones do
 /// not dilute the share.
-#[deprecated = "of_load"]
-pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Tolerance> {
+pub(super) fn of_load(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Tolerance> {
     let mut tolerances = Vec::new();
     let mut steps_under_load_limit = Vec::new();
     if let Some(scenario) = &spec.scenario {
         let polled = scenario.polled_steps();
         // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before
         // them.
-        for (number, step) in (0_u16..).zip(scenario.measured()) {
+        for (number, step) in (0_u16..).zip(scenario.measured_steps()) {
             let index = scenario.login.start + usize::from(number);
             if let Some(millionths) = step.tolerate {
                 tolerances.push(Tolerance {

@@ -22,13 +22,15 @@ impl Assignment {
     }
 }
 
-#[deprecated = "bind_assignments"]
-pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<Vec<Assignment>, ParseError> {
+pub(super) fn bind_assignments(
+    set: &[(String, Template)],
+    scope: &Scope,
+) -> Result<Vec<Assignment>, ParseError> {
     let bind = |(name, value): &(String, Template)| {
         let is_json = value.is_structured();
         let template = value.bind(scope, if is_json { Within::Json } else { Within::Text })?;
         Ok(Assignment {
-            variable: variable(name, scope),
+            variable: variable_index(name, scope),
             template,
             is_json,
         })
@@ -37,19 +39,17 @@ pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<V
 }
 
 /// The index of the variable `name` in the sorted list of `scope`.
-#[deprecated = "variable_index"]
-pub(super) fn variable(name: &str, scope: &Scope) -> usize {
+pub(super) fn variable_index(name: &str, scope: &Scope) -> usize {
     scope.variables.partition_point(|other| other.as_str() < name)
 }
 
 /// The indices of those `names` that are variables.
-#[deprecated = "variable_indices"]
-pub(super) fn indices<'a>(
+pub(super) fn variable_indices<'a>(
     names: impl Iterator<Item = &'a Name>,
     scope: &Scope,
 ) -> impl Iterator<Item = usize> {
-    names.filter_map(|name| match name.among(&scope.variables) {
-        Name::Variable(name) => Some(variable(&name, scope)),
+    names.filter_map(|name| match name.shadowed_by(&scope.variables) {
+        Name::Variable(name) => Some(variable_index(&name, scope)),
         _ => None,
     })
 }

@@ -45,12 +45,10 @@ pub(super) struct Cursor {
     /// The loops that it is in, the innermost last.
     running_loops: Vec<RunningLoop>,
     /// The steps of the widest loop that began another pass on the way to its current place.
-    #[deprecated = "repeated_steps"]
-    pub(super) repeated: Range<usize>,
+    pub(super) repeated_steps: Range<usize>,
     /// Set in a rehearsal, which visits every branch instead of drawing one: how often each branch has been taken, by the
     /// index of its first instruction.
-    #[deprecated = "branch_counts"]
-    pub(super) branches: Option<BTreeMap<usize, u32>>,
+    pub(super) branch_counts: Option<BTreeMap<usize, u32>>,
 }
 
 /// A loop in progress: its index in the program's loops, and how many passes it has begun.
@@ -83,8 +81,7 @@ pub(super) struct Pauses {
 }
 
 impl Pauses {
-    #[deprecated = "starting_at"]
-    pub(super) const fn at(from: u64) -> Self {
+    pub(super) const fn starting_at(from: u64) -> Self {
         Self {
             from,
             total: None,
@@ -103,8 +100,8 @@ impl Cursor {
             next_instruction: start,
             draw,
             running_loops: Vec::new(),
-            repeated: 0..0,
-            branches: None,
+            repeated_steps: 0..0,
+            branch_counts: None,
         }
     }
 
@@ -144,7 +141,7 @@ impl Cursor {
     ) -> Stop {
         let program = &steps.scenario.program;
         let mut idle_passes = 0;
-        self.repeated = 0..0;
+        self.repeated_steps = 0..0;
         loop {
             self.next_instruction += 1;
             match &program.instructions[self.next_instruction - 1] {
@@ -158,7 +155,7 @@ impl Cursor {
                         return Stop::Unset(*unset);
                     }
                 }
-                Instruction::Set(set) => steps.set(set, session),
+                Instruction::Set(set) => steps.assign(set, session),
                 Instruction::Sample(name, from) => {
                     if let Err(why) = steps.sample_latest(name, from, session, latest) {
                         return Stop::Stuck(why);
@@ -169,7 +166,7 @@ impl Cursor {
                         nanos(think.min) + self.random().up_to(nanos(think.max.saturating_sub(think.min)));
                     pauses.total = Some(pauses.total.unwrap_or(0).saturating_add(pause));
                 }
-                Instruction::Choose { targets, .. } if let Some(branches) = &mut self.branches => {
+                Instruction::Choose { targets, .. } if let Some(branches) = &mut self.branch_counts => {
                     self.next_instruction = least_taken(targets, branches);
                 }
                 Instruction::Choose { salt, targets } => {
@@ -188,7 +185,7 @@ impl Cursor {
                         Err(stop) => return stop,
                     }
                 }
-                Instruction::Enter(index) => {
+                Instruction::EnterLoop(index) => {
                     match self.loop_limit(&program.loops[*index], steps, session, pauses.end()) {
                         Ok(limit) => self.running_loops.push(RunningLoop {
                             index: *index,
@@ -198,10 +195,10 @@ impl Cursor {
                         Err(stop) => return stop,
                     }
                 }
-                Instruction::Pass(_) if idle_passes > MAX_IDLE_PASSES => {
+                Instruction::NextPass(_) if idle_passes > MAX_IDLE_PASSES => {
                     return Stop::Stuck(format!("a loop made {MAX_IDLE_PASSES} passes without a request"));
                 }
-                Instruction::Pass(exit) => {
+                Instruction::NextPass(exit) => {
                     idle_passes += 1;
                     let goes_on = self.begin_pass(steps, session, latest, pauses.end());
                     if !matches!(goes_on, Ok(true)) {
@@ -303,11 +300,11 @@ impl Cursor {
             return Ok(false);
         }
 
-        if *passes > 0 && spec.steps.len() > self.repeated.len() {
-            self.repeated = spec.steps.clone();
+        if *passes > 0 && spec.steps.len() > self.repeated_steps.len() {
+            self.repeated_steps = spec.steps.clone();
         }
         *passes += 1;
-        self.draw = self.random().word();
+        self.draw = self.random().next_u64();
         session.draw = self.draw;
         Ok(true)
     }

@@ -11,8 +11,7 @@ use crate::outcome::Completed;
 use crate::users::Turn;
 
 /// Puts a denial down to an expired login. The step's checks apply once its user has logged in again.
-#[deprecated = "attribute_to_expired_login"]
-pub(super) fn excuse(done: &mut Completion) {
+pub(super) fn attribute_to_expired_login(done: &mut Completion) {
     done.session_expired = true;
     done.failed_check = None;
 }
@@ -43,11 +42,11 @@ impl HeldDenials {
             denial_result.iteration = probe_result.iteration.take();
             denial_result.samples = std::mem::take(&mut probe_result.samples);
             if probe_result.session_expired {
-                excuse(denial_result);
+                attribute_to_expired_login(denial_result);
             }
         } else if !is_served(probe_result) {
             // The probe failed in another way, so the login may still have expired. The probe keeps its own error.
-            excuse(denial_result);
+            attribute_to_expired_login(denial_result);
         }
         Some(denial)
     }
@@ -55,7 +54,7 @@ impl HeldDenials {
     /// Returns the denials that were not probed before the trial ended. They count as expired logins.
     pub(super) fn release(&mut self) -> impl Iterator<Item = Completed> {
         std::mem::take(&mut self.0).into_values().map(|mut denial| {
-            excuse(&mut denial.record.done);
+            attribute_to_expired_login(&mut denial.record.done);
             denial
         })
     }

@@ -36,11 +36,9 @@ pub(crate) struct Read<'a> {
     /// The kind of empty reply that is a miss even if it passes the check.
     pub(crate) missing: Option<Empty>,
     /// The load is still running. Nobody logs in again and not all items are known, so a miss proves nothing yet.
-    #[deprecated = "is_during_load"]
-    pub(crate) is_early: bool,
+    pub(crate) is_during_load: bool,
     /// A miss is followed by a read under another name.
-    #[deprecated = "has_more_names"]
-    pub(crate) is_searching: bool,
+    pub(crate) has_more_names: bool,
 }
 
 /// Whether a write's iteration is still running, so that its item may yet change.
@@ -67,7 +65,7 @@ fn relevant_changes<'a>(
     let changes = item.versions.iter().enumerate().filter_map(|(index, version)| {
         let known_effect = observed.effect(version.step, version.effect);
         // It may be an update that happened to send the same value in the rehearsal.
-        let may_write = scenario.steps[version.step].sets_compared;
+        let may_write = scenario.steps[version.step].sets_compared_variable;
         let effect = known_effect.or(may_write.then_some(Effect::Write))?;
         // A receipt, for example, outlives the deletion of its order.
         let survives_delete =
@@ -159,15 +157,16 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
         .iter()
         .chain(iteration_steps.iter().flat_map(|step| &step.set));
     let names = scenario.spec.variables();
-    let candidates = set.map(|set| set.variable).chain(scenario.key.iter().copied());
+    let candidates = set
+        .map(|set| set.variable)
+        .chain(scenario.key_variables.iter().copied());
     candidates
-        .filter(|index| check.item.contains(&Name::Variable(names[*index].clone())))
+        .filter(|index| check.item_names.contains(&Name::Variable(names[*index].clone())))
         .collect()
 }
 
 /// A session for each name besides the latest that the item has had, or may have got, since this write.
-#[deprecated = "sessions_for_other_names"]
-pub(crate) fn other_names(
+pub(crate) fn sessions_for_other_names(
     loads: &BoundLoads,
     position: RequestPosition,
     check: &ReadBackCheck,
@@ -190,14 +189,15 @@ pub(crate) fn other_names(
     // `None` stands for a name with an unset variable. Listing it as known skips such versions.
     let mut known_names = BTreeSet::from([None, name(&item.versions[item.latest])]);
     let renamed = writes.filter(|version| known_names.insert(name(version)));
-    let sessions = renamed.map(|version| scenario.reader_of(&item, version));
+    let sessions = renamed.map(|version| scenario.read_back_session_at(&item, version));
     sessions.take(MAX_OTHER_NAMES).collect()
 }
 
 /// Whether `check` selects an item by a key that the service gave to it.
 pub(crate) fn reads_assigned_key(loads: &BoundLoads, load: u16, check: &ReadBackCheck) -> bool {
     let used = item_variables(loads, load, check);
-    Steps::of(loads, load).is_some_and(|steps| steps.scenario.key.iter().any(|key| used.contains(key)))
+    Steps::of(loads, load)
+        .is_some_and(|steps| steps.scenario.key_variables.iter().any(|key| used.contains(key)))
 }
 
 /// Whether a new login has changed what `check` asks for. That happens if each login registers an account and
@@ -216,7 +216,7 @@ fn has_login_changed_read(
             .zip(values.variables)
             .enumerate()
             .any(|(index, (name, current_value))| {
-                check.item.contains(&Name::Variable(name.clone()))
+                check.item_names.contains(&Name::Variable(name.clone()))
                     && item
                         .versions
                         .iter()
@@ -227,20 +227,22 @@ fn has_login_changed_read(
 }
 
 /// Runs `describe` with the credentials of a write's reader masked.
-#[deprecated = "with_credentials_masked"]
-pub(crate) fn masked<T>(loads: &BoundLoads, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
+pub(crate) fn with_credentials_masked<T>(
+    loads: &BoundLoads,
+    position: RequestPosition,
+    describe: impl FnOnce() -> T,
+) -> T {
     match Steps::of(loads, position.load) {
         Some(steps) => tally_secrets::with_issued(
             loads.values(position, |values| steps.scenario.secrets(values)),
             describe,
         ),
-        None => loads.masking_row(position, describe),
+        None => loads.with_row_masked(position, describe),
     }
 }
 
 /// What `read` shows of the write at `position`, and why; `None` if its load has no scenario.
-#[deprecated = "judge_read"]
-pub(crate) fn found(
+pub(crate) fn judge_read(
     loads: &BoundLoads,
     position: RequestPosition,
     check: &ReadBackCheck,
@@ -280,7 +282,7 @@ pub(crate) fn found(
         mismatches: &mismatches,
     };
     let (mut found, mut why) = evidence.judge(own_index, &check.observed());
-    if !read.is_searching {
+    if !read.has_more_names {
         learn_from_read(&item, &changes, &results, &mut check.observed());
         if matches!(found, Found::Gone | Found::Changed)
             && let Some(step) = unanswered_step(scenario, &item, &changes)
@@ -290,7 +292,7 @@ pub(crate) fn found(
         }
     }
 
-    if read.is_early {
+    if read.is_during_load {
         if found != Found::Kept {
             found = Found::Unknown;
         }
@@ -424,7 +426,7 @@ impl Evidence<'_> {
             && self
                 .mismatches
                 .iter()
-                .any(|reply| observed.has_returned(&steps_taken[..=last], reply))
+                .any(|reply| observed.has_reappeared(&steps_taken[..=last], reply))
     }
 
     /// Whether the reply shows the change `required`, a later one, or an earlier one that may have been delayed.
@@ -470,7 +472,7 @@ impl Evidence<'_> {
             !changes[*index].is_certain
                 && results[*index].0.is_miss()
                 && observed.changes.get(&step) == Some(&Change::Unchanged)
-                && observed.sees(step) != Some(true)
+                && observed.sees_effect_of(step) != Some(true)
         };
         match (self.first_with(Found::Kept), changes[required].effect) {
             (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => (
@@ -528,7 +530,7 @@ impl Evidence<'_> {
             return Some("its user could not log in again");
         }
 
-        let may_be_hidden = reader.is_aged && !is_denied;
+        let may_be_hidden = reader.has_paused_since_login && !is_denied;
         reader.needs_login |= may_be_hidden;
         let is_trusted = match found {
             // The session may have expired during a pause, so the user logs in before the read counts.
@@ -551,7 +553,7 @@ impl Evidence<'_> {
 pub(crate) fn age_sessions(loads: &BoundLoads) {
     for steps in Steps::all(loads) {
         for reader in steps.scenario.items.lock().readers.values_mut() {
-            reader.is_aged = true;
+            reader.has_paused_since_login = true;
         }
     }
 }
@@ -570,7 +572,7 @@ pub(crate) fn log_in_again(
             let needs_review = std::mem::take(&mut reader.needs_review);
             if std::mem::take(&mut reader.needs_login) || (needs_review && !reader.has_seen_item) {
                 reader.has_tried_login = true;
-                reader.is_aged = false;
+                reader.has_paused_since_login = false;
                 users.push(*user);
             }
             reader.is_reviewed |= needs_review;

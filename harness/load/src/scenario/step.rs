@@ -66,9 +66,9 @@ impl<'a> Steps<'a> {
     pub(super) fn new_session(self) -> Session {
         let scenario = self.scenario;
         let setup = scenario
-            .prepared
+            .after_setup
             .get()
-            .map_or(&scenario.blank, |(session, _)| session);
+            .map_or(&scenario.blank_session, |(session, _)| session);
         Session {
             variables: setup.variables.clone(),
             ..Session::default()
@@ -76,8 +76,7 @@ impl<'a> Steps<'a> {
     }
 
     /// The `{{ id }}` of the setup. An id has only letters, digits and `-`, whatever the load is called.
-    #[deprecated = "setup_id"]
-    pub(super) fn id(self) -> String {
+    pub(super) fn setup_id(self) -> String {
         let escape_char = |c: char| {
             if c.is_ascii_alphanumeric() || c == '-' {
                 c.to_string()
@@ -135,11 +134,11 @@ impl<'a> Steps<'a> {
 
     /// Sets the values for the login of `user`, which are the same for each of its logins.
     pub(super) fn act_as_user(self, session: &mut Session, user: u32) {
-        session.id = format!("{}-{user}", self.id());
+        session.id = format!("{}-{user}", self.setup_id());
         self.set_counters(session, [user + 1]);
         session.n = user.into();
         session.row = user.into();
-        session.draw = Random::new(self.scenario.blank.draw, user.into()).word();
+        session.draw = Random::new(self.scenario.blank_session.draw, user.into()).next_u64();
     }
 
     /// Gives a step the values of the iteration that began with `first`.
@@ -172,7 +171,7 @@ impl<'a> Steps<'a> {
         session: &Session,
     ) -> (Cow<'a, PreparedRequest>, Option<usize>) {
         let step = &self.scenario.steps[index];
-        if let Some(foreign) = &step.foreign
+        if let Some(foreign) = &step.cross_origin_request
             && let Some(origin) = step.request().foreign_origin(&self.values(session))
             && let Some(origin_index) = self.loads.origin_index(&origin)
         {
@@ -183,7 +182,7 @@ impl<'a> Steps<'a> {
 
     /// Whether the origin of step `index` is known only when it is written.
     pub(super) fn follows_url(self, index: usize) -> bool {
-        self.scenario.steps[index].foreign.is_some()
+        self.scenario.steps[index].cross_origin_request.is_some()
     }
 
     pub(super) fn max_redirects(self, index: usize) -> Option<u8> {
@@ -227,8 +226,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Evaluates the assignments of a `set`, and stores the results in `session`.
-    #[deprecated = "assign"]
-    pub(super) fn set(self, set: &[Assignment], session: &mut Session) {
+    pub(super) fn assign(self, set: &[Assignment], session: &mut Session) {
         for assignment in set {
             // A variable that is made of itself could otherwise grow without bound.
             let value = assignment.value(&self.values(session));
@@ -323,7 +321,7 @@ impl<'a> Steps<'a> {
             // A step that is repeated after a new login, or that is read back, needs the values that it was sent with.
             let replaces_on_failure = || {
                 self.scenario.spec.steps[index].continues
-                    && !self.scenario.lasting.contains(variable)
+                    && !self.scenario.lasting_variables.contains(variable)
                     && !self.may_repeat(index, &done)
             };
             if (is_ok && value.is_some()) || replaces_on_failure() {
@@ -336,16 +334,15 @@ impl<'a> Steps<'a> {
         }
         if let Some((trace, details)) = traced {
             let (entry, secrets) = *details;
-            trace.add((&self.scenario.name, index), entry.ended(&done), secrets);
+            trace.add((&self.scenario.name, index), entry.with_outcome(&done), secrets);
         }
         (done, is_complete)
     }
 
     /// Forgets what step `index` should have captured, unless that outlasts the iteration.
-    #[deprecated = "forget_captures"]
-    pub(super) fn forget(self, index: usize, session: &mut Session) {
+    pub(super) fn forget_captures(self, index: usize, session: &mut Session) {
         for (variable, _) in &self.scenario.steps[index].captures {
-            if !self.scenario.lasting.contains(variable) {
+            if !self.scenario.lasting_variables.contains(variable) {
                 session.variables[*variable] = Cell::empty(CellType::Unset);
             }
         }
@@ -455,8 +452,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Turns a success of step `index` into a failed check, because its loop ran out.
-    #[deprecated = "fail_exhausted_loop"]
-    pub(super) fn fail(
+    pub(super) fn fail_exhausted_loop(
         self,
         index: usize,
         session: &Session,
@@ -488,7 +484,7 @@ impl<'a> Steps<'a> {
         for ((variable, _), value) in self.scenario.steps[index].captures.iter().zip(captured) {
             let Ok(Some(value)) = value else { continue };
             secrets.extend(self.scenario.secrets_inside(*variable, value));
-            if self.scenario.secrets.contains(variable) {
+            if self.scenario.secret_variables.contains(variable) {
                 secrets.push(value.text().to_owned());
             }
         }
@@ -499,7 +495,7 @@ impl<'a> Steps<'a> {
     fn issues_secrets(self, index: usize) -> bool {
         let mut captures = self.scenario.steps[index].captures.iter();
         self.scenario.spec.login.contains(&index)
-            || captures.any(|(variable, _)| self.scenario.secrets.contains(variable))
+            || captures.any(|(variable, _)| self.scenario.secret_variables.contains(variable))
     }
 
     fn add_evidence(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) {
@@ -539,7 +535,7 @@ impl<'a> Steps<'a> {
         for ((capture, (variable, _)), value) in spec.captures.iter().zip(&step.captures).zip(captured) {
             let shown = match value {
                 Ok(Some(value)) if value.kind() == CellType::Null => "null",
-                Ok(Some(_)) if self.scenario.secrets.contains(variable) => "***",
+                Ok(Some(_)) if self.scenario.secret_variables.contains(variable) => "***",
                 Ok(Some(value)) => value.text(),
                 _ => "(nothing)",
             };
@@ -552,7 +548,7 @@ impl<'a> Steps<'a> {
     fn resolve_urls(self, index: usize, base: &str, captured: &mut [Captured]) {
         for ((variable, _), value) in self.scenario.steps[index].captures.iter().zip(captured) {
             if let Ok(Some(value)) = value
-                && self.scenario.followed.contains(variable)
+                && self.scenario.url_variables.contains(variable)
                 && matches!(value.kind(), CellType::String | CellType::Untyped)
                 && let Some(url) = absolute_url(base, value.text())
             {

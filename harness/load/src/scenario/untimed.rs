@@ -57,13 +57,13 @@ pub(crate) fn set_up(
     for steps in Steps::all(loads) {
         let scenario = steps.scenario;
         let session = Session {
-            id: steps.id(),
-            ..scenario.blank.clone()
+            id: steps.setup_id(),
+            ..scenario.blank_session.clone()
         };
-        match run_alone(steps, scenario.program.setup, session, &options, &|| {
+        match run_alone(steps, scenario.program.setup_start, session, &options, &|| {
             cx.is_cancelled()
         })? {
-            Ok(session) => drop(scenario.prepared.set((session, options.clone()))),
+            Ok(session) => drop(scenario.after_setup.set((session, options.clone()))),
             Err(why) => {
                 let mut failures = vec![why];
                 failures.extend(tear_down(loads));
@@ -78,10 +78,10 @@ pub(crate) fn set_up(
 pub(crate) fn tear_down(loads: &BoundLoads) -> Vec<String> {
     let failures = Steps::all(loads).rev().filter_map(|steps| {
         let scenario = steps.scenario;
-        let (session, options) = scenario.prepared.get()?;
+        let (session, options) = scenario.after_setup.get()?;
         match run_alone(
             steps,
-            scenario.program.teardown,
+            scenario.program.teardown_start,
             session.clone(),
             options,
             &|| false,
@@ -115,7 +115,7 @@ pub(super) fn log_in(
     sessions: Vec<Session>,
     transport: &dyn Transport,
 ) -> Result<Vec<Option<Session>>, TrialError> {
-    let mut script = Sequence::new(steps, steps.scenario.program.login, sessions, &|| false);
+    let mut script = Sequence::new(steps, steps.scenario.program.login_start, sessions, &|| false);
     if !script.ready.is_empty() {
         transport.run_script(script.users.len() as u32, &mut script)?;
     }
@@ -186,7 +186,7 @@ impl<'a> Sequence<'a> {
     fn advance(&mut self, user: u32, latest: Latest<'_>, now: u64) {
         let steps = self.steps;
         let state = &mut self.users[user as usize];
-        let mut pauses = Pauses::at(now);
+        let mut pauses = Pauses::starting_at(now);
         let stop = match state.cursor.unbounded_loop_condition(steps) {
             Some(condition) if now > UNBOUNDED_LOOP_TIMEOUT_NS => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
@@ -252,7 +252,7 @@ impl Script for Sequence<'_> {
             let state = &mut self.users[user as usize];
             let step = state.pending_steps.start;
             self.steps
-                .set(&self.steps.scenario.steps[step].set, &mut state.session);
+                .assign(&self.steps.scenario.steps[step].set, &mut state.session);
             state.origin = self.steps.write(step, &state.session, bytes);
         }
         // These requests are not recorded, so they need no number.

@@ -48,8 +48,7 @@ pub(super) struct Iteration {
     /// How many lanes are busy.
     busy_lanes: u32,
     /// How many of the busy lanes the scheduler has yet to start.
-    #[deprecated = "lanes_to_start"]
-    pub(super) forks: u32,
+    pub(super) lanes_to_start: u32,
     /// The parallel steps that wait for a free lane.
     waiting: Range<usize>,
     pub(super) renewal: Renewal,
@@ -72,7 +71,7 @@ impl Iteration {
 
     fn assign_lanes(&mut self, mut steps: Range<usize>) {
         self.busy_lanes = steps.len().min(LANES) as u32;
-        self.forks = self.busy_lanes - 1;
+        self.lanes_to_start = self.busy_lanes - 1;
         for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
             *lane = step as u16;
         }
@@ -99,7 +98,7 @@ impl User {
         if scenario.spec.clear_cookies {
             session.cookies = Jars::default();
         }
-        for variable in &scenario.program.tested {
+        for variable in &scenario.program.condition_variables {
             session.variables[*variable] = Cell::empty(CellType::Unset);
         }
 
@@ -114,7 +113,7 @@ impl User {
             self.log_in(steps);
         }
 
-        let mut pauses = Pauses::at(turn.due);
+        let mut pauses = Pauses::starting_at(turn.due);
         let stop = self.advance(steps, None, &mut pauses);
         if self.handle_stop(steps, stop) {
             Start::After(pauses.total.unwrap_or(0))
@@ -135,7 +134,7 @@ impl User {
         steps.act_as_user(&mut self.session, self.first_turn.global_user);
         self.doubted_step = None;
         self.iteration.renewal.note_login();
-        self.iteration.login = Some(Cursor::new(steps.scenario.program.login, self.session.draw));
+        self.iteration.login = Some(Cursor::new(steps.scenario.program.login_start, self.session.draw));
     }
 
     /// Runs up to the next request, from the login on into the steps.
@@ -163,8 +162,8 @@ impl User {
         }
         let cursor = iteration.cursor.get_or_insert_with(|| {
             steps.act_in_iteration(session, self.first_turn.position, self.first_turn.draw);
-            steps.set(&steps.scenario.set, session);
-            Cursor::new(steps.scenario.program.iteration, self.first_turn.draw)
+            steps.assign(&steps.scenario.set, session);
+            Cursor::new(steps.scenario.program.iteration_start, self.first_turn.draw)
         });
         cursor.advance(steps, session, latest, pauses)
     }
@@ -180,7 +179,7 @@ impl User {
             Stop::End => {}
             Stop::Unset(variable) if iteration.has_failed => {
                 // If the login should have captured it, the next iteration tries that again.
-                self.is_logged_in &= !steps.scenario.lasting.contains(&variable);
+                self.is_logged_in &= !steps.scenario.lasting_variables.contains(&variable);
                 steps.trace_note(false, || steps.describe_unset(variable));
             }
             Stop::Unset(variable) => iteration.stuck_reason = Some(steps.describe_unset(variable)),
@@ -203,7 +202,7 @@ impl User {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
         let repeats = match self.react_to_denial(steps, lane, done) {
-            Reaction::Probe => return Next::Beside,
+            Reaction::Probe => return Next::ParallelStep,
             Reaction::Repeat => true,
             Reaction::Accept => false,
         };
@@ -216,7 +215,7 @@ impl User {
 
         if let Some(waiting) = iteration.waiting.next() {
             iteration.lanes[lane] = waiting as u16;
-            return Next::Beside;
+            return Next::ParallelStep;
         }
         iteration.busy_lanes -= 1;
         let renews_login =
@@ -233,7 +232,7 @@ impl User {
             spec.think.unwrap_or(load_think)
         };
         if iteration.busy_lanes > 0 {
-            return Next::Wait;
+            return Next::AwaitOtherLanes;
         } else if iteration.must_stop {
             return self.end_early(steps, exchange, pause_after_failure);
         }
@@ -250,7 +249,7 @@ impl User {
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
             default: if step_think.is_some() { 0 } else { mean(load_think) },
-            ..Pauses::at(exchange.sent.last_byte_ns + step_think.map_or(0, mean))
+            ..Pauses::starting_at(exchange.sent.last_byte_ns + step_think.map_or(0, mean))
         };
 
         let stop = loop {
@@ -258,7 +257,7 @@ impl User {
                 // A loop ran out before its `until` held. That fails its last step, unless the step is to be read
                 // back.
                 Stop::Exhausted(why) if !done.needs_read_back => {
-                    steps.fail(step, &self.session, exchange, done, why);
+                    steps.fail_exhausted_loop(step, &self.session, exchange, done, why);
                     self.iteration.has_failed = true;
                     if !spec.continues {
                         return self.end_early(steps, exchange, pause_after_failure);
@@ -310,7 +309,7 @@ impl User {
             (Next::Step(_), Some(cursor)) if !is_renewing_login => (
                 Sequel::Step {
                     next: iteration.step(0),
-                    repeated: cursor.repeated.clone(),
+                    repeated: cursor.repeated_steps.clone(),
                 },
                 false,
             ),

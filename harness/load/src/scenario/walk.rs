@@ -64,7 +64,7 @@ impl<'a> Walk<'a> {
     ) -> Result<Option<Session>, TrialError> {
         let mut session = steps.new_session();
         steps.act_as_user(&mut session, user);
-        let cursor = Cursor::new(steps.scenario.program.login, session.draw);
+        let cursor = Cursor::new(steps.scenario.program.login_start, session.draw);
         let mut walk = Self::new(steps, session, cursor);
         for _ in 0..REHEARSED_REQUESTS {
             let step = match walk.next(transport, cx) {
@@ -90,17 +90,17 @@ impl<'a> Walk<'a> {
         position: RequestPosition,
         branches: BTreeMap<usize, u32>,
     ) -> Self {
-        let draw = Random::new(steps.scenario.blank.draw, position.n.into()).word();
+        let draw = Random::new(steps.scenario.blank_session.draw, position.n.into()).next_u64();
         steps.set_iteration(&mut session, position.ordinal);
         steps.act_in_iteration(&mut session, position, draw);
-        steps.set(&steps.scenario.set, &mut session);
-        let mut cursor = Cursor::new(steps.scenario.program.iteration, draw);
-        cursor.branches = Some(branches);
+        steps.assign(&steps.scenario.set, &mut session);
+        let mut cursor = Cursor::new(steps.scenario.program.iteration_start, draw);
+        cursor.branch_counts = Some(branches);
         Self::new(steps, session, cursor)
     }
 
     pub(crate) fn into_branches(self) -> BTreeMap<usize, u32> {
-        self.cursor.branches.unwrap_or_default()
+        self.cursor.branch_counts.unwrap_or_default()
     }
 
     pub(crate) fn declared_effect(&self, step: usize) -> Option<Effect> {
@@ -117,7 +117,8 @@ impl<'a> Walk<'a> {
         if self.ready_steps.is_empty() {
             let last_sent = self.last_sent.as_ref().map(|(step, exchange)| (*step, exchange));
             let think = last_sent.and_then(|(step, _)| steps.scenario.spec.steps[step].think);
-            let mut pauses = Pauses::at(self.simulated_ns + think.map_or(0, |think| nanos(think.max)));
+            let mut pauses =
+                Pauses::starting_at(self.simulated_ns + think.map_or(0, |think| nanos(think.max)));
             self.ready_steps = match self
                 .cursor
                 .advance(steps, &mut self.session, last_sent, &mut pauses)
@@ -136,7 +137,7 @@ impl<'a> Walk<'a> {
 
         match self.ready_steps.next() {
             Some(step) if !cx.is_cancelled() => {
-                steps.set(&steps.scenario.steps[step].set, &mut self.session);
+                steps.assign(&steps.scenario.steps[step].set, &mut self.session);
                 Place::Step(step)
             }
             _ => Place::Stuck,

@@ -49,11 +49,9 @@ pub(crate) enum Next {
     /// The iteration is over.
     End(Option<Think>),
     /// The same lane takes another of the parallel requests.
-    #[deprecated = "ParallelStep"]
-    Beside,
+    ParallelStep,
     /// Other lanes are still busy.
-    #[deprecated = "AwaitOtherLanes"]
-    Wait,
+    AwaitOtherLanes,
 }
 
 /// What the users of one load send. It runs on the sending thread.

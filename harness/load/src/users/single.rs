@@ -44,7 +44,7 @@ impl<'a> Single<'a> {
         let load = self.loads.load(position.load);
 
         self.loads.values(position, |values| {
-            let mut entry = self.loads.masking_row(position, || {
+            let mut entry = self.loads.with_row_masked(position, || {
                 Entry::of(self.loads.request(position), &load.checks, values, exchange)
             });
             if !completed.captured.is_empty() {
@@ -54,7 +54,7 @@ impl<'a> Single<'a> {
             }
             trace.add(
                 (&load.name, ONLY_STEP),
-                entry.ended(&completed.record.done),
+                entry.with_outcome(&completed.record.done),
                 load.credentials(values.row),
             );
         });

@@ -28,7 +28,7 @@ pub(super) fn spread(
     let scenario = load.scenario.as_ref().map(|scenario| &scenario.spec);
     let iteration_pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
     // A long pause that is rarely taken does not set the rhythm.
-    let longest_period = scenario.and_then(|spec| spec.own_pauses().map(stagger_period).max());
+    let longest_period = scenario.and_then(|spec| spec.explicit_think_times().map(stagger_period).max());
     let spread = stagger_period(think)
         .max(pace)
         .max(longest_period.unwrap_or(0).min(iteration_pauses));

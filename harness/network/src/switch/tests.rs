@@ -72,15 +72,18 @@ fn delay(millis: u32, jitter: u32) -> Action {
 fn delays_add_up_and_each_direction_gets_half() {
     let mut switch = switch(&[delay(20, 0), delay(40, 0)]);
     switch.receive(MS, 0, &mut frame(40_000, 7, 100));
-    assert_eq!((switch.advance(MS * 30), switch.wires.len()), (Some(MS * 31), 0));
-    assert_eq!((switch.advance(MS * 31), switch.wires.len()), (None, 1));
+    assert_eq!(
+        (switch.deliver_due(MS * 30), switch.wires.len()),
+        (Some(MS * 31), 0)
+    );
+    assert_eq!((switch.deliver_due(MS * 31), switch.wires.len()), (None, 1));
 }
 
 #[test]
 fn a_retransmission_is_forwarded_only_once_its_original_has_left() {
     let mut switch = switch(&[delay(20, 0)]);
     for now in [0, 5, 20, 40].map(|millis| MS * millis) {
-        switch.advance(now);
+        switch.deliver_due(now);
         switch.receive(now, 0, &mut frame(40_000, 7, 100));
     }
     assert_eq!(switch.wires, [7, 7]);
@@ -93,13 +96,13 @@ fn jitter_stays_within_its_bounds_and_keeps_the_order() {
     for sequence in 0..500 {
         let now = MS * 100 * sequence;
         switch.receive(now, 0, &mut frame(40_000, sequence, 100));
-        delays.push(switch.advance(now).unwrap().saturating_sub(now).as_millis());
+        delays.push(switch.deliver_due(now).unwrap().saturating_sub(now).as_millis());
     }
     assert_eq!((delays.iter().min(), delays.iter().max()), (Some(&5), Some(&24)));
     for sequence in 500..1_000 {
         switch.receive(MS * 50_000, 0, &mut frame(40_000, sequence, 100));
     }
-    switch.advance(Duration::MAX);
+    switch.deliver_due(Duration::MAX);
     assert!(switch.wires.into_iter().eq(0..1_000));
 }
 
@@ -128,7 +131,7 @@ fn connections_share_the_bandwidth_and_a_full_backlog_is_part_of_the_fault() {
         switch.receive(Duration::ZERO, 0, &mut frame(port, 0, 10_000));
     }
     assert_eq!(
-        (switch.advance(MS * 500), switch.wires.len()),
+        (switch.deliver_due(MS * 500), switch.wires.len()),
         (Some(MS * 510), 50)
     );
     // At its end the backlog arrives, and the last dropped segment of each connection.

@@ -62,7 +62,7 @@ impl ProgramFault<'_> {
             if now.power.strikes == before.power.strikes {
                 return Err(FaultError(format!(
                     "`{label}` did not reach {trigger} within {:?}: it made {} such call(s)",
-                    trigger.within, now.power.calls
+                    trigger.within, now.power.calls_at_last_miss
                 )));
             }
         }

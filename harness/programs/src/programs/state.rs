@@ -58,8 +58,7 @@ pub struct State {
     /// How often it was started again.
     pub restarts: u32,
     /// Resident bytes of all its processes; shared memory counts once per process.
-    #[deprecated = "resident_bytes"]
-    pub resident: u64,
+    pub resident_bytes: u64,
     /// The CPU time of all its processes, including those that have exited.
     pub cpu: Duration,
 }
@@ -109,11 +108,9 @@ pub(crate) struct View {
     /// How the program last ended, such as `exit code 1`.
     pub(crate) ended: Option<String>,
     /// Its last lines of output, if it ended by itself.
-    #[deprecated = "last_lines"]
-    pub(crate) lines: Vec<String>,
+    pub(crate) last_lines: Vec<String>,
     /// Why it could not be started.
-    #[deprecated = "start_error"]
-    pub(crate) refused: Option<String>,
+    pub(crate) start_error: Option<String>,
     /// The exits of its driver, by whether a disk fault explains them.
     pub(crate) driver_exits: BTreeMap<bool, DriverExitsView>,
     pub(crate) starts: u32,
@@ -171,8 +168,7 @@ pub(crate) struct PowerView {
     /// How many power losses waited for their call in vain.
     pub(crate) misses: u32,
     /// How many matching calls the program had made at the last miss.
-    #[deprecated = "calls_at_last_miss"]
-    pub(crate) calls: u32,
+    pub(crate) calls_at_last_miss: u32,
 }
 
 impl View {
@@ -190,7 +186,7 @@ impl View {
             }
             Event::Refused(reason) => {
                 self.end(format!("it was not started: {reason}"), Vec::new());
-                self.refused = Some(reason);
+                self.start_error = Some(reason);
             }
             Event::Ended(how, lines) => self.end(how, lines),
             Event::DriverExited(how, lines, on_faulty_disk) => {
@@ -231,7 +227,7 @@ impl View {
             Event::Struck => self.power.strikes += 1,
             Event::Missed(calls) => {
                 self.power.misses += 1;
-                self.power.calls = calls;
+                self.power.calls_at_last_miss = calls;
             }
             Event::ShutDown(took, killed) => {
                 self.shutdown = Some(ShutdownView {
@@ -257,7 +253,7 @@ impl View {
     pub(super) fn on_supervisor_lost(&mut self, how: &str) {
         let reason = format!("its supervisor is gone ({how}), and it was ended for that");
         if self.phase == Phase::Starting {
-            self.refused = Some(reason.clone());
+            self.start_error = Some(reason.clone());
         }
         self.end(reason, Vec::new());
     }
@@ -266,6 +262,6 @@ impl View {
         self.phase = Phase::Ended;
         self.process = None;
         self.ended = Some(how);
-        self.lines = lines;
+        self.last_lines = lines;
     }
 }

@@ -103,8 +103,7 @@ impl ProgramDisk {
 
     /// Notes that the program passed its readiness probe after its start number `start`, counted from 1. If that is
     /// the latest start, the startup or recovery phase ends.
-    #[deprecated = "on_program_ready"]
-    pub(super) fn program_is_ready(&mut self, start: u32) {
+    pub(super) fn on_program_ready(&mut self, start: u32) {
         self.is_impaired = false;
         if start == self.starts && matches!(self.moment, Some(Moment::Startup | Moment::Recovery)) {
             self.set_moment(self.has_load_begun.then_some(Moment::Load));
@@ -206,8 +205,7 @@ impl ProgramDisk {
     }
 
     /// To be called before each start of the program.
-    #[deprecated = "before_program_start"]
-    pub(super) fn program_starts(&mut self) {
+    pub(super) fn before_program_start(&mut self) {
         self.starts += 1;
         self.is_impaired = false;
         // A restart counts as recovery only once the load has begun.
@@ -256,8 +254,7 @@ impl ProgramDisk {
     }
 
     /// To be called after SIGKILL: a process cannot exit while its sync hangs.
-    #[deprecated = "on_program_killed"]
-    pub(super) fn program_is_killed(&self) {
+    pub(super) fn on_program_killed(&self) {
         if let Some(disk) = &self.disk
             && self.outage_in_progress.is_some()
         {
@@ -266,8 +263,7 @@ impl ProgramDisk {
     }
 
     /// To be called when no process of the program is left.
-    #[deprecated = "on_program_gone"]
-    pub(super) fn program_is_gone(&mut self) {
+    pub(super) fn on_program_gone(&mut self) {
         if let (Some(disk), Some(outage)) = (&self.disk, self.outage_in_progress.take()) {
             report(&Event::PowerLost(
                 disk.lose_power(outage.power.state, outage.seed)

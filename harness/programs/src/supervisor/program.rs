@@ -162,7 +162,7 @@ impl Supervisor {
         self.report_driver_exits();
         self.log.clear_recent();
         self.exit = None;
-        self.disk.program_starts();
+        self.disk.before_program_start();
         // `reconcile` reaps the child, and the program's orphans.
         let started = self.tree.command(&self.config.command).and_then(|mut command| {
             command.process_group(0);
@@ -239,7 +239,7 @@ impl Supervisor {
         }
 
         match (instruction, self.goal) {
-            (Some(Instruction::Ready(start)), _) => self.disk.program_is_ready(start),
+            (Some(Instruction::Ready(start)), _) => self.disk.on_program_ready(start),
             (Some(Instruction::Load), _) => self.disk.load_begins(),
             (None, goal) => {
                 self.disk.set_moment(Some(Moment::Shutdown));
@@ -271,8 +271,8 @@ impl Supervisor {
             }
             // Healing only moves deadlines to now; `reconcile` then acts on them.
             (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
-                stopping.until = now;
-                stopping.down = Duration::ZERO;
+                stopping.grace_ends = now;
+                stopping.downtime = Duration::ZERO;
                 self.goal = Goal::Stop(stopping);
             }
             (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
@@ -317,7 +317,7 @@ impl Supervisor {
         // Stopped first, so that no process sees another one die and reacts to that.
         self.tree.signal(Signal::STOP);
         self.tree.signal(Signal::KILL);
-        self.disk.program_is_killed();
+        self.disk.on_program_killed();
         if !matches!(self.goal, Goal::Exited | Goal::End { .. }) {
             self.goal = Goal::Down {
                 until: Instant::now() + down,
@@ -333,7 +333,7 @@ impl Supervisor {
             Goal::Run if main_process_failed => Some(Instant::now() + POLL_INTERVAL),
             Goal::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
             Goal::Run | Goal::Exited => None,
-            Goal::Stop(stopping) => Some(stopping.until),
+            Goal::Stop(stopping) => Some(stopping.grace_ends),
             Goal::Pause {
                 is_reported: false, ..
             }
@@ -386,9 +386,9 @@ impl Supervisor {
             }
             Goal::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
             Goal::Stop(mut stopping) => {
-                self.goal = if stopping.is_over(&self.tree, self.main_process, is_tree_empty, now) {
+                self.goal = if stopping.try_finish(&self.tree, self.main_process, is_tree_empty, now) {
                     Goal::Down {
-                        until: now + stopping.down,
+                        until: now + stopping.downtime,
                         is_reported: false,
                     }
                 } else {
@@ -431,7 +431,7 @@ impl Supervisor {
 
     /// Completes a power loss, if there is one, and reports that all processes of the killed program are gone.
     fn report_killed(&mut self) {
-        self.disk.program_is_gone();
+        self.disk.on_program_gone();
         self.note_interference();
         let exit = self.exit.map_or_else(String::new, describe_exit);
         self.log.note(&format!("killed ({exit})"));

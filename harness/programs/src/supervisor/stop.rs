@@ -15,11 +15,9 @@ pub(super) struct Stopping {
     signal: Signal,
     begun: Instant,
     /// When the grace period ends.
-    #[deprecated = "grace_ends"]
-    pub(super) until: Instant,
+    pub(super) grace_ends: Instant,
     /// How long the program stays down afterwards.
-    #[deprecated = "downtime"]
-    pub(super) down: Duration,
+    pub(super) downtime: Duration,
     has_signalled_all: bool,
 }
 
@@ -38,8 +36,8 @@ impl Stopping {
         Self {
             signal,
             begun,
-            until: begun + stop.grace,
-            down,
+            grace_ends: begun + stop.grace,
+            downtime: down,
             has_signalled_all: false,
         }
     }
@@ -52,15 +50,14 @@ impl Stopping {
 
     /// Reports the end of the shutdown and returns true if no process is left or the grace period has ended.
     /// Otherwise signals the remaining processes, once the main one is gone.
-    #[deprecated = "try_finish"]
-    pub(super) fn is_over(
+    pub(super) fn try_finish(
         &mut self,
         tree: &ProcessTree,
         main_process: Option<u32>,
         is_tree_empty: bool,
         now: Instant,
     ) -> bool {
-        if is_tree_empty || now >= self.until {
+        if is_tree_empty || now >= self.grace_ends {
             let outlasted_grace = !is_tree_empty;
             report(&Event::ShutDown(now - self.begun, outlasted_grace));
             return true;

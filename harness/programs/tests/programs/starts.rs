@@ -115,7 +115,7 @@ pub(crate) fn a_daemon_is_kept_too() {
     let daemon = numbers(folder.path()).unwrap()[0];
     let state = programs.states().remove(0);
     assert_eq!(state.phase, Phase::Running);
-    assert!(state.resident > 0, "it counts as memory of its program");
+    assert!(state.resident_bytes > 0, "it counts as memory of its program");
     assert_eq!(programs.crashed(), []);
     assert!(is_alive(daemon));
     programs.stop().unwrap();

@@ -57,7 +57,7 @@ impl JsonField {
     /// Looks for it in a response.
     pub fn presence(&self, view: &ResponseView<'_>) -> Presence {
         // A database reply may hold its JSON inside a string.
-        let view = view.unquoted().unwrap_or(view);
+        let view = view.with_embedded_json_parsed().unwrap_or(view);
         if self.path.find(view).is_ok_and(|found| !found.is_empty()) {
             return Presence::Present;
         }

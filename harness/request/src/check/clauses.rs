@@ -45,7 +45,9 @@ fn operands(root: &Node<Bound>, view: &ResponseView<'_>) -> Vec<String> {
             Node::Json(path) | Node::Count(path) => {
                 let find = |view| path.find(view).ok().filter(|found| !found.is_empty());
                 // A database reply may hold its JSON inside a string.
-                let found = find(view).or_else(|| find(view.unquoted()?)).unwrap_or_default();
+                let found = find(view)
+                    .or_else(|| find(view.with_embedded_json_parsed()?))
+                    .unwrap_or_default();
                 operands.push(found.iter().map(|json| json.text()).collect::<Vec<_>>().join(","));
             }
             _ => {}

@@ -72,9 +72,9 @@ pub(super) fn capture(
         not_json_is_missing: view.status().is_gone(),
         ..Context::new(view, values)
     };
-    match context.extracted(root) {
+    match context.value_or_first_group(root) {
         Ok(value) if value.is_absent() && !matches!(root, Node::Apply(Function::Optional, _)) => Ok(None),
-        Ok(value) => Ok(Some(functions::cell(root, &value))),
+        Ok(value) => Ok(Some(functions::to_cell(root, &value))),
         // A body that is not JSON has nothing at any path, so the value is absent.
         Err(Unreadable::NotJson) if matches!(root, Node::Json(_) | Node::Apply(..)) => Ok(None),
         Err(unreadable) => Err(explain_unreadable(unreadable, view)),
@@ -359,9 +359,10 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
     fn find(&self, path: &Path) -> Result<Vec<Json<'a>>, Unreadable> {
         match path.find(self.response) {
             Err(Unreadable::NotJson) if self.not_json_is_missing => Ok(Vec::new()),
-            Ok(found) if found.is_empty() => {
-                self.response.unquoted().map_or(Ok(found), |view| path.find(view))
-            }
+            Ok(found) if found.is_empty() => self
+                .response
+                .with_embedded_json_parsed()
+                .map_or(Ok(found), |view| path.find(view)),
             found => found,
         }
     }
@@ -377,9 +378,9 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             Node::Body if self.is_scalar_reply() => Value::of(self.response.raw_json()?),
             Node::Body => Value::Text(crate::decode::lossy(self.response.content()?)),
             // The body was not kept, but its size was counted.
-            Node::Size if let Some(size) = self.response.discarded => Value::integer(size),
+            Node::Size if let Some(size) = self.response.discarded_bytes => Value::integer(size),
             Node::Size => Value::integer(self.response.bytes()?.len()),
-            Node::Took => Value::Time(self.response.took().as_secs_f64()),
+            Node::ResponseTime => Value::Time(self.response.took().as_secs_f64()),
             Node::Header(name) => match self.response.header(name) {
                 Some(value) => Value::Text(value.into()),
                 None => Value::Missing,
@@ -472,7 +473,7 @@ fn display_name(node: &Node<Bound>) -> String {
         Node::Url => "the URL".into(),
         Node::Apply(Function::Count, inner) => format!("the count of {}", display_name(inner)),
         Node::Apply(_, inner) => display_name(inner),
-        Node::Took => "the duration".into(),
+        Node::ResponseTime => "the duration".into(),
         Node::Header(name) => format!("header `{name}`"),
         Node::Json(path) => format!("`{}`", path.text()),
         Node::Count(path) => format!("the count of `{}`", path.text()),

@@ -117,7 +117,7 @@ fn parse_name(word: &str, Span { start, end }: Span) -> Parsed {
         "status" => Node::Status,
         "body" => Node::Body,
         "size" => Node::Size,
-        "duration" => Node::Took,
+        "duration" => Node::ResponseTime,
         "response.url" => Node::Url,
         _ if let (variable, Some(path)) = Name::split_field(word) => {
             if is_keyword(variable) {

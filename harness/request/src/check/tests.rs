@@ -203,7 +203,11 @@ fn an_undecodable_body_leaves_conditions_on_it_undecided() {
         assert_eq!(&bound(check).judge(&response, &Values::NONE), expected, "{check}");
     }
     assert!(bound("json('$.a')").extract(&response, &Values::NONE).is_err());
-    assert!(bound("count('$.a')").count(&response, &Values::NONE).is_err());
+    assert!(
+        bound("count('$.a')")
+            .extract_number(&response, &Values::NONE)
+            .is_err()
+    );
 
     let deep = format!(
         r#"{{"a":1,"cut":"\ud83d","b":{}{}}}"#,

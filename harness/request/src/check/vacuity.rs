@@ -61,7 +61,7 @@ fn depends_on_response(node: &Node<Name>) -> bool {
         Node::Status
         | Node::Body
         | Node::Size
-        | Node::Took
+        | Node::ResponseTime
         | Node::Header(_)
         | Node::Url
         | Node::Json(_)
@@ -217,7 +217,7 @@ fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>)
                 "compare it with a number from 0 on".into(),
             ))
         }
-        (Node::Took, Node::Duration(time))
+        (Node::ResponseTime, Node::Duration(time))
             if never_holds(operator, time.as_secs_f64(), 0.0, f64::INFINITY) =>
         {
             Some((
@@ -231,10 +231,10 @@ fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>)
                 "compare it with a number".into(),
             ))
         }
-        (Node::Took, Node::Number(_)) => {
+        (Node::ResponseTime, Node::Number(_)) => {
             Some(("`duration` has a unit".into(), "write `duration < 300ms`".into()))
         }
-        (Node::Took, Node::Text(_) | Node::Flag(_) | Node::Null) => {
+        (Node::ResponseTime, Node::Text(_) | Node::Flag(_) | Node::Null) => {
             Some(("`duration` is a time".into(), "write `duration < 300ms`".into()))
         }
         (Node::Status | Node::Body | Node::Size | Node::Header(_) | Node::Json(_), Node::Duration(_)) => {

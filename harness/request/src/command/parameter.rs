@@ -29,13 +29,12 @@ fn is_among(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known.eq_ignore_ascii_case(word))
 }
 
-#[deprecated = "is_word_character"]
-pub(super) fn is_word(c: char) -> bool {
+pub(super) fn is_word_character(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
 fn first_word(text: &str) -> &str {
-    let mut words = text.trim_start().split(|c| !is_word(c));
+    let mut words = text.trim_start().split(|c| !is_word_character(c));
     words.next().unwrap_or_default()
 }
 

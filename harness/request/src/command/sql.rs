@@ -1,6 +1,6 @@
 //! Splits SQL into statements, and turns placeholders into bound parameters. Follows "Lexical Structure" in PostgreSQL's manual.
 
-use super::parameter::{self, is_word};
+use super::parameter::{self, is_word_character};
 use super::{next_symbol, unclosed};
 use crate::error::ParseError;
 
@@ -24,14 +24,14 @@ struct Statement {
 impl Statement {
     /// Whether the next character would continue a name, a keyword or a number.
     fn is_in_word(&self) -> bool {
-        self.sql.ends_with(is_word)
+        self.sql.ends_with(is_word_character)
     }
 
     /// Whether a string that begins here is an `E'...'` constant.
     fn expects_escapes(&self) -> bool {
         self.sql
             .strip_suffix(['e', 'E'])
-            .is_some_and(|before| !before.ends_with(is_word))
+            .is_some_and(|before| !before.ends_with(is_word_character))
     }
 
     /// Adds `template` as the next parameter, and writes its `$N` into the statement.
@@ -70,12 +70,12 @@ impl Statement {
             None => {
                 // `LIKE'a'` must become `LIKE $1`. A single letter, as in `E'a'`, is part of the constant: it gets no
                 // space, so `bind` rejects it.
-                let is_after_keyword = self.sql.chars().rev().take(2).all(is_word);
+                let is_after_keyword = self.sql.chars().rev().take(2).all(is_word_character);
                 if is_after_keyword {
                     self.sql.push(' ');
                 }
                 self.bind(template)?;
-                if rest.starts_with(is_word) {
+                if rest.starts_with(is_word_character) {
                     self.sql.push(' ');
                 }
             }
@@ -127,7 +127,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
                 Ok(())
             }
             // No word may follow directly: `{{ n }}0` would become `$10`.
-            None if !after.starts_with(is_word) => statement.bind(token.to_owned()),
+            None if !after.starts_with(is_word_character) => statement.bind(token.to_owned()),
             Some("'") => statement.bind_string(token, after),
             // The placeholder runs into a word, or is in a quoted name or a dollar-quoted string.
             _ => Err(MISPLACED),
@@ -151,7 +151,7 @@ fn is_parameter(symbol: &str) -> bool {
 
 /// The `$$` or `$tag$` that `text` begins with.
 fn dollar_quote(text: &str) -> Option<&str> {
-    let end = 1 + text[1..].find(|c| !is_word(c))?;
+    let end = 1 + text[1..].find(|c| !is_word_character(c))?;
     text[end..].starts_with('$').then(|| &text[..=end])
 }
 

@@ -114,14 +114,18 @@ impl Call {
             let message = format!("this request has more than {MAX_HEADERS} headers");
             return reject(&message, "check that each command starts on a new line");
         }
-        if word.text.start().starts_with('@') {
+        if word.text.literal_prefix().starts_with('@') {
             return reject(
                 "headers of a file are not read",
                 "write each of them: `-H 'Name: value'`",
             );
         }
         let Some((name, value)) = word.text.split_once(':') else {
-            return match word.text.plain().and_then(|text| text.trim().strip_suffix(';')) {
+            return match word
+                .text
+                .as_literal()
+                .and_then(|text| text.trim().strip_suffix(';'))
+            {
                 Some(name) => {
                     merge_header(&mut self.headers, name, Text::default());
                     Ok(())
@@ -129,7 +133,7 @@ impl Call {
                 None => reject("this is no header", "write `-H 'Accept: application/json'`"),
             };
         };
-        let Some(name) = name.plain().map(|name| name.trim().to_owned()) else {
+        let Some(name) = name.as_literal().map(|name| name.trim().to_owned()) else {
             return reject("the name of this header is a variable", "write its name");
         };
         let value = value.trim();
@@ -144,7 +148,7 @@ impl Call {
 
     fn effective_method(&self) -> Result<Method, ParseError> {
         if let Some(word) = &self.method {
-            let method = word.text.plain().and_then(Method::new);
+            let method = word.text.as_literal().and_then(Method::new);
             return method.ok_or_else(|| word.error("this is no method", "write `-X POST`"));
         }
         Ok(if self.head {
@@ -208,7 +212,7 @@ impl Call {
         let login = url
             .login
             .take()
-            .and_then(|login| secrets.login(&login.as_str().into()));
+            .and_then(|login| secrets.basic_authorization(&login.as_str().into()));
         let mut recorded = recorded(
             method.clone(),
             url,
@@ -229,7 +233,7 @@ impl Call {
 
 /// A URL with glob escapes removed. curl expands brackets and braces by default, so browsers put a backslash before each.
 fn unglobbed(word: &Word) -> Result<Text, ParseError> {
-    let literal_prefix = word.text.start();
+    let literal_prefix = word.text.literal_prefix();
     let host_start = literal_prefix.find("://").map_or(0, |at| at + "://".len());
     let path_start = literal_prefix[host_start..]
         .find('/')

@@ -21,7 +21,7 @@ pub(super) fn is_curl(word: &str) -> bool {
 
 /// Whether `word` may come before `curl` in a command: a prompt, a wrapper such as `sudo`, or `NAME=value`.
 fn may_precede_program(word: &Word) -> bool {
-    let Some(text) = word.text.plain() else {
+    let Some(text) = word.text.as_literal() else {
         return false;
     };
     let is_assignment = text.split_once('=').is_some_and(|(name, _)| {
@@ -75,7 +75,7 @@ pub fn curl(
     let mut budget = Budget::default();
     for words in &commands {
         let program = words.iter().position(|word| !may_precede_program(word));
-        let Some(program) = program.filter(|at| words[*at].text.plain().is_some_and(is_curl)) else {
+        let Some(program) = program.filter(|at| words[*at].text.as_literal().is_some_and(is_curl)) else {
             continue;
         };
         let mut reader = CommandReader {
@@ -115,7 +115,7 @@ impl CommandReader<'_> {
         let mut words = words.iter();
         let mut only_urls = false;
         while let Some(word) = words.next() {
-            let literal_prefix = word.text.start();
+            let literal_prefix = word.text.literal_prefix();
             if only_urls || !literal_prefix.starts_with('-') || literal_prefix == "-" {
                 call.urls.push(word.clone());
             } else if literal_prefix == "--" {
@@ -144,14 +144,14 @@ impl CommandReader<'_> {
         words: &mut std::slice::Iter<'_, Word>,
         call: &mut Call,
     ) -> Result<(), ParseError> {
-        let letters = word.text.start();
+        let letters = word.text.literal_prefix();
         for (at, letter) in letters.char_indices().skip(1) {
             let flag = flags::by_letter(letter).ok_or_else(|| unknown_flag(word, &format!("-{letter}")))?;
             if !flag.takes_value {
                 self.apply_flag(flag, word, None, call)?;
                 continue;
             }
-            let attached_value = word.text.without_start(at + letter.len_utf8());
+            let attached_value = word.text.without_prefix(at + letter.len_utf8());
             let value = if attached_value.is_empty() {
                 words.next().cloned()
             } else {
@@ -196,7 +196,7 @@ impl CommandReader<'_> {
         match meaning {
             Meaning::Url => call.urls.push(value),
             Meaning::DefaultScheme => {
-                let Some(scheme) = text.plain() else {
+                let Some(scheme) = text.as_literal() else {
                     return Err(value.error("this scheme is a variable", "write `http` or `https`"));
                 };
                 call.default_scheme = Some(scheme.to_owned());
@@ -225,7 +225,7 @@ impl CommandReader<'_> {
                 }
             }
             Meaning::User => {
-                let login = self.secrets.login(&text);
+                let login = self.secrets.basic_authorization(&text);
                 let help = "write it as one variable: `-u \"$LOGIN\"`, which holds `name:password`";
                 let login =
                     login.ok_or_else(|| value.error("only a part of this login is a variable", help))?;
@@ -236,7 +236,7 @@ impl CommandReader<'_> {
                 bearer.append(text);
                 call.imply_header("Authorization", bearer);
             }
-            Meaning::Cookie if text.plain().is_some_and(|text| !text.contains('=')) => {
+            Meaning::Cookie if text.as_literal().is_some_and(|text| !text.contains('=')) => {
                 let help = "write the cookies themselves: `-b 'name=value'`";
                 return Err(value.error("this is a file of cookies", help));
             }
@@ -250,7 +250,7 @@ impl CommandReader<'_> {
             Meaning::Range => {
                 let mut range = Text::from("bytes=");
                 // curl reads `-r 500` as `500-`.
-                let lacks_dash = text.plain().is_some_and(|text| !text.contains('-'));
+                let lacks_dash = text.as_literal().is_some_and(|text| !text.contains('-'));
                 range.append(text);
                 range.push_str(if lacks_dash { "-" } else { "" });
                 call.imply_header("Range", range);
@@ -273,11 +273,11 @@ impl CommandReader<'_> {
 
     /// A body, or the text of the file that it names.
     fn body_data(&self, meaning: Meaning, value: &Word) -> Result<Text, ParseError> {
-        let names_file = meaning != Meaning::DataRaw && value.text.start().starts_with('@');
+        let names_file = meaning != Meaning::DataRaw && value.text.literal_prefix().starts_with('@');
         if !names_file {
             return Ok(value.text.clone());
         }
-        let Some(file) = value.text.plain().map(|text| &text[1..]) else {
+        let Some(file) = value.text.as_literal().map(|text| &text[1..]) else {
             return Err(value.error("the name of this file is a variable", "write its name"));
         };
         let help = "after `@` stands a file of text that is there";
@@ -293,7 +293,7 @@ impl CommandReader<'_> {
     /// `name@file` takes it from a file.
     fn encoded_field(&self, value: &Word) -> Result<Text, ParseError> {
         let text = &value.text;
-        if let Some((name, file)) = text.plain().and_then(|text| text.split_once('@'))
+        if let Some((name, file)) = text.as_literal().and_then(|text| text.split_once('@'))
             && !name.contains('=')
         {
             let content =
@@ -318,15 +318,15 @@ impl CommandReader<'_> {
 impl ConnectionOptions {
     /// Records the connection option `--name value`.
     fn set_option(&mut self, option: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
-        let text = || match value.text.plain() {
+        let text = || match value.text.as_literal() {
             Some(text) => Ok(text.to_owned()),
             None => Err(value.error(format!("`--{name}` is no variable here"), "write its value")),
         };
         match option {
             ConnectionOption::Insecure => self.insecure = true,
             ConnectionOption::Http2 => self.http2 = true,
-            ConnectionOption::FollowRedirects => self.location = true,
-            ConnectionOption::CaCertificates => self.authorities = Some(text()?),
+            ConnectionOption::FollowRedirects => self.follows_redirects = true,
+            ConnectionOption::CaCertificates => self.ca_file = Some(text()?),
             ConnectionOption::ClientCertificate => self.certificate = Some(text()?),
             ConnectionOption::ClientKey => self.key = Some(text()?),
             ConnectionOption::ConnectTo => self.connect_to = Some(text()?),
@@ -334,7 +334,7 @@ impl ConnectionOptions {
                 let seconds = text()?.parse().ok();
                 let timeout = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
                 let invalid = || value.error("this is no time in seconds", "write `-m 5`");
-                self.patience = Some(timeout.filter(|time| !time.is_zero()).ok_or_else(invalid)?);
+                self.timeout = Some(timeout.filter(|time| !time.is_zero()).ok_or_else(invalid)?);
             }
         }
         Ok(())

@@ -291,7 +291,7 @@ fn import_entry(
             continue;
         }
         if name.eq_ignore_ascii_case("cookie") {
-            let older_cookies = secrets.issued.without_issued(&value.0);
+            let older_cookies = secrets.issued.without_issued_cookies(&value.0);
             if !older_cookies.is_empty() {
                 merge_header(&mut headers, name, older_cookies.trim().into());
             }

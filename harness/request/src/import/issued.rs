@@ -108,8 +108,7 @@ impl Issued {
     }
 
     /// A `Cookie` header without the cookies that the jar of a replay will have.
-    #[deprecated = "without_issued_cookies"]
-    pub(super) fn without_issued(&self, header: &str) -> String {
+    pub(super) fn without_issued_cookies(&self, header: &str) -> String {
         let predates_recording = |pair: &&str| {
             !self
                 .cookies
@@ -138,7 +137,7 @@ impl Issued {
         // Whether the value is unlikely to equal an issued one by chance.
         let is_distinctive = is_credential
             || looks_generated(value)
-            || (is_token_name(name) && value.len() >= MIN_TOKEN_LENGTH);
+            || (is_csrf_token_name(name) && value.len() >= MIN_TOKEN_LENGTH);
         if is_distinctive
             && let Some(cookie) = self.cookie_names_by_value.get(value)
             && let Some(current) = self.cookies.get(cookie)
@@ -176,8 +175,7 @@ fn looks_generated(value: &str) -> bool {
 }
 
 /// Whether a name suggests a token against cross-site request forgery.
-#[deprecated = "is_csrf_token_name"]
-pub(super) fn is_token_name(name: &str) -> bool {
+pub(super) fn is_csrf_token_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["csrf", "xsrf", "nonce", "verificationtoken"]
         .iter()

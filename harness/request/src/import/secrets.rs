@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use tally_secrets::{is_credential_field, is_credential_header};
 
-use super::issued::{Issued, is_token_name};
+use super::issued::{Issued, is_csrf_token_name};
 use super::text::Text;
 use crate::decode::{html_decode, url_decode};
 use crate::template::Within;
@@ -112,7 +112,7 @@ impl Secrets {
 
         value.clone_into(&mut self.known[index].value);
         let mut text = Text::default();
-        text.push_variable(&self.known[index].variable);
+        text.push_environment_variable(&self.known[index].variable);
         text
     }
 
@@ -154,7 +154,7 @@ impl Secrets {
         if is_credential {
             return Some(self.environment_variable(name, place, value));
         }
-        if is_token_name(name) {
+        if is_csrf_token_name(name) {
             self.stale_tokens.push(name.to_owned());
         }
         None
@@ -171,9 +171,8 @@ impl Secrets {
     }
 
     /// The value of a header, or what replaces it.
-    #[deprecated = "replace_in_header"]
-    pub(super) fn header(&mut self, name: &str, value: Text) -> Text {
-        let Some(text) = value.plain() else {
+    pub(super) fn replace_in_header(&mut self, name: &str, value: Text) -> Text {
+        let Some(text) = value.as_literal() else {
             return value;
         };
         let lowercase_name = name.to_ascii_lowercase();
@@ -214,9 +213,8 @@ impl Secrets {
     }
 
     /// `name:password` as the value of `Authorization`; none if only a part of it is a variable.
-    #[deprecated = "basic_authorization"]
-    pub(super) fn login(&mut self, login: &Text) -> Option<Text> {
-        let credentials = match login.plain() {
+    pub(super) fn basic_authorization(&mut self, login: &Text) -> Option<Text> {
+        let credentials = match login.as_literal() {
             Some(text) => self.environment_variable("login", "a name and its password".to_owned(), text),
             None => login.clone(),
         };
@@ -226,8 +224,7 @@ impl Secrets {
     }
 
     /// The path of a request, with its issued ids and the secrets of its query replaced.
-    #[deprecated = "replace_in_path"]
-    pub(super) fn path(&mut self, target: &Text) -> Text {
+    pub(super) fn replace_in_path(&mut self, target: &Text) -> Text {
         let parts = target.split_once('?');
         let path = parts.as_ref().map_or(target, |(path, _)| path);
         let mut text = path.flat_map(|part| self.replace_in_segments(part));
@@ -269,10 +266,9 @@ impl Secrets {
     }
 
     /// Replaces the secrets and issued values in a body. `content_type` is its header in lower case.
-    #[deprecated = "replace_in_body"]
-    pub(super) fn body(&mut self, body: Text, content_type: &str) -> Text {
+    pub(super) fn replace_in_body(&mut self, body: Text, content_type: &str) -> Text {
         // curl labels any body as a form, and `fetch` any string as plain text.
-        let guess = Within::guess(body.start());
+        let guess = Within::guess(body.literal_prefix());
         body.flat_map(|text| {
             if content_type.starts_with("multipart/") {
                 self.replace_matches(text, &MULTIPART, |value| Some(value.to_owned()))

@@ -152,8 +152,11 @@ impl Shell<'_> {
                 "write the body itself: `-d '...'`, or `-d @file`",
             ));
         }
-        let is_file_descriptor =
-            |word: &Word| word.text.plain().is_some_and(|text| text.parse::<u8>().is_ok());
+        let is_file_descriptor = |word: &Word| {
+            word.text
+                .as_literal()
+                .is_some_and(|text| text.parse::<u8>().is_ok())
+        };
         if self.word.as_ref().is_some_and(is_file_descriptor) {
             self.word = None;
         }
@@ -249,14 +252,14 @@ impl Shell<'_> {
                 }
                 let closing_brace = at + 2 + name.len();
                 self.skip_through(closing_brace);
-                self.current_word(at).push_variable(name);
+                self.current_word(at).push_environment_variable(name);
             }
             Some(first) if first.is_ascii_alphabetic() || first == '_' => {
                 let mut name = String::new();
                 while let Some((_, next)) = self.characters.next_if(|(_, next)| is_name_char(*next)) {
                     name.push(next);
                 }
-                self.current_word(at).push_variable(&name);
+                self.current_word(at).push_environment_variable(&name);
             }
             _ => self.current_word(at).push('$'),
         }

@@ -39,8 +39,7 @@ impl Text {
     }
 
     /// Appends a reference to an environment variable.
-    #[deprecated = "push_environment_variable"]
-    pub(super) fn push_variable(&mut self, name: &str) {
+    pub(super) fn push_environment_variable(&mut self, name: &str) {
         self.push_placeholder(&format!("env.{name}"));
     }
 
@@ -72,8 +71,7 @@ impl Text {
     }
 
     /// The text, if no part of it is a variable.
-    #[deprecated = "as_literal"]
-    pub(super) fn plain(&self) -> Option<&str> {
+    pub(super) fn as_literal(&self) -> Option<&str> {
         match &self.pieces[..] {
             [] => Some(""),
             [Piece::Plain(text)] => Some(text),
@@ -82,8 +80,7 @@ impl Text {
     }
 
     /// The literal text before the first variable.
-    #[deprecated = "literal_prefix"]
-    pub(super) fn start(&self) -> &str {
+    pub(super) fn literal_prefix(&self) -> &str {
         match self.pieces.first() {
             Some(Piece::Plain(text)) => text,
             _ => "",
@@ -108,10 +105,9 @@ impl Text {
         Some((left, right))
     }
 
-    /// A copy without the first `count` bytes, which must lie within [`Self::start`].
-    #[deprecated = "without_prefix"]
-    pub(super) fn without_start(&self, count: usize) -> Self {
-        let mut rest = Self::from(&self.start()[count..]);
+    /// A copy without the first `count` bytes, which must lie within [`Self::literal_prefix`].
+    pub(super) fn without_prefix(&self, count: usize) -> Self {
+        let mut rest = Self::from(&self.literal_prefix()[count..]);
         let later_pieces = match &self.pieces[..] {
             [Piece::Plain(_), later @ ..] => later,
             all => all,
@@ -167,8 +163,7 @@ impl Text {
     }
 
     /// Converts to template syntax: variables become `{{ env.NAME }}`, and literal braces are quoted.
-    #[deprecated = "to_template"]
-    pub(super) fn template(&self) -> String {
+    pub(super) fn to_template(&self) -> String {
         let mut out = String::new();
         for (index, piece) in self.pieces.iter().enumerate() {
             match piece {

@@ -26,7 +26,7 @@ pub(super) enum UrlProblem {
 
 /// Takes a URL apart. `default_scheme` applies if it has no scheme.
 pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProblem> {
-    let prefix = url.start();
+    let prefix = url.literal_prefix();
     // A `://` in the path or query belongs to another URL, as in `host/login?next=http://other`.
     let (scheme, host_start) = match prefix
         .find("://")
@@ -49,7 +49,7 @@ pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProble
     }
     let authority_end = match prefix[host_start..].find(['/', '?', '#']) {
         Some(length) => host_start + length,
-        None if url.plain().is_some() => prefix.len(),
+        None if url.as_literal().is_some() => prefix.len(),
         // A variable follows, and may be part of the host.
         None => return Err(UrlProblem::Host),
     };
@@ -60,10 +60,10 @@ pub(super) fn parts(url: &Text, default_scheme: &str) -> Result<Parts, UrlProble
     if authority.is_empty() {
         return Err(UrlProblem::Host);
     }
-    let rest = url.without_start(authority_end);
+    let rest = url.without_prefix(authority_end);
     let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
     let mut path = Text::default();
-    if !rest.start().starts_with('/') {
+    if !rest.literal_prefix().starts_with('/') {
         path.push('/');
     }
     path.append(rest.map(|text| encode_illegal(text).into_owned()));

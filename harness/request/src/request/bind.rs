@@ -18,7 +18,7 @@ impl Request {
         let Some(body) = &self.body else {
             return Within::Text;
         };
-        if self.is_call() {
+        if self.is_grpc() {
             return Within::Json;
         }
         let guess = Within::guess(body.text());
@@ -130,7 +130,7 @@ impl Request {
             is_secure: false,
             is_stream: false,
         };
-        bound.drop_emptied(common);
+        bound.drop_emptied_headers(common);
         Ok(bound)
     }
 
@@ -164,7 +164,7 @@ impl Request {
         let user_agent = concat!("tally/", env!("CARGO_PKG_VERSION")).to_owned();
         // `BoundRequest::readdressed` relies on `Host` being the first.
         let mut headers = vec![("Host", authority.to_owned())];
-        if self.is_call() {
+        if self.is_grpc() {
             // gRPC's own headers come first, and its unit `m` is milliseconds (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
             if !scope.timeout.is_zero() {
                 headers.push(("grpc-timeout", format!("{}m", scope.timeout.as_millis().max(1))));
@@ -184,7 +184,7 @@ impl Request {
 
     /// Looks the gRPC method up in the service's schema; `None` if the request is not gRPC.
     fn grpc_call(&self, scope: &Scope) -> Result<Option<Call>, ParseError> {
-        if !self.is_call() {
+        if !self.is_grpc() {
             return Ok(None);
         }
         let name = self.path.text();

@@ -143,20 +143,17 @@ impl BoundRequest {
     }
 
     /// Whether the message is encoded per request, so that encoding may fail for some values.
-    #[deprecated = "is_encoded_per_request"]
-    pub const fn is_made(&self) -> bool {
+    pub const fn is_encoded_per_request(&self) -> bool {
         matches!(self.message, Some(Message::PerRequest))
     }
 
     /// Whether the path begins with a value from the user's data, such as `{{ row.path }}`, which may be invalid in some rows.
-    #[deprecated = "has_user_supplied_path"]
-    pub fn has_given_path(&self) -> bool {
-        self.path.starts_with_given_value()
+    pub fn has_user_supplied_path(&self) -> bool {
+        self.path.starts_with_user_supplied_value()
     }
 
     /// Makes this the read-back of a load with these `requests` and this `capture`.
-    #[deprecated = "make_read_back_of"]
-    pub fn reads_back<'a>(
+    pub fn make_read_back_of<'a>(
         &mut self,
         requests: impl IntoIterator<Item = &'a Self>,
         capture: Option<&BoundCheck>,
@@ -170,8 +167,7 @@ impl BoundRequest {
     }
 
     /// Removes each empty header that overrides an `inherited` one. That is how a request turns a common header off.
-    #[deprecated = "drop_emptied_headers"]
-    pub fn drop_emptied(&mut self, inherited: &[(String, Template)]) {
+    pub fn drop_emptied_headers(&mut self, inherited: &[(String, Template)]) {
         self.headers
             .retain(|(name, value)| value.fixed() != Some("") || !has_nonempty_header(inherited, name));
     }
@@ -213,7 +209,7 @@ impl BoundRequest {
             self.path.write(values, out);
             return Ok(());
         };
-        if self.has_given_path() {
+        if self.has_user_supplied_path() {
             return self.write_user_supplied_path(value, rest, values, out);
         }
         self.write_captured_url(value, rest, values, out)
@@ -284,7 +280,7 @@ impl BoundRequest {
     /// If a captured URL cannot be followed, or a gRPC message does not fit its type.
     pub fn check(&self, values: &Values<'_>) -> Result<(), ParseError> {
         self.write_target(values, &mut String::new())?;
-        if !self.is_made() {
+        if !self.is_encoded_per_request() {
             return Ok(());
         }
         let (Some(call), Some(body)) = (&self.call, &self.body) else {

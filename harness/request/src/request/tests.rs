@@ -88,7 +88,7 @@ fn common_headers_count_like_those_of_the_request() {
 #[test]
 fn a_captured_url_is_followed() {
     let scope = Scope {
-        captures: true,
+        has_capture: true,
         ..Scope::default()
     };
     let bind = |line| {
@@ -121,7 +121,7 @@ fn a_captured_url_is_followed() {
         ("GET {{ captured }}/items", "", None),
     ] {
         let mut request = bind(line);
-        request.reads_back(&[bind("POST /v1/orders/")], Some(&capture));
+        request.make_read_back_of(&[bind("POST /v1/orders/")], Some(&capture));
         let values = Values {
             captured,
             ..Values::NONE

@@ -156,7 +156,7 @@ fn a_method_is_found_or_the_reason_given() {
 fn a_path_that_no_response_has_is_reported() {
     let lacks = |that: &str| {
         let check = Check::of_grpc(that).unwrap().bind(&Scope::default()).unwrap();
-        check.never(&create())
+        check.unknown_field_error(&create())
     };
     for fits in [
         "json('$.items[0].itemCount') == 1",

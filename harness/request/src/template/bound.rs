@@ -51,10 +51,10 @@ impl Template {
             let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
             let is_unset_variable =
                 matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
-            let value = if is_unset_variable && has_default(filters) && !scope.any_environment {
+            let value = if is_unset_variable && has_default(filters) && !scope.allows_unset_environment {
                 // The `default` filter replaces an empty value.
                 Bound::Text(String::new())
-            } else if is_unset_variable && is_whole_url && scope.any_environment {
+            } else if is_unset_variable && is_whole_url && scope.allows_unset_environment {
                 // Nothing will be sent, but the stand-in for the unset variable must be a valid path.
                 Bound::Text("/".to_owned())
             } else {
@@ -206,8 +206,7 @@ impl BoundTemplate {
     }
 
     /// Whether it begins with a value that the user gave, and that no response can change.
-    #[deprecated = "starts_with_user_supplied_value"]
-    pub(crate) fn starts_with_given_value(&self) -> bool {
+    pub(crate) fn starts_with_user_supplied_value(&self) -> bool {
         matches!(
             self.pieces.first(),
             Some(Piece::Slot(Slot {

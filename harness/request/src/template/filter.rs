@@ -221,8 +221,7 @@ impl BoundFilter {
     }
 
     /// Whether it replaces the escaping of its context.
-    #[deprecated = "overrides_escaping"]
-    pub(super) const fn escapes(&self) -> bool {
+    pub(super) const fn overrides_escaping(&self) -> bool {
         matches!(self.operation, Operation::Url | Operation::Json | Operation::Raw)
     }
 

@@ -78,7 +78,7 @@ impl Slot {
         let text = cell.text();
         // A filter such as `url` replaces the escaping of the context, unless a hash was taken of its result.
         let mut filters_after_last_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
-        let is_escaped = filters_after_last_hash.any(BoundFilter::escapes);
+        let is_escaped = filters_after_last_hash.any(BoundFilter::overrides_escaping);
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
             Within::Url if is_escaped => out.push_str(&encode_illegal(text)),

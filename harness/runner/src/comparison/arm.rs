@@ -24,8 +24,7 @@ impl Arm {
     pub const MAX_LABEL: usize = 40;
 
     /// The file's own settings, under this label.
-    #[deprecated = "unchanged"]
-    pub const fn own(label: String) -> Self {
+    pub const fn unchanged(label: String) -> Self {
         Self {
             label,
             changes: Vec::new(),

@@ -10,7 +10,7 @@ use tally_history::{ArmRecord, ArmTrial, ComparisonStart, ComparisonWriter, RunS
 
 use super::arm::Arm;
 use super::order::{Slot, slots};
-use crate::run::{Interrupt, Settings, execute, sets};
+use crate::run::{Interrupt, Settings, execute, set_flags};
 use tally_output::{Exit, Output};
 
 /// An experiment and its arms, read and checked.
@@ -26,22 +26,20 @@ pub struct ComparisonPlan {
 
 impl ComparisonPlan {
     /// The experiment of the first arm in the first pair.
-    #[deprecated = "first_experiment"]
-    pub fn first(&self) -> Option<&Experiment> {
+    pub fn first_experiment(&self) -> Option<&Experiment> {
         self.experiments.first()?.first()
     }
 
-    #[deprecated = "pair_count"]
-    pub(super) fn pairs(&self) -> u32 {
+    pub(super) fn pair_count(&self) -> u32 {
         self.experiments.first().map_or(0, Vec::len) as u32
     }
 
     /// The trials in the order in which they are run.
     pub fn slots(&self) -> Vec<Slot> {
-        let compare = self.first().and_then(|first| first.compare.as_ref());
+        let compare = self.first_experiment().and_then(|first| first.compare.as_ref());
         let order = compare.map(|compare| compare.order).unwrap_or_default();
-        let seed = self.first().map_or(0, |first| first.seed);
-        slots(self.arms.len(), self.pairs(), order, seed)
+        let seed = self.first_experiment().map_or(0, |first| first.seed);
+        slots(self.arms.len(), self.pair_count(), order, seed)
     }
 
     fn experiment(&self, slot: Slot) -> Option<&Experiment> {
@@ -68,7 +66,7 @@ pub fn run_comparison(
     output: &Output,
 ) -> ComparisonRun {
     run_rest(
-        create(plan, settings),
+        create_record(plan, settings),
         plan,
         settings,
         fail_fast,
@@ -117,15 +115,15 @@ pub(super) fn run_rest(
             index + 1,
             slots.len(),
             slot.pair,
-            plan.pairs(),
+            plan.pair_count(),
             experiment.seed
         ));
 
-        let settings = arm_settings(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
+        let settings = arm_settings(&plan.arms[slot.arm], settings, writer.arm_directory(slot.arm));
         let mut finished = execute(&plan.source, experiment, &settings, interrupt, output);
         // A comparison is about timings, even if the experiment expects nothing of them.
         let mut trials = finished.report.iter().flat_map(|report| &report.trials);
-        if trials.any(|trial| !trial.validity().counts()) {
+        if trials.any(|trial| !trial.validity().is_valid()) {
             finished.exit = finished.exit.worse(Exit::Inconclusive);
             output.note(&format!(
                 "trial {} of {label} is invalid, so this run cannot pass; `tally compare` judges the others",
@@ -202,13 +200,13 @@ impl ComparisonPlan {
 
 /// The settings of one trial: those of the comparison, with the folder, changes and launcher of its arm.
 fn arm_settings(arm: &Arm, settings: &Settings, runs_dir: PathBuf) -> Settings {
-    let plugin = settings.plugin.as_ref();
+    let plugin = settings.plugin_launcher.as_ref();
     let arm_launcher = plugin.and_then(|plugin| plugin.for_arm(&arm.label, arm.is_simulated));
     Settings {
         runs_dir,
-        changes: [settings.changes.clone(), sets(&arm.changes)].concat(),
+        changes: [settings.changes.clone(), set_flags(&arm.changes)].concat(),
         agents: if arm.is_simulated { None } else { settings.agents },
-        plugin: arm_launcher.or_else(|| plugin.cloned()),
+        plugin_launcher: arm_launcher.or_else(|| plugin.cloned()),
         ..settings.clone()
     }
 }
@@ -222,8 +220,7 @@ pub(super) fn arm_records(plan: &ComparisonPlan) -> Vec<ArmRecord> {
     arms
 }
 
-#[deprecated = "create_record"]
-pub(super) fn create(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, String> {
+pub(super) fn create_record(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, String> {
     for experiment in plan.experiments.iter().filter_map(|trials| trials.first()) {
         settings
             .launcher(experiment)
@@ -231,13 +228,13 @@ pub(super) fn create(plan: &ComparisonPlan, settings: &Settings) -> Result<Compa
     }
     let arms = arm_records(plan);
     let start = ComparisonStart {
-        name: plan.first().map_or("", |first| first.name.as_str()),
+        name: plan.first_experiment().map_or("", |first| first.name.as_str()),
         target: plan
-            .first()
+            .first_experiment()
             .map_or("", |first| settings.launcher(first).location(first)),
         command: &settings.command,
         experiment: plan.source.as_bytes(),
-        pairs: plan.pairs(),
+        pairs: plan.pair_count(),
         arms: &arms,
     };
     ComparisonWriter::create(&settings.runs_dir, start).map_err(|error| error.to_string())

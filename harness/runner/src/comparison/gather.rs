@@ -138,7 +138,7 @@ fn runs_of_comparison(
 
 fn read_trial(comparison: &ComparisonReader, trial: &ArmTrial) -> Result<ComparedRun, String> {
     let directory = comparison
-        .run(trial)
+        .run_directory(trial)
         .ok_or_else(|| "it has no run directory".to_owned())?;
     let run =
         RunReader::open(&directory, &directory.display().to_string()).map_err(|error| error.to_string())?;

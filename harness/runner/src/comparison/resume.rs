@@ -6,12 +6,12 @@ use tally_history::{ArmTrial, ComparisonReader, ComparisonWriter, Document, RunR
 use tally_output::{Exit, Output};
 use tally_reports::RunReport;
 
-use super::execute::{ComparisonPlan, ComparisonRun, arm_records, create, exit_of, run_rest};
+use super::execute::{ComparisonPlan, ComparisonRun, arm_records, create_record, exit_of, run_rest};
 use crate::run::{Interrupt, Settings};
 
 /// The newest comparison below `root`, if it has the same file and arms as `plan`.
 fn matching_comparison(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonReader> {
-    let found = ComparisonReader::open(root, &format!("{}/latest", plan.first()?.name)).ok()??;
+    let found = ComparisonReader::open(root, &format!("{}/latest", plan.first_experiment()?.name)).ok()??;
     let source = std::fs::read(found.directory().join("experiment.toml")).ok()?;
     (source == plan.source.as_bytes() && found.record().arms == arm_records(plan)).then_some(found)
 }
@@ -19,7 +19,7 @@ fn matching_comparison(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonR
 /// The trials that ran to their end. One that failed or was inconclusive stays: repeating it would select for good results.
 fn trials_to_keep(stored: &ComparisonReader) -> Vec<ArmTrial> {
     let has_results = |trial: &ArmTrial| {
-        let directory = stored.run(trial)?;
+        let directory = stored.run_directory(trial)?;
         let run = RunReader::open(&directory, &directory.display().to_string()).ok()?;
         let report: RunReport = run.document(Document::Results).ok()?;
         Some(!report.trials.is_empty())
@@ -37,12 +37,14 @@ fn trials_to_keep(stored: &ComparisonReader) -> Vec<ArmTrial> {
 }
 
 /// How many trials of `plan` are finished below `root`.
-#[deprecated = "count_finished_trials"]
-pub fn finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
+pub fn count_finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
     let finished = matching_comparison(plan, root)
         .map(|stored| trials_to_keep(&stored))
         .unwrap_or_default();
-    finished.iter().filter(|trial| trial.pair <= plan.pairs()).count()
+    finished
+        .iter()
+        .filter(|trial| trial.pair <= plan.pair_count())
+        .count()
 }
 
 /// Runs the trials that are not finished yet.
@@ -53,7 +55,7 @@ pub fn resume_all(
     output: &Output,
 ) -> ComparisonRun {
     let writer = match matching_comparison(plan, &settings.runs_dir) {
-        None => create(plan, settings),
+        None => create_record(plan, settings),
         Some(stored) if stored.record().status == RunStatus::Running => Err(format!(
             "process {} is still writing {}",
             stored.record().writer.0,
@@ -61,7 +63,7 @@ pub fn resume_all(
         )),
         Some(stored) => {
             let kept = trials_to_keep(&stored);
-            ComparisonWriter::resume(stored, kept, plan.pairs()).map_err(|error| error.to_string())
+            ComparisonWriter::resume(stored, kept, plan.pair_count()).map_err(|error| error.to_string())
         }
     };
     let fail_fast = false;

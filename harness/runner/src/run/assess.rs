@@ -16,7 +16,7 @@ use tally_trial::TrialResult;
 
 use super::checking::check_options;
 use super::claims::{self, Extent};
-use super::expectations::{Disturbance, Evaluator, measure};
+use super::expectations::{Disturbance, Evaluator, measure_window};
 use super::generator::{Generator, ran_dry};
 use super::interference::excuse_interference;
 use super::report_data::{expected_latency, memory_lines, report_correctness};
@@ -95,7 +95,7 @@ pub(super) fn judge(
         reader.keep_promises(&experiment.promises(plan))?;
     }
     let (analysis, check) = read_history(checkers, &reader, plan, &result, stop.as_ref(), interrupted)?;
-    let summary = analysis.summary(measure(plan));
+    let summary = analysis.summary(measure_window(plan));
 
     let ended_early = interrupted || stop.is_some();
     // The window `always` is the measure phase.
@@ -112,7 +112,7 @@ pub(super) fn judge(
             analysis: &analysis,
             summary: &summary,
             check: Some(&check),
-            so_far: false,
+            is_running: false,
             validity: &validity,
             disturbances: &Disturbance::all(experiment, plan, &generator, &result),
         },
@@ -237,8 +237,8 @@ impl Measured<'_> {
         // `stop.index` is valid for `lines` too. Only defaults are ever left out, and an experiment with defaults has
         // no expectation that can stop a trial.
         if let Some(stop) = &self.stop
-            && let Some(line) = lines.get_mut(stop.index)
-            && self.evaluator.validity.counts()
+            && let Some(line) = lines.get_mut(stop.expectation_index)
+            && self.evaluator.validity.is_valid()
             && !matches!(line.reason, Reason::BusyMachine | Reason::Tunnel)
         {
             // The expectation that stopped the trial has failed, whatever later responses changed.
@@ -265,7 +265,8 @@ impl Measured<'_> {
             claims.extend(claims::of_faults(&self.result.faults, self.plan.faults.len()));
         }
         if let Some(stop) = &self.stop {
-            let is_unhealthy = stop.is_before_faults() && expectations[stop.index].held == Some(false);
+            let is_unhealthy =
+                stop.is_before_faults() && expectations[stop.expectation_index].held == Some(false);
             let state = if is_unhealthy {
                 Violated(Reason::Unhealthy)
             } else {
@@ -316,7 +317,7 @@ impl Measured<'_> {
 
     /// Whether the only violation is a stall that a shortage of CPU can explain.
     fn is_explained_by_cpu_shortage(&self) -> bool {
-        let Some(overrun) = claims::sole_stall(self.check) else {
+        let Some(overrun) = claims::sole_stall_overrun(self.check) else {
             return false;
         };
         self.evaluator
@@ -360,7 +361,7 @@ impl Measured<'_> {
         match (verdict(claims), self.result.host) {
             (Exit::Pass, _) => {
                 let faults = &self.result.faults;
-                collected.extend(warnings::outlasted(faults, self.plan.measure_end()));
+                collected.extend(warnings::of_unrecovered_fault(faults, self.plan.measure_end()));
                 collected.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
             }
             (Exit::Fail, Some(host)) if host.may_include_service && host.contended > 0 => {

@@ -9,7 +9,7 @@ use tally_history::{Result, RunReader, TrialReader};
 pub fn check_options(plan: &Plan) -> Options {
     Options {
         planned: plan.closed.is_empty().then_some(plan.open_requests()),
-        expected: plan.expected(),
+        expected: plan.expected_responses(),
         seed: plan.seed,
         ..Options::default()
     }

@@ -82,7 +82,9 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
     let is_independent_of_timing = check.unexpected.count + check.non_monotonic.count > 0;
     let state = match (check.safety, extent) {
         (Safety::Clean | Safety::Incomplete, _) => return None,
-        (Safety::Unsafe, Extent::Cut) if !check.is_unsafe_in_part() => Unknown(Reason::RecordIncomplete),
+        (Safety::Unsafe, Extent::Cut) if !check.has_violation_despite_gaps() => {
+            Unknown(Reason::RecordIncomplete)
+        }
         (Safety::Unsafe, _) => Violated(Reason::Unsafe),
         (Safety::Broken, _) if check.has_proven_violation() => Violated(Reason::Broken),
         (Safety::Broken, Extent::Cut) => Unknown(Reason::RecordIncomplete),
@@ -93,8 +95,7 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
 }
 
 /// If the only violation is an outage of timeouts: how many nanoseconds without CPU would explain it.
-#[deprecated = "sole_stall_overrun"]
-pub(super) fn sole_stall(check: &CheckReport) -> Option<u64> {
+pub(super) fn sole_stall_overrun(check: &CheckReport) -> Option<u64> {
     let results = check.checkers.iter();
     let violated = results.filter(|result| result.validity == Validity::Violated);
     if violated.count() == 1 {
@@ -104,7 +105,7 @@ pub(super) fn sole_stall(check: &CheckReport) -> Option<u64> {
     }
 }
 
-/// Changes the violated claim of a [`sole_stall`] to unknown, because a busy machine explains it.
+/// Changes the violated claim of a [`sole_stall_overrun`] to unknown, because a busy machine explains it.
 pub(super) fn excuse_stall(claims: &mut [Claim]) {
     for claim in claims {
         if claim.state == Violated(Reason::Broken) {

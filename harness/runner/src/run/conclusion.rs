@@ -10,7 +10,7 @@ use tally_secrets::gate::Content;
 
 use super::assess::Judgement;
 use super::nagle::held_back;
-use super::report_data::{environment_lines, merge, not_run};
+use super::report_data::{environment_lines, keep_worse_result, not_run};
 use super::repro;
 use super::sentence::sentence;
 use super::settings::Settings;
@@ -23,8 +23,7 @@ pub(super) struct Trials {
     /// The number of each trial that did not finish, with the reason.
     pub(super) problems: Vec<(u32, String)>,
     /// The data directories that were kept.
-    #[deprecated = "kept_data_directories"]
-    pub(super) data: Vec<String>,
+    pub(super) kept_data_directories: Vec<String>,
     /// The combined exit code.
     pub(super) exit: Exit,
 }
@@ -130,7 +129,7 @@ pub(super) fn assemble(
         }));
         for (index, judged) in judgement.expectations.iter().enumerate() {
             match expectations.get_mut(index) {
-                Some(line) => merge(line, judged),
+                Some(line) => keep_worse_result(line, judged),
                 None => expectations.push(judged.clone()),
             }
         }
@@ -174,7 +173,7 @@ pub(super) fn assemble(
         trials,
         warnings,
         environment,
-        data: results.data,
+        data: results.kept_data_directories,
         next,
         repro: repro::command(run_directory),
     }
@@ -228,8 +227,7 @@ impl Finished {
         page.is_file().then_some(page)
     }
 
-    #[deprecated = "without_run"]
-    pub(super) const fn nothing(exit: Exit) -> Self {
+    pub(super) const fn without_run(exit: Exit) -> Self {
         Self {
             exit,
             directory: None,

@@ -24,16 +24,14 @@ pub(super) struct Evaluator<'a> {
     /// What the checker found; none if nobody asks for it.
     pub(super) check: Option<&'a CheckReport>,
     /// True while the trial is running: metrics that are known only at its end have no data.
-    #[deprecated = "is_running"]
-    pub(super) so_far: bool,
+    pub(super) is_running: bool,
     pub(super) validity: &'a TrialValidity,
     /// Causes outside the service, such as a busy machine, that may explain a failed expectation.
     pub(super) disturbances: &'a [Disturbance],
 }
 
 /// The measure phase of a plan.
-#[deprecated = "measure_window"]
-pub(super) fn measure(plan: &Plan) -> Window {
+pub(super) fn measure_window(plan: &Plan) -> Window {
     Window {
         from: plan.measure_start(),
         to: plan.measure_end(),
@@ -60,7 +58,7 @@ impl Evaluator<'_> {
             trial: self,
             expectation,
             plan,
-            errors: window,
+            error_window: window,
             window,
         }
         .judge()
@@ -73,7 +71,8 @@ impl Evaluator<'_> {
         let measured = self.summary.window("always")?;
         let slow_responses = (check.too_slow + check.overdue.count) as f64;
         let sufficient_disturbance = self.disturbances.iter().find(|disturbance| {
-            slow_responses > 0.0 && slow_responses <= disturbance.share(measured) * check.requests as f64
+            slow_responses > 0.0
+                && slow_responses <= disturbance.delayed_share(measured) * check.requests as f64
         });
 
         // A trial that did not offer the planned load excuses any slowness.
@@ -108,13 +107,13 @@ impl Evaluator<'_> {
         let Sample::One(base_metric) = metric.sample else {
             return None;
         };
-        if self.so_far || !self.can_measure(base_metric) {
+        if self.is_running || !self.can_measure(base_metric) {
             return None;
         }
         let fault = fault_name_filter(&expectation.when)?;
         let nanos = self
             .analysis
-            .at_least(&expectation.selection, metric.function, base_metric, fault);
+            .lower_bound(&expectation.selection, metric.function, base_metric, fault);
         Some(nanos? / 1e9)
     }
 
@@ -138,7 +137,7 @@ impl Evaluator<'_> {
     /// The requests that an expectation selects, among those that were due in `spans`.
     fn selected_in_spans(&self, expectation: &Expectation, spans: Vec<Window>) -> WindowSummary {
         // The steps of a group may have names of their own.
-        let selection = if expectation.times_groups() {
+        let selection = if expectation.uses_group_duration() {
             &expectation.selection.whole_load()
         } else {
             &expectation.selection
@@ -186,7 +185,7 @@ impl Evaluator<'_> {
         let base_metric = match metric.sample {
             Sample::One(base_metric) => base_metric,
             Sample::Ratio(numerator, denominator) => {
-                if !self.validity.counts() {
+                if !self.validity.is_valid() {
                     return None;
                 }
                 return self
@@ -200,7 +199,7 @@ impl Evaluator<'_> {
             && self
                 .check
                 .is_some_and(|check| check.lost.count > 0 && check.has_proven_violation());
-        if self.so_far && base_metric.needs_finished_trial() && !is_proven_loss {
+        if self.is_running && base_metric.needs_finished_trial() && !is_proven_loss {
             return None;
         }
 
@@ -209,7 +208,7 @@ impl Evaluator<'_> {
         }
 
         let has_no_requests =
-            window.counts.offered == 0 && base_metric.is_of_requests() && base_metric != Metric::Offered;
+            window.counts.offered == 0 && base_metric.is_request_count() && base_metric != Metric::Offered;
         if has_no_requests || !self.can_measure(base_metric) {
             return None;
         }

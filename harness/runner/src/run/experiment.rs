@@ -26,7 +26,7 @@ pub fn execute(
     // Checked before the run folder is created, or a refused run would become the latest one.
     if let Err(problem) = launcher.check(experiment) {
         output.error(&problem, None);
-        return Finished::nothing(Exit::BadInput);
+        return Finished::without_run(Exit::BadInput);
     }
 
     let credential_variables = launcher.register_secrets(experiment, &settings.runs_dir);
@@ -43,7 +43,7 @@ pub fn execute(
         && exit_of(&problem) == Exit::BadInput
     {
         output.error(&problem.to_string(), None);
-        return Finished::nothing(Exit::BadInput);
+        return Finished::without_run(Exit::BadInput);
     }
 
     let mut progress = output.progress();
@@ -59,7 +59,7 @@ pub fn execute(
         Ok(run) => run,
         Err(problem) => {
             output.error(&problem, Some("choose another place with --runs-dir"));
-            return Finished::nothing(Exit::Environment);
+            return Finished::without_run(Exit::Environment);
         }
     };
 
@@ -82,7 +82,7 @@ pub fn execute(
             interrupt,
             number,
         };
-        match trial_run.trial(&mut progress) {
+        match trial_run.run_and_judge(&mut progress) {
             Ok(judgement) => {
                 exit = exit.worse(judgement.exit());
                 judgements.push(judgement);
@@ -108,7 +108,7 @@ pub fn execute(
     let results = Trials {
         judgements,
         problems,
-        data,
+        kept_data_directories: data,
         exit,
     };
     conclude(experiment, &plan, run, results, settings, output)
@@ -155,7 +155,7 @@ fn create_run_directory(
                 .files()
                 .filter(|file| !launcher.may_hold_secrets(service, file));
             let files_to_copy = files_to_copy.map(|file| service.file(file));
-            run.keep(COPIES, files_to_copy.chain(tally_load::files_of_rows(service)))?;
+            run.copy_files(COPIES, files_to_copy.chain(tally_load::files_of_rows(service)))?;
         }
         Ok(run)
     });

@@ -40,7 +40,7 @@ pub(super) fn with_record(problem: &TrialError, trial_directory: &Path, plan: &P
         .history
         .check(&TrialReader::at(trial_directory), &check_options(plan))
     {
-        Ok(check) if check.is_unsafe_in_part() => {
+        Ok(check) if check.has_violation_despite_gaps() => {
             let verdict = verdict(&of_checkers(&check, Extent::Cut, None));
             let violations = check_line(&check);
             (

@@ -61,8 +61,7 @@ impl Interrupt {
     }
 
     /// True once the process is about to end, so that nothing more may be started.
-    #[deprecated = "is_exiting"]
-    pub fn is_leaving(self) -> bool {
+    pub fn is_exiting(self) -> bool {
         self.shared.is_exiting.load(Ordering::Acquire)
     }
 
@@ -76,15 +75,13 @@ impl Interrupt {
     }
 
     /// From now on the first signal ends the process at once, because there are no results to save.
-    #[deprecated = "exit_on_first_signal"]
-    pub fn leaves_at_once(self) -> Self {
+    pub fn exit_on_first_signal(self) -> Self {
         self.shared.is_stopping.store(true, Ordering::Release);
         self
     }
 
     /// Registers a file or folder that is removed if the process ends at once.
-    #[deprecated = "remove_on_forced_exit"]
-    pub fn owns(self, path: &Path) {
+    pub fn remove_on_forced_exit(self, path: &Path) {
         self.shared
             .paths_to_remove
             .lock()

@@ -19,7 +19,7 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
     let mut trials = Trials {
         judgements: Vec::new(),
         problems: Vec::new(),
-        data: Vec::new(),
+        kept_data_directories: Vec::new(),
         exit: Exit::Inconclusive,
     };
 
@@ -77,6 +77,6 @@ fn recorded_faults(trial: &TrialReader, experiment: &Experiment, plan: &Plan) ->
         |line| timeline.add(line),
     )?;
     ended.sort_by_key(|fault| fault.planned);
-    timeline.explain(&mut ended);
+    timeline.record_recoveries(&mut ended);
     Ok(ended)
 }

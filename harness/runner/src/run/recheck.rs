@@ -9,7 +9,7 @@ use tally_checkers::{AVAILABILITY, CheckReport};
 use tally_history::Validity;
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
 
-use super::claims::{Extent, excuse_stall, of_checkers, sole_stall};
+use super::claims::{Extent, excuse_stall, of_checkers, sole_stall_overrun};
 
 /// The claims that follow from `check`, the new findings for trial `number`. `stored` is the original report of the
 /// run, if there is one. Also removes the findings from `check` that the trial had no chance to settle.
@@ -41,7 +41,7 @@ pub fn recheck(
     let disturbance = recorded_disturbance(&stored_claims);
     let mut claims = of_checkers(check, extent, disturbance);
     // A busy machine also explains an outage of nothing but timeouts, if that is the only violation.
-    if disturbance == Some(Reason::BusyMachine) && sole_stall(check).is_some() {
+    if disturbance == Some(Reason::BusyMachine) && sole_stall_overrun(check).is_some() {
         excuse_stall(&mut claims);
     }
     claims

@@ -245,8 +245,7 @@ pub(super) fn memory_lines(sizes: Sizes) -> Vec<Memory> {
 }
 
 /// An expectation holds if it held in all trials; otherwise the first trial in which it did not is shown.
-#[deprecated = "keep_worse_result"]
-pub(super) fn merge(combined: &mut ExpectationLine, next_trial: &ExpectationLine) {
+pub(super) fn keep_worse_result(combined: &mut ExpectationLine, next_trial: &ExpectationLine) {
     let is_worse = matches!(
         (combined.held, next_trial.held),
         (Some(true) | None, Some(false)) | (Some(true), None)
@@ -334,8 +333,8 @@ mod tests {
         ];
         for order in orders {
             let mut line = judged(order[0]);
-            merge(&mut line, &judged(order[1]));
-            merge(&mut line, &judged(order[2]));
+            keep_worse_result(&mut line, &judged(order[1]));
+            keep_worse_result(&mut line, &judged(order[2]));
             assert_eq!(line.held, Some(false), "{order:?}");
         }
     }
@@ -355,7 +354,7 @@ mod tests {
             reason: tally_reports::Reason::BusyMachine,
             ..line.clone()
         };
-        merge(&mut line, &undecided);
+        keep_worse_result(&mut line, &undecided);
         assert_eq!(line, undecided);
     }
 }

@@ -9,8 +9,7 @@ use super::report_data::shell_line;
 use super::settings::Settings;
 
 /// Changed values of a file as `--set` flags; seed and trials have flags of their own.
-#[deprecated = "set_flags"]
-pub fn sets<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<String> {
+pub fn set_flags<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<String> {
     let pairs = pairs.into_iter();
     pairs
         .filter(|(key, _)| key != "seed" && key != "trials")
@@ -30,7 +29,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
         flags.push("--no-compare".to_owned());
     }
     if let Some(service) = experiment.service() {
-        flags.extend(sets(&absolute_path_overrides(service)));
+        flags.extend(set_flags(&absolute_path_overrides(service)));
     }
     flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
 

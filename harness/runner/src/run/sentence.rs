@@ -297,7 +297,7 @@ fn describe_redirects(trials: &[Judgement]) -> Option<String> {
 
 /// The slowest change of leader.
 fn describe_failover(trials: &[Judgement]) -> Option<String> {
-    let valid = trials.iter().filter(|trial| trial.report.validity().counts());
+    let valid = trials.iter().filter(|trial| trial.report.validity().is_valid());
     let failovers = valid
         .flat_map(|trial| &trial.report.summary.cluster)
         .flat_map(|cluster| &cluster.failovers);
@@ -399,7 +399,7 @@ fn describe_faults(trials: &[Judgement]) -> Option<String> {
 /// The slowest recovery of the valid trials, as a clause. None if a fault had no recovery, or none caused an outage.
 fn longest_outage(trials: &[Judgement]) -> Option<String> {
     let mut outages = Vec::new();
-    for trial in trials.iter().filter(|trial| trial.report.validity().counts()) {
+    for trial in trials.iter().filter(|trial| trial.report.validity().is_valid()) {
         for (fault, times) in trial.report.faults.iter().zip(&trial.report.summary.faults) {
             if fault.effective.is_some() && !fault.had_no_outage() {
                 outages.push((times.time_to_recover?, times.answer_gap));
@@ -454,10 +454,11 @@ fn describe_latency(trials: &[Judgement]) -> Option<String> {
         trials
             .iter()
             .map(|trial| &trial.report)
-            .filter(|trial| trial.validity().counts())
+            .filter(|trial| trial.validity().is_valid())
     };
     let highest = |function| {
-        let times = valid_trials().filter_map(|trial| trial.summary.decided(function, Metric::Latency));
+        let times =
+            valid_trials().filter_map(|trial| trial.summary.reliable_number(function, Metric::Latency));
         times.reduce(f64::max).map(readable_time)
     };
     match (highest(Function::P99), highest(Function::Max)) {

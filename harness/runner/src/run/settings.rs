@@ -24,11 +24,9 @@ pub struct Settings {
     /// The load agents; `None` if this process sends the load itself.
     pub agents: Option<Agents>,
     /// Launches the experiments that have a `[target]`.
-    #[deprecated = "service_launcher"]
-    pub services: &'static dyn Launcher,
+    pub service_launcher: &'static dyn Launcher,
     /// Launches the experiments of a plug-in.
-    #[deprecated = "plugin_launcher"]
-    pub plugin: Option<Arc<dyn Launcher>>,
+    pub plugin_launcher: Option<Arc<dyn Launcher>>,
 }
 
 impl Settings {
@@ -43,8 +41,8 @@ impl Settings {
             keep_data: false,
             metrics: None,
             agents: None,
-            services,
-            plugin: None,
+            service_launcher: services,
+            plugin_launcher: None,
         }
     }
 
@@ -56,9 +54,9 @@ impl Settings {
     }
 
     pub(crate) fn launcher(&self, experiment: &Experiment) -> &dyn Launcher {
-        match &self.plugin {
+        match &self.plugin_launcher {
             Some(plugin) if experiment.service().is_none() => plugin.as_ref(),
-            _ => self.services,
+            _ => self.service_launcher,
         }
     }
 }

@@ -32,8 +32,7 @@ pub(super) struct TrialRun<'a> {
 
 impl TrialRun<'_> {
     /// Runs the trial and judges it.
-    #[deprecated = "run_and_judge"]
-    pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
+    pub(super) fn run_and_judge(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);
         let launcher = self.settings.launcher(self.experiment);
@@ -54,7 +53,7 @@ impl TrialRun<'_> {
         let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
 
         let Ended { result, mut cleanup } = target.run(&trial);
-        if let Some(stop) = watch.stop() {
+        if let Some(stop) = watch.stop_reason() {
             trial.event(&stop.sentence());
         }
 
@@ -112,7 +111,7 @@ impl TrialRun<'_> {
         };
 
         let interrupted = self.interrupt.is_set();
-        let stop = watch.stop().cloned();
+        let stop = watch.stop_reason().cloned();
         assess(
             &crate::registry().history,
             self.experiment,
@@ -141,15 +140,15 @@ struct Hooks<'a> {
 
 impl Runner for Hooks<'_> {
     fn is_cancelled(&self) -> bool {
-        self.interrupt.is_set() || self.watch.stop().is_some()
+        self.interrupt.is_set() || self.watch.stop_reason().is_some()
     }
 
     fn is_exiting(&self) -> bool {
-        self.interrupt.is_leaving()
+        self.interrupt.is_exiting()
     }
 
     fn remove_on_exit(&self, path: &Path) {
-        self.interrupt.owns(path);
+        self.interrupt.remove_on_forced_exit(path);
     }
 
     fn before_faults(&self, trial: &Trial<'_>) {

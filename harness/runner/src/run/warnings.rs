@@ -183,8 +183,7 @@ fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
 }
 
 /// Warns, in a trial that passed, of a fault that was due to end during the load but whose symptoms never went away.
-#[deprecated = "of_unrecovered_fault"]
-pub(super) fn outlasted(faults: &[FaultRecord], load_end: u64) -> Option<Warning> {
+pub(super) fn of_unrecovered_fault(faults: &[FaultRecord], load_end: u64) -> Option<Warning> {
     let fault = faults.iter().find(|fault| {
         fault.planned.saturating_add(fault.duration) < load_end
             && fault.recovered.is_none()
@@ -212,8 +211,8 @@ mod tests {
         let mut fault = FaultRecord::planned("promote", "step", "a", 1, 1);
         fault.failing_by_load.insert("write".to_owned(), 5);
         let faults = [fault];
-        assert_eq!(outlasted(&faults, 5).unwrap().kind, Reason::NoRecovery);
-        assert_eq!(outlasted(&faults, 2), None);
+        assert_eq!(of_unrecovered_fault(&faults, 5).unwrap().kind, Reason::NoRecovery);
+        assert_eq!(of_unrecovered_fault(&faults, 2), None);
     }
 
     /// An open load that took the service's CPU for more than a moment is reported; a closed one is meant to.

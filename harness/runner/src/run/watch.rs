@@ -16,7 +16,7 @@ use tally_core::FaultSpec;
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 use tally_reports::ExpectationLine;
 
-use super::expectations::{Evaluator, measure};
+use super::expectations::{Evaluator, measure_window};
 
 /// Interval between two checks of whether the trial must be stopped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,8 +33,7 @@ pub struct Stop {
     /// When, in nanoseconds since the trial began.
     pub at: u64,
     /// Which expectation of the experiment.
-    #[deprecated = "expectation_index"]
-    pub(super) index: usize,
+    pub(super) expectation_index: usize,
     /// The condition of the expectation, as it is shown in reports.
     condition: String,
     /// The part of the trial to which it applies.
@@ -125,8 +124,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Why the trial was stopped, if it was.
-    #[deprecated = "stop_reason"]
-    pub fn stop(&self) -> Option<&Stop> {
+    pub fn stop_reason(&self) -> Option<&Stop> {
         self.stop.get()
     }
 
@@ -159,8 +157,7 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// If the record cannot be read.
-    #[deprecated = "check_before_faults"]
-    pub fn before_faults(&self, now: u64) -> Result<()> {
+    pub fn check_before_faults(&self, now: u64) -> Result<()> {
         let judged = self.judge(now, is_before)?;
         if let Some((index, line)) = judged.into_iter().find(|(_, line)| line.held == Some(false)) {
             self.stop_by(index, line, now, None);
@@ -193,7 +190,7 @@ impl<'a> Watch<'a> {
         } = judged;
         self.stop.get_or_init(|| Stop {
             at,
-            index,
+            expectation_index: index,
             condition,
             when,
             shown,
@@ -218,7 +215,7 @@ impl<'a> Watch<'a> {
                 threads: 1,
                 audit: AuditLimit::Sample(0),
                 time_limit: CHECK_INTERVAL,
-                expected: self.plan.expected(),
+                expected: self.plan.expected_responses(),
                 ..Options::default()
             };
             let (analysis, check) = checkers.analyze(&reader, faults, &options)?;
@@ -230,7 +227,7 @@ impl<'a> Watch<'a> {
             )
         };
         analysis.set_load_end(now.min(self.plan.measure_end()));
-        let summary = analysis.summary(measure(self.plan));
+        let summary = analysis.summary(measure_window(self.plan));
 
         // While the generator is late, latencies do not stop the trial.
         let p99_ns = summary.window("always").map_or(0, |window| window.latency.p99);
@@ -239,7 +236,7 @@ impl<'a> Watch<'a> {
             analysis: &analysis,
             summary: &summary,
             check: check.as_ref(),
-            so_far: true,
+            is_running: true,
             validity: &TrialValidity::with(is_generator_late.then_some(InvalidReason::GeneratorLate)),
             disturbances: &[],
         };
@@ -278,7 +275,7 @@ impl<'a> Watch<'a> {
             std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(now()))));
         }
         flush();
-        warn_if_unreadable(self.before_faults(now()));
+        warn_if_unreadable(self.check_before_faults(now()));
     }
 
     /// Repeats the checks until the other end of `load_ended` is closed or the trial is stopped.
@@ -287,7 +284,8 @@ impl<'a> Watch<'a> {
             return;
         }
         let mut pause = CHECK_INTERVAL;
-        while self.stop().is_none() && load_ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        while self.stop_reason().is_none() && load_ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout)
+        {
             let began = Instant::now();
             flush();
             warn_if_unreadable(self.check(now()));

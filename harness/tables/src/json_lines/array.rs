@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, Read as _};
 
-use super::MAX_LINE;
+use super::MAX_OBJECT_BYTES;
 use crate::decoded::unreadable;
 use crate::error::TableError;
 
@@ -30,7 +30,7 @@ pub(super) fn next(
             message,
             "write one array of objects or of values, or one object a line",
         )
-        .at(line)
+        .at_line(line)
     };
 
     let mut element = Vec::new();
@@ -42,7 +42,7 @@ pub(super) fn next(
     for (bytes_read, byte) in (1..).zip(source.bytes()) {
         let byte = byte.map_err(unreadable)?;
         *line += u64::from(byte == b'\n');
-        if bytes_read == MAX_LINE {
+        if bytes_read == MAX_OBJECT_BYTES {
             return Err(invalid("this object is larger than 16 MiB", start_line));
         }
         let is_between_elements = depth == 0;

@@ -91,8 +91,7 @@ fn read_in_background(stream: Option<impl Read + Send + 'static>) -> JoinHandle<
     })
 }
 
-#[deprecated = "read_from_start"]
-pub(crate) fn content(mut file: &File) -> io::Result<Vec<u8>> {
+pub(crate) fn read_from_start(mut file: &File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.rewind()?;
     file.take(MAX_OUTPUT).read_to_end(&mut bytes)?;

@@ -160,7 +160,7 @@ pub(crate) fn start(
     notices.extend(ignored_overrides_notice(service, compose));
 
     let survey = Survey::of(&file, &compose.shared, &service.folder)?;
-    notices.extend(Neighbours::among(containers).admit(&file, &survey)?);
+    notices.extend(Neighbours::among(containers).check_conflicts(&file, &survey)?);
     neighbours::check_host_ports(&file, service, compose)?;
     if trial.number == 1 {
         for notice in notices {
@@ -175,7 +175,7 @@ pub(crate) fn start(
         &survey,
         &project.own_project,
         &copies,
-        &neighbours::is_internal,
+        &neighbours::is_internal_network,
     );
     rewrite::label(&mut trial_file, &OWNER);
     compose_up(&project, &trial_file, &path, service.ready_timeout, trial)?;
@@ -234,16 +234,20 @@ fn compose_up(
     };
     // The timeout counts from the first container's start, so pulling and building have no time limit.
     let first_start = OnceCell::new();
-    let result = run_with_input(project.guard.adopt(&mut up), file.text().into_bytes(), &|| {
-        let containers = project.watch.containers();
-        let started = containers
-            .iter()
-            .filter(|container| container.instance.state != State::Waiting)
-            .count();
-        trial.status(&format!("starting {name}: {started} container(s) so far"));
-        let has_timed_out = || started > 0 && first_start.get_or_init(Instant::now).elapsed() > timeout;
-        trial.is_cancelled() || has_timed_out()
-    });
+    let result = run_with_input(
+        project.guard.adopt(&mut up),
+        file.to_escaped_json().into_bytes(),
+        &|| {
+            let containers = project.watch.containers();
+            let started = containers
+                .iter()
+                .filter(|container| container.instance.state != State::Waiting)
+                .count();
+            trial.status(&format!("starting {name}: {started} container(s) so far"));
+            let has_timed_out = || started > 0 && first_start.get_or_init(Instant::now).elapsed() > timeout;
+            trial.is_cancelled() || has_timed_out()
+        },
+    );
     project.watch.refresh().map_err(TrialError::Environment)?;
 
     let why = match result {

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use tally_cluster::{Member, Observer, Roles, Startup, in_parallel, with_log};
+use tally_cluster::{Member, Observer, Roles, Startup, error_with_log, in_parallel};
 use tally_config::{Program, Service};
 use tally_core::{
     Built, Capabilities, Context as _, Fault, Injection, Injector, NetworkFailure, NetworkFault, PodFault,
@@ -137,7 +137,7 @@ pub fn deploy<'a>(
         links: Links {
             fleet,
             ports,
-            clients: OnceLock::new(),
+            load_addresses: OnceLock::new(),
         },
         faults_need_agents: trial
             .plan
@@ -227,14 +227,14 @@ impl Containers<'_> {
     }
 
     fn is_tunnelled(&self, node: usize, instance: &Instance) -> bool {
-        self.receives_load(node) && instance.machine.is_some() && instance.direct.is_none()
+        self.receives_load(node) && instance.machine.is_some() && instance.direct_address.is_none()
     }
 
     /// Starts the agents that will be needed, so that no fault or request waits for one.
     fn start_agents(&self) -> Result<(), String> {
         for (node, instance) in self.fleet().instances().iter().enumerate() {
             // Skip a container that a fault has ended: its machine may have been killed with it.
-            if self.fleet().notes()[node].ended.as_ref() == Some(&instance.incarnation) {
+            if self.fleet().notes()[node].ended_incarnation.as_ref() == Some(&instance.incarnation) {
                 continue;
             }
             let is_needed_for_faults = self.faults_need_agents && instance.machine.is_some();
@@ -326,7 +326,7 @@ impl Containers<'_> {
     fn error_with_log(&self, node: usize, what: &str) -> TrialError {
         let name = &self.fleet().names[node];
         self.save_log(node);
-        with_log(&format!("`{name}` {what}"), name, &self.service.client)
+        error_with_log(&format!("`{name}` {what}"), name, &self.service.client)
     }
 
     fn refuse_shared_networks(&self) -> Result<(), TrialError> {
@@ -415,7 +415,7 @@ impl Deployment for Containers<'_> {
     fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
         let engine = &self.fleet().engine;
         let (hosts, clients) = engine.load_agents(count, limit, self.service.client.trial)?;
-        self.links.clients.get_or_init(|| clients);
+        self.links.load_addresses.get_or_init(|| clients);
         Ok(AgentHosts {
             addresses: engine
                 .balancer()
@@ -428,12 +428,15 @@ impl Deployment for Containers<'_> {
     /// any other pod, so until its replacement runs, the node gets a loopback address at which connections are refused.
     fn moving_endpoints(&self) -> Vec<SocketAddr> {
         let service = &self.service.client.service;
-        if self.links.clients.get().is_none() || service.url.is_some() || service.is_balanced() {
+        if self.links.load_addresses.get().is_none() || service.url.is_some() || service.is_balanced() {
             return Vec::new();
         }
         let address = |(index, node): (usize, &Program)| {
             let port = node.ports.first()?.fixed?;
-            let endpoint = self.fleet().live(index).and_then(|instance| instance.endpoint());
+            let endpoint = self
+                .fleet()
+                .live_instance(index)
+                .and_then(|instance| instance.endpoint());
             // Agents tell nodes apart by their first address.
             let refusing = Ipv4Addr::new(127, 0, 0, 1 + index as u8);
             Some((endpoint.unwrap_or(refusing.into()), port).into())
@@ -451,7 +454,7 @@ impl Deployment for Containers<'_> {
         }
         let writer = trial.writer()?.clone();
         self.observer
-            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+            .get_or_init(|| self.roles.observe(writer, trial.start().instant));
         Ok(())
     }
 
@@ -465,7 +468,7 @@ impl Deployment for Containers<'_> {
             processes: Some(injector.clone()),
             pods: Some(injector.clone()),
             network: Some(injector),
-            nodes: Some(self.roles.clone()),
+            role_source: Some(self.roles.clone()),
             ..shared
         }
     }
@@ -662,7 +665,7 @@ impl Injector<NetworkFault> for Faults<'_> {
         }
 
         let primitive = Primitive::Network(fault.clone());
-        let built = self.shared.primitive(&primitive, injection)?;
+        let built = self.shared.build_primitive(&primitive, injection)?;
         // `min_ready` applies to faults between nodes, except `slow`, whose victims keep serving.
         let is_between_nodes = enters_containers(&primitive, false);
         if is_between_nodes && !matches!(fault.failure, NetworkFailure::Slow { .. }) {

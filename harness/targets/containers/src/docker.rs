@@ -104,7 +104,7 @@ impl Docker {
             .containers()
             .iter()
             .find(|tracked| tracked.instance.container == instance.container)?
-            .process?;
+            .main_pid?;
         listening::is_listening(process)
     }
 
@@ -194,7 +194,7 @@ impl Engine for Docker {
         if self.is_listening(instance) == Some(true) {
             lock(&self.listened_before_fault).insert(instance.container.clone());
         }
-        self.watch.hold(instance);
+        self.watch.keep_down(instance);
         self.guard.set_undo(&instance.container, Some(Undo::Restart))?;
         output(&mut docker(&["kill", "--signal", signal, &instance.container])).map(|_| true)
     }

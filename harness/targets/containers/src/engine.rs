@@ -29,8 +29,7 @@ pub struct Instance {
     /// Where its peers reach it.
     pub addresses: Vec<IpAddr>,
     /// Where this host reaches it without an agent.
-    #[deprecated = "direct_address"]
-    pub direct: Option<IpAddr>,
+    pub direct_address: Option<IpAddr>,
     /// Whether it uses the network of its machine or of another container.
     pub shares_network: bool,
     /// Whether it runs.

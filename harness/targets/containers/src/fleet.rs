@@ -28,16 +28,13 @@ pub(crate) struct NodeNotes {
     /// A fault has ended it, and the engine has not started it again. That is not the service's doing.
     pub(crate) awaits_start: bool,
     /// The incarnation that a fault has ended, which the engine reports only later.
-    #[deprecated = "ended_incarnation"]
-    pub(crate) ended: Option<String>,
+    pub(crate) ended_incarnation: Option<String>,
     /// The incarnation that a fault has asked to shut down.
-    #[deprecated = "stopping_incarnation"]
-    pub(crate) stopping: Option<String>,
+    pub(crate) stopping_incarnation: Option<String>,
     /// A fault has killed it for good, so Tally does not wait for it to be ready.
     pub(crate) is_retired: bool,
     /// How many active faults take it out of service.
-    #[deprecated = "disabling_faults"]
-    pub(crate) claims: usize,
+    pub(crate) disabling_faults: usize,
     /// How a `stop` had to kill it, if one did.
     pub(crate) forced_stop: Option<String>,
     /// The longest that the engine took to start it after a fault.
@@ -112,25 +109,23 @@ impl Fleet {
     }
 
     /// The instance of a node, if its addresses may be dialled.
-    #[deprecated = "live_instance"]
-    pub(crate) fn live(&self, node: usize) -> Option<Instance> {
+    pub(crate) fn live_instance(&self, node: usize) -> Option<Instance> {
         let instance = self.engine.instance(node);
-        let is_ended = self.notes()[node].ended.as_ref() == Some(&instance.incarnation);
+        let is_ended = self.notes()[node].ended_incarnation.as_ref() == Some(&instance.incarnation);
 
         (instance.is_live() && !is_ended && self.engine.lost().is_none()).then_some(instance)
     }
 
     /// Calls `terminate` to end an instance. The instance is marked as ended first, so that it gets no new connections; the mark is
     /// removed if `terminate` fails.
-    #[deprecated = "end_instance"]
-    pub(crate) fn end<T, E>(
+    pub(crate) fn end_instance<T, E>(
         &self,
         node: usize,
         instance: &Instance,
         terminate: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        self.notes()[node].ended = Some(instance.incarnation.clone());
-        terminate().inspect_err(|_| self.notes()[node].ended = None)
+        self.notes()[node].ended_incarnation = Some(instance.incarnation.clone());
+        terminate().inspect_err(|_| self.notes()[node].ended_incarnation = None)
     }
 
     /// Counts the restarts since the last call that no fault asked for.

@@ -119,11 +119,11 @@ impl Relay {
         match self.dial().await {
             Some(Upstream::Tunnel(tunnel)) if let Destination::Node(node, _) = self.to => {
                 tokio::select! {
-                    () = tunnel.join(client) => return,
+                    () = tunnel.relay(client) => return,
                     () = crate::shared_network::until_orphaned(&self.fleet, node) => return,
                 }
             }
-            Some(Upstream::Tunnel(tunnel)) => return tunnel.join(client).await,
+            Some(Upstream::Tunnel(tunnel)) => return tunnel.relay(client).await,
             Some(Upstream::Direct(mut server)) => {
                 if tokio::io::copy_bidirectional(&mut client, &mut server)
                     .await
@@ -165,7 +165,7 @@ impl Relay {
                 return Ok(agent.dial(None, address).await?.map(Upstream::Tunnel));
             }
         };
-        let Some(instance) = self.fleet.live(node) else {
+        let Some(instance) = self.fleet.live_instance(node) else {
             return Ok(None);
         };
 
@@ -183,26 +183,26 @@ impl Relay {
 
     /// Whether the node is still live at the addresses that it had when it was `dialled`.
     fn is_current(&self, node: usize, dialled: &Instance) -> bool {
-        self.fleet.live(node).is_some_and(|now| {
+        self.fleet.live_instance(node).is_some_and(|now| {
             now.sandbox == dialled.sandbox
                 && now.addresses == dialled.addresses
-                && now.direct == dialled.direct
+                && now.direct_address == dialled.direct_address
         })
     }
 
     /// Whether a node that a fault asked to shut down has exited. Its processes show that before the engine reports it.
     async fn has_stopped(&self, node: usize, instance: &Instance) -> bool {
-        if self.fleet.notes()[node].stopping.as_ref() != Some(&instance.incarnation) {
+        if self.fleet.notes()[node].stopping_incarnation.as_ref() != Some(&instance.incarnation) {
             return false;
         }
 
         let id = instance.container.clone();
-        let first_process = spawn_blocking(move || Container::new(&id).first()).await;
+        let first_process = spawn_blocking(move || Container::new(&id).first_process_id()).await;
         !matches!(first_process, Ok(Ok(_)))
     }
 
     async fn connect(&self, node: usize, instance: &Instance, port: u16) -> Result<Option<Upstream>, String> {
-        if let Some(address) = instance.direct {
+        if let Some(address) = instance.direct_address {
             if self.has_stopped(node, instance).await {
                 return Ok(None);
             }

@@ -58,7 +58,7 @@ impl<'a> Replicas<'a> {
         let is_cancelled = || self.trial.is_cancelled();
         let started = in_parallel(pods, |pod| {
             // `agent` starts the machine's agent if it has none, so the second call replaces a lost one.
-            let is_agent_lost = self.fleet.agent(&pod, &is_cancelled)?.lost.get().is_some();
+            let is_agent_lost = self.fleet.agent(&pod, &is_cancelled)?.lost_reason.get().is_some();
             if is_agent_lost {
                 self.fleet.stop_agent(pod.machine.as_deref().unwrap_or_default());
             }

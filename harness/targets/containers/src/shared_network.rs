@@ -31,7 +31,7 @@ pub(crate) async fn until_orphaned(fleet: &Fleet, node: usize) {
 
     let first_incarnation = fleet.engine.instance(owner).incarnation;
     while fleet
-        .live(owner)
+        .live_instance(owner)
         .is_some_and(|current| current.incarnation == first_incarnation)
     {
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, in_parallel, with_log};
+use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, error_with_log, in_parallel};
 use tally_core::{Context as _, FaultSpec};
 use tally_load::ServiceClient;
 use tally_programs::{NotReady, PowerPlan, Programs, State};
@@ -109,7 +109,7 @@ impl Cluster {
         if nodes.iter().any(|node| !node.spec.setup.is_empty()) {
             client.trial.status("waiting for the target's probe");
         }
-        self.wait_for_nodes(client, &|state| self.is_ready(state, client, routes))?;
+        self.wait_for_nodes(client, &|state| self.check_ready(state, client, routes))?;
         self.startup(client).await_roles()
     }
 
@@ -131,7 +131,7 @@ impl Cluster {
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
     ) -> Result<(), String> {
-        let custom_probe = self.startup(client).probe(&node.spec.name);
+        let custom_probe = self.startup(client).probe_readiness(&node.spec.name);
         custom_probe.unwrap_or_else(|| default_probe(node, client, routes))
     }
 
@@ -172,7 +172,7 @@ impl Cluster {
                 tries,
                 reason,
                 ..
-            } => with_log(
+            } => error_with_log(
                 &format!("`{program}` was not ready after {tries} tries: {reason}"),
                 &program,
                 client,
@@ -189,8 +189,7 @@ impl Cluster {
     }
 
     /// Checks whether a node is usable; the error says why not.
-    #[deprecated = "check_ready"]
-    pub(crate) fn is_ready(
+    pub(crate) fn check_ready(
         &self,
         state: &State,
         client: &ServiceClient<'_>,
@@ -219,7 +218,7 @@ impl Cluster {
     pub(crate) fn observe(&self, trial: &Trial<'_>) -> Result<(), TrialError> {
         let writer = trial.writer()?.clone();
         self.observer
-            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+            .get_or_init(|| self.roles.observe(writer, trial.start().instant));
         Ok(())
     }
 
@@ -272,7 +271,7 @@ fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes
         return Ok(());
     };
     let connected = match routes.namespace(&node.spec.name) {
-        Some(namespace) => namespace.accepts(port, PROBE_TIMEOUT),
+        Some(namespace) => namespace.check_listening(port, PROBE_TIMEOUT),
         None => {
             // The program may listen on the IPv4 or the IPv6 loopback. If both fail, the IPv4 error is reported.
             let connect =

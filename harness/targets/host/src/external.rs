@@ -39,7 +39,7 @@ impl<'a> External<'a> {
         let service = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Self {
             observer: OnceLock::new(),
-            roles: Arc::new(listed::roles(&service.client, &service.listed)?),
+            roles: Arc::new(listed::roles(&service.client, &service.node_addresses)?),
             service,
         })
     }
@@ -65,7 +65,7 @@ impl Deployment for External<'_> {
         let trial = self.service.client.trial;
         let writer = trial.writer()?.clone();
         self.observer
-            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+            .get_or_init(|| self.roles.observe(writer, trial.start().instant));
         Ok(())
     }
 
@@ -79,7 +79,7 @@ impl Deployment for External<'_> {
 
     fn capabilities(&self) -> Capabilities<'_> {
         Capabilities {
-            nodes: Some(self.roles.clone()),
+            role_source: Some(self.roles.clone()),
             ..self.service.capabilities(None)
         }
     }

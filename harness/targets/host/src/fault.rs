@@ -13,7 +13,7 @@ use tally_config::{Plan, Service};
 use tally_core::{Built, Capabilities, Injection, Injector, NetworkFault, Primitive};
 use tally_load::{
     ServiceClient,
-    scope::{scope_of, words},
+    scope::{of_program, render_words},
 };
 use tally_programs::{Action, CommandFault, Commands, ProgramFault, Programs, State};
 use tally_request::{Scope, Template};
@@ -41,7 +41,7 @@ pub(crate) struct ServiceFaults<'a> {
     pub(crate) routes: &'a ProxiedRoutes,
     /// The network between the nodes, if Tally can affect its packets.
     pub(crate) peers: Option<&'a dyn PeerNetwork>,
-    /// See [`commands`].
+    /// See [`prepare_commands`].
     pub(crate) commands: &'a [PreparedCommands],
     pub(crate) client: &'a ServiceClient<'a>,
     /// How long a program may take to be ready after a fault.
@@ -54,14 +54,14 @@ impl<'a> ServiceFaults<'a> {
         let mut capabilities = Capabilities {
             network: Some(service.clone()),
             commands: Some(service),
-            host: true,
+            shares_host_cpus: true,
             ..Capabilities::default()
         };
         if let Some(cluster) = self.cluster {
-            capabilities.nodes = Some(cluster.roles.clone());
+            capabilities.role_source = Some(cluster.roles.clone());
             let injector = Arc::new(OwnPrograms {
                 programs: &cluster.programs,
-                is_ready: move |state: &State| cluster.is_ready(state, self.client, self.routes),
+                is_ready: move |state: &State| cluster.check_ready(state, self.client, self.routes),
                 restart_limit: self.restart_limit,
             });
             capabilities.processes = Some(injector.clone());
@@ -118,7 +118,7 @@ impl OwnCommands {
     /// If a command cannot be built, or its program is not there.
     pub fn new(client: &ServiceClient<'_>) -> Result<Self, TrialError> {
         let trial = client.trial;
-        let prepared_commands = commands(
+        let prepared_commands = prepare_commands(
             &client.service,
             trial.plan,
             &client.scope,
@@ -163,8 +163,7 @@ where
 }
 
 /// Expands the commands of every `command` fault of `plan`, for each possible victim. Runs nothing.
-#[deprecated = "prepare_commands"]
-pub(crate) fn commands(
+pub(crate) fn prepare_commands(
     service: &Service,
     plan: &Plan,
     scope: &Scope,
@@ -178,13 +177,13 @@ pub(crate) fn commands(
         for victim in &fault.selector.among {
             let templates = declared.by_node.get(victim).unwrap_or(&declared);
             let scope = if service.programs.iter().any(|program| program.name == *victim) {
-                scope_of(victim, scope, data_directory)?
+                of_program(victim, scope, data_directory)?
             } else {
                 scope.clone()
             };
             let expand = |key: &str, templates: &[Template]| {
                 let place = format!("`{key}` of the fault `{}`", fault.name);
-                words(templates, &scope, &place)
+                render_words(templates, &scope, &place)
             };
             let commands = Commands {
                 begin: expand("do", &templates.begin)?,

@@ -29,8 +29,7 @@ pub struct LocalService<'a> {
     /// The proxied connections that faults will hit; all others are direct.
     pub(crate) routes: ProxiedRoutes,
     /// The addresses of the nodes that have a URL.
-    #[deprecated = "node_addresses"]
-    pub(crate) listed: listed::Addresses,
+    pub(crate) node_addresses: listed::Addresses,
     /// The commands of command-based faults.
     pub(crate) commands: Vec<PreparedCommands>,
 }
@@ -58,7 +57,7 @@ impl<'a> LocalService<'a> {
         let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &listed, &scope)?;
         // If the load is relayed, it goes to the proxy's address instead of the service's.
         let addresses = routes
-            .entry(service.first_target_name())
+            .load_address(service.first_target_name())
             .map_or(addresses, |entry| vec![entry]);
         let mut client = ServiceClient::new(trial, service, url, &addresses, scope)?;
 
@@ -70,7 +69,7 @@ impl<'a> LocalService<'a> {
             Some(TargetNode {
                 name: node.name.clone(),
                 address: routes
-                    .entry(&node.name)
+                    .load_address(&node.name)
                     .or_else(|| listed.get(&node.name).copied())
                     .or_else(direct)?,
             })
@@ -78,12 +77,12 @@ impl<'a> LocalService<'a> {
         client.nodes = RoutingTable::new(targets.collect()).into();
 
         let data = trial.run.data_directory(trial.number);
-        let commands = fault::commands(service, trial.plan, &client.scope, &data)?;
+        let commands = fault::prepare_commands(service, trial.plan, &client.scope, &data)?;
         fault::require_executables(&commands)?;
         Ok(Self {
             client,
             routes,
-            listed,
+            node_addresses: listed,
             commands,
         })
     }
@@ -151,7 +150,7 @@ impl<'a> LocalService<'a> {
     ) -> Option<Crash> {
         let timeout = self.client.service.ready_timeout.max(MIN_RECOVERY_TIMEOUT);
         self.check_recovery(faults, timeout, || {
-            let (_, reason) = self.client.poll(timeout).err()?;
+            let (_, reason) = self.client.probe_until_ready(timeout).err()?;
             Some(("the service".to_owned(), reason, save_log()))
         })
     }

@@ -49,7 +49,9 @@ impl ProgramsTarget<'_> {
         let scope = scope::of_trial(service)?;
         let (addresses, url) = match &service.url {
             Some(url) => (address::addresses(service, url)?, url.clone()),
-            None => scope::own_url(service, &scope).map(|url| (address::own(url.port), url))?,
+            None => {
+                scope::own_url(service, &scope).map(|url| (address::loopback_addresses(url.port), url))?
+            }
         };
         require_free_ports(service, &addresses)?;
         let local = LocalService::new(trial, service, url, addresses, scope)?;
@@ -77,7 +79,7 @@ struct RunningPrograms<'a> {
 impl RunningPrograms<'_> {
     fn until_ready(&self) -> Result<(), NotReady> {
         let client = &self.service.client;
-        let is_ready = |state: &State| self.cluster.is_ready(state, client, &self.service.routes);
+        let is_ready = |state: &State| self.cluster.check_ready(state, client, &self.service.routes);
         let should_give_up = || client.trial.is_cancelled() || client.check_driver().is_err();
         self.cluster
             .programs
@@ -125,13 +127,13 @@ impl Deployment for RunningPrograms<'_> {
 
     fn sample(&self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
         let states = self.cluster.programs.states();
-        sample.set_primary_rss(states.iter().map(|state| state.resident).max().unwrap_or(0));
+        sample.set_primary_rss(states.iter().map(|state| state.resident_bytes).max().unwrap_or(0));
         peaks.observe("largest program", sample.primary_rss());
         for state in states {
             let usage = tally_history::UsageSample {
                 at: sample.at,
                 program: state.label,
-                rss: state.resident,
+                rss: state.resident_bytes,
                 cpu: state.cpu.as_nanos() as u64,
             };
             self.service.client.trial.write(|writer| writer.usage(&usage));
@@ -236,7 +238,7 @@ fn require_free_ports(service: &Service, addresses: &[SocketAddr]) -> Result<(),
             .programs
             .iter()
             .filter(|program| program.name == service.first_target_name())
-            .flat_map(Program::words);
+            .flat_map(Program::templates);
         let is_in_command = words.any(|word| {
             word.text()
                 .split(|c: char| !c.is_ascii_digit())

@@ -29,8 +29,7 @@ const FILES_PER_ROUTE: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct ProxiedRoutes {
     /// In the order of the proxy's routes.
-    #[deprecated = "links"]
-    pub(crate) all: Vec<Link>,
+    pub(crate) links: Vec<Link>,
     pub(crate) proxy: Option<Proxy>,
     /// The port key of each control route. In the proxy these routes follow the routes of `all`. They carry probes,
     /// and no fault hits them.
@@ -79,7 +78,7 @@ impl ProxiedRoutes {
 
         let mut opened = Self {
             network: switched::create(service, &faults, &http_ports, scope)?,
-            all: service.declared_links(),
+            links: service.declared_links(),
             ..Self::default()
         };
         let has_namespaces = opened.network.is_some();
@@ -90,7 +89,7 @@ impl ProxiedRoutes {
         };
         // With namespaces, relay the load, the links to dependencies and the ports with HTTP faults. Without
         // namespaces, relay only the links that a fault may hit.
-        opened.all.retain(|link| {
+        opened.links.retain(|link| {
             if has_namespaces {
                 link.from == LOAD || service.nodes_of(&link.to).is_empty() || http_ports.contains(&link.port)
             } else {
@@ -110,11 +109,11 @@ impl ProxiedRoutes {
 
         let mut routes = Vec::new();
         let mut control_routes = Vec::new();
-        for link in &opened.all {
+        for link in &opened.links {
             let local_port = scope::port(scope, &link.port.key);
             // The route leads to the node's port on loopback, or else to the node's own URL, or else to the service's.
             let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
-            let mut to = local_port.map_or_else(|| addresses.to_vec(), address::own);
+            let mut to = local_port.map_or_else(|| addresses.to_vec(), address::loopback_addresses);
             // One IPv4 and one IPv6 address are usually one server. Several of one family suggest several servers.
             let same_family_count = to
                 .iter()
@@ -127,7 +126,8 @@ impl ProxiedRoutes {
             }
 
             let connect_in = network(&link.to);
-            if let (Some(namespace), Some(port)) = (namespace(&link.to), switched::number(&link.port, scope))
+            if let (Some(namespace), Some(port)) =
+                (namespace(&link.to), switched::listening_port(&link.port, scope))
             {
                 to = namespace.addresses(port).into();
             }
@@ -176,10 +176,9 @@ impl ProxiedRoutes {
     }
 
     /// The address that takes the load for `node`, if its route is relayed.
-    #[deprecated = "load_address"]
-    pub(crate) fn entry(&self, node: &str) -> Option<SocketAddr> {
+    pub(crate) fn load_address(&self, node: &str) -> Option<SocketAddr> {
         self.route_address(
-            self.all
+            self.links
                 .iter()
                 .position(|link| link.from == LOAD && link.to == node && link.can_redirect)?,
         )
@@ -188,7 +187,7 @@ impl ProxiedRoutes {
     /// An address of the port `key` that no network fault affects.
     pub(crate) fn fault_free_address(&self, key: &str, scope: &Scope) -> Option<SocketAddr> {
         match self.control_port_keys.iter().position(|known| known == key) {
-            Some(index) => self.route_address(self.all.len() + index),
+            Some(index) => self.route_address(self.links.len() + index),
             None => Some(SocketAddr::from((Ipv4Addr::LOCALHOST, scope::port(scope, key)?))),
         }
     }
@@ -199,8 +198,7 @@ impl ProxiedRoutes {
     }
 
     /// The host names that a node sees, unless they are those of the host.
-    #[deprecated = "host_names"]
-    pub(crate) fn names(&self, name: &str) -> Option<Names> {
+    pub(crate) fn host_names(&self, name: &str) -> Option<Names> {
         let (network, node) = find_node(self.network.as_ref(), name)?;
         let layout = network.layout();
         layout.are_separate_hosts.then(|| Names::of(layout, node))
@@ -216,12 +214,12 @@ impl ProxiedRoutes {
         for (key, port) in ports {
             // In a namespace a program dials the server's real port. Otherwise it dials the proxy, if its link is relayed.
             if self.network.is_some() {
-                let link = self.all.iter().find(|link| link.port.key == *key);
+                let link = self.links.iter().find(|link| link.port.key == *key);
                 *port = link.and_then(|link| link.port.fixed).unwrap_or(*port);
                 continue;
             }
             let route = self
-                .all
+                .links
                 .iter()
                 .position(|link| link.from == program && link.port.key == *key);
             *port = route

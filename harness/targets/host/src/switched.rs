@@ -29,7 +29,7 @@ pub(crate) fn create(
     }
 
     // What requires namespaces, worded as the subject of the error message below.
-    let needed_by = match (service.separate_host(), service.topology.links) {
+    let needed_by = match (service.node_needing_own_host(), service.topology.links) {
         (Some(node), _) => Some(format!(
             "for `{{{{ host }}}}` or its fixed ports, the program `{}`",
             node.group()
@@ -91,7 +91,7 @@ fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
     let dependencies = service.topology.dependencies.0.iter();
     let relayed = dependencies
         .chain(http_ports)
-        .filter_map(|port| number(port, scope));
+        .filter_map(|port| listening_port(port, scope));
     let ports = service.ports();
     let host = |(index, node): (usize, &Program)| Host {
         name: node.name.clone(),
@@ -99,21 +99,20 @@ fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
         ports: ports
             .iter()
             .filter(|(owner, _)| *owner == node.name)
-            .filter_map(|(_, port)| number(port, scope))
+            .filter_map(|(_, port)| listening_port(port, scope))
             .collect(),
     };
     Layout {
         hosts: service.programs.iter().enumerate().map(host).collect(),
         relayed: Vec::from_iter(relayed.collect::<BTreeSet<_>>()),
         aliases: Vec::new(),
-        are_separate_hosts: service.separate_host().is_some(),
+        are_separate_hosts: service.node_needing_own_host().is_some(),
     }
 }
 
 /// The port number on which the owner of `port` listens. For a fixed port this can differ from the number in `scope`,
 /// which is the one that the host dials.
-#[deprecated = "listening_port"]
-pub(crate) fn number(port: &Port, scope: &Scope) -> Option<u16> {
+pub(crate) fn listening_port(port: &Port, scope: &Scope) -> Option<u16> {
     port.fixed.or_else(|| tally_load::scope::port(scope, &port.key))
 }
 

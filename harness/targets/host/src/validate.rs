@@ -16,7 +16,7 @@ pub fn check_files(experiment: &Experiment, service: &Service, plan: &Plan) -> R
     tally_load::check_files(experiment, service, plan, |scope| {
         let scratch = tempfile::tempdir()
             .map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
-        fault::commands(service, plan, scope, scratch.path())?;
+        fault::prepare_commands(service, plan, scope, scratch.path())?;
         // Nothing is dialled here, so any address will do.
         listed::members(experiment, service, scope, &|_| Some(([127, 0, 0, 1], 1).into()))?;
         for program in &service.programs {

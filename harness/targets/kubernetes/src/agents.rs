@@ -246,7 +246,7 @@ pub fn start_agents(
     time_limit: Duration,
     cx: &dyn Context,
 ) -> Result<AgentHosts, String> {
-    let server = Server::among(&service.agent_contexts).map_err(|error| error.to_string())?;
+    let server = Server::connect_to_one_of(&service.agent_contexts).map_err(|error| error.to_string())?;
     let agents = Agents::new(&server, service, NodeAgents::Unneeded).map_err(|error| error.to_string())?;
 
     match agents.load_agents(&server, None, count, time_limit, cx) {

@@ -137,7 +137,7 @@ impl<'a> Autoscalers<'a> {
     fn with_api_version(&self, mut object: DynamicObject) -> DynamicObject {
         if self.kind == Kind::HorizontalPodAutoscaler {
             object.types = Some(TypeMeta {
-                api_version: format!("autoscaling/{}", self.server.autoscaling),
+                api_version: format!("autoscaling/{}", self.server.autoscaling_version),
                 kind: "HorizontalPodAutoscaler".to_owned(),
             });
         }

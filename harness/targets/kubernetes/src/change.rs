@@ -22,8 +22,7 @@ pub(crate) struct Change {
     found: Option<DynamicObject>,
     pub(crate) wanted: DynamicObject,
     /// How to undo it.
-    #[deprecated = "restore_record"]
-    pub(crate) note: RestoreRecord,
+    pub(crate) restore_record: RestoreRecord,
 }
 
 /// `found` with the spec of a manifest, and its labels and annotations beside the others.
@@ -66,7 +65,7 @@ impl Change {
         };
 
         if let Some(found) = found
-            && let Some((who, help)) = manifest::owner(found)
+            && let Some((who, help)) = manifest::reverting_controller(found)
         {
             let what = format!(
                 "autoscaler `{}` cannot be changed for a trial: {who}",
@@ -98,7 +97,7 @@ impl Change {
             namespace: namespace.clone(),
             found: found.cloned(),
             wanted,
-            note,
+            restore_record: note,
         }))
     }
 
@@ -112,20 +111,21 @@ impl Change {
 
     /// Whether the autoscaler is still as [`Self::apply`] left it.
     pub(crate) fn is_in_place(&self, server: &Server) -> Result<bool, Error> {
-        let live = Autoscalers::new(server, &self.namespace, self.note.kind).get(&self.note.name)?;
-        Ok(live.is_some_and(|live| live.data["spec"] == self.note.ours))
+        let live = Autoscalers::new(server, &self.namespace, self.restore_record.kind)
+            .get(&self.restore_record.name)?;
+        Ok(live.is_some_and(|live| live.data["spec"] == self.restore_record.ours))
     }
 
     /// Applies the change; the restore record must be written first.
     pub(crate) fn apply(&self, server: &Server) -> Result<(), Error> {
-        let replaces_other_kind = self.note.displaced.is_some();
+        let replaces_other_kind = self.restore_record.displaced.is_some();
         if replaces_other_kind {
             self.remove_found(server)?;
         }
-        let api = Autoscalers::new(server, &self.namespace, self.note.kind);
-        let exists = api.get(&self.note.name)?.is_some();
-        if exists && let Some(found) = &self.note.found {
-            api.update(&self.note.name, |live| {
+        let api = Autoscalers::new(server, &self.namespace, self.restore_record.kind);
+        let exists = api.get(&self.restore_record.name)?.is_some();
+        if exists && let Some(found) = &self.restore_record.found {
+            api.update(&self.restore_record.name, |live| {
                 apply_changes(live, &found.metadata, &self.wanted);
             })?;
         } else {

@@ -44,8 +44,7 @@ pub(crate) struct Cluster {
     pub(crate) view: Arc<View>,
     pub(crate) agents: Agents,
     /// The Kubernetes nodes that a fault may kill.
-    #[deprecated = "killable_machines"]
-    pub(crate) nodes: Vec<String>,
+    pub(crate) killable_machines: Vec<String>,
     /// Which pod currently stands for each named node of the experiment.
     lanes: Arc<Mutex<Lanes>>,
     held: Mutex<Held>,
@@ -72,7 +71,7 @@ impl Cluster {
         };
 
         let server = Server::connect(&workload)?;
-        let faults = discovery::kinds(faults);
+        let faults = discovery::fault_primitives(faults);
         let agents = Agents::new(
             &server,
             service,
@@ -87,7 +86,7 @@ impl Cluster {
             permissions,
             view: Arc::default(),
             agents,
-            nodes: Vec::new(),
+            killable_machines: Vec::new(),
             lanes: Arc::default(),
             held: Mutex::default(),
             server,
@@ -106,7 +105,7 @@ impl Cluster {
         self.held().lock = Some(lock);
         for message in restored
             .into_iter()
-            .chain(permissions::missing(&self.permissions))
+            .chain(permissions::notices_of_missing(&self.permissions))
         {
             trial.step(&message);
         }
@@ -128,18 +127,18 @@ impl Cluster {
             None => name.name.clone(),
         };
         let owners = PodOwners {
-            sets: self
+            replica_sets: self
                 .server
                 .objects(&name.namespace, ["apps", "v1", "ReplicaSet", "replicasets"]),
             workload: object,
-            known: BTreeMap::new(),
+            is_ours_by_uid: BTreeMap::new(),
         };
 
         let api = self.pods();
         let connects_to_pods = !names.is_empty();
         let watch = ConfirmedWatch::new(connects_to_pods, move || watch_objects(api.clone(), &labels));
         *self.lanes() = Lanes::new(names, port);
-        self.server.confirm(watch::pods(
+        self.server.spawn_address_check(watch::pods(
             watch,
             owners,
             Arc::clone(&self.view),
@@ -147,7 +146,9 @@ impl Cluster {
         ));
 
         self.view
-            .wait(FIRST_LIST_TIMEOUT, |now| if now.listed { now.size } else { None })
+            .wait(FIRST_LIST_TIMEOUT, |now| {
+                if now.are_pods_listed { now.size } else { None }
+            })
             .ok_or_else(|| {
                 TrialError::Setup(format!(
                     "the pods of {name} were not listed within {FIRST_LIST_TIMEOUT:?}"
@@ -207,24 +208,21 @@ impl Cluster {
     }
 
     /// Saves how to undo a change, before it is made.
-    #[deprecated = "save_restore_record"]
-    pub(crate) fn note(&self, change: &Change) -> Result<(), TrialError> {
+    pub(crate) fn save_restore_record(&self, change: &Change) -> Result<(), TrialError> {
         let mut held = self.held();
-        held.restore_record = Some(change.note.clone());
-        held.lock
-            .as_ref()
-            .map_or(Ok(()), |lock| lock.note(&self.server, &change.note))
+        held.restore_record = Some(change.restore_record.clone());
+        held.lock.as_ref().map_or(Ok(()), |lock| {
+            lock.save_restore_record(&self.server, &change.restore_record)
+        })
     }
 
     /// Stores how to end a fault, before it begins.
-    #[deprecated = "save_undo"]
-    pub(crate) fn remember(&self, undo: Undo) -> Result<(), FaultError> {
+    pub(crate) fn save_undo(&self, undo: Undo) -> Result<(), FaultError> {
         self.update_undo(|all| all.insert(undo))
     }
 
     /// Removes a stored undo step once its fault has ended.
-    #[deprecated = "remove_undo"]
-    pub(crate) fn forget(&self, undo: &Undo) -> Result<(), FaultError> {
+    pub(crate) fn remove_undo(&self, undo: &Undo) -> Result<(), FaultError> {
         self.update_undo(|all| all.remove(undo))
     }
 
@@ -233,7 +231,7 @@ impl Cluster {
         let mut held = self.held();
         change(&mut held.undo);
         let lock = held.lock.as_ref();
-        lock.map_or(Ok(()), |lock| lock.note_faults(&self.server, &held.undo))
+        lock.map_or(Ok(()), |lock| lock.save_undo_steps(&self.server, &held.undo))
             .map_err(FaultError)
     }
 
@@ -242,7 +240,7 @@ impl Cluster {
     /// # Errors
     /// What could not be restored or written.
     pub(crate) fn finish(&self) -> Result<(), String> {
-        let closed = self.view.close().map_err(|error| error.to_string());
+        let closed = self.view.finish_recording().map_err(|error| error.to_string());
         let closed = self.agents.remove().and(closed);
 
         let held = std::mem::take(&mut *self.held());
@@ -260,7 +258,7 @@ impl Cluster {
             Ok(restored) => restored,
             Err(error) => {
                 // The Lease stays, with its notes, for the next run.
-                lock.leave();
+                lock.leave_for_next_run();
                 return Err(format!("{error}; {retry_hint}"));
             }
         };

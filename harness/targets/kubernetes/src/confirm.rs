@@ -66,17 +66,14 @@ impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
 pub(crate) struct Entry {
     pub(crate) service: Service,
     /// Whether it was found by `list` rather than `get`. The user may have only that permission.
-    #[deprecated = "was_found_by_list"]
-    pub(crate) is_listed: bool,
+    pub(crate) was_found_by_list: bool,
     /// The address of the node whose node port is used.
-    #[deprecated = "node_address"]
-    pub(crate) node: Option<String>,
+    pub(crate) node_address: Option<String>,
 }
 
 impl Entry {
     /// Its selector, for a list of pods; empty if it has none.
-    #[deprecated = "pod_selector"]
-    pub(crate) fn labels(&self) -> String {
+    pub(crate) fn pod_selector(&self) -> String {
         let selector = self
             .service
             .spec
@@ -114,16 +111,16 @@ impl Entry {
 
     /// Whether the Service and the node still have the addresses that were found; none if the API server does not answer.
     async fn has_same_addresses(&self, client: &Client) -> Option<bool> {
-        if self.node.is_some() {
+        if self.node_address.is_some() {
             let nodes = tally_kubernetes::nodes(client).await.ok()?;
-            if nodes.iter().all(|node| node.address != self.node) {
+            if nodes.iter().all(|node| node.address != self.node_address) {
                 return Some(false);
             }
         }
 
         let name = self.service.name_any();
         let api: Api<Service> = Api::namespaced(client.clone(), &self.service.namespace()?);
-        let current = if self.is_listed {
+        let current = if self.was_found_by_list {
             let named = ListParams::default().fields(&format!("metadata.name={name}"));
             api.list(&named).await.ok()?.items.pop()
         } else {
@@ -147,13 +144,12 @@ fn addresses(service: &Service) -> Vec<String> {
 
     let mut all = Vec::from_iter(spec.cluster_ip);
     all.extend(node_ports.map(|port| port.to_string()));
-    all.extend(balancer(service));
+    all.extend(load_balancer_address(service));
     all
 }
 
 /// The address of a load balancer, if there is one.
-#[deprecated = "load_balancer_address"]
-pub(crate) fn balancer(service: &Service) -> Option<String> {
+pub(crate) fn load_balancer_address(service: &Service) -> Option<String> {
     let entries = service
         .status
         .as_ref()?

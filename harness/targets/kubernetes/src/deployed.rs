@@ -70,14 +70,14 @@ impl Deployed {
         )?;
         let template = &found.object.data["spec"]["template"];
         secrets::register(&cluster, std::slice::from_ref(template), trial);
-        cluster.nodes = found.nodes;
+        cluster.killable_machines = found.killable_machines;
         cluster.agents.prepare(&cluster.server, trial)?;
 
         let mut warnings = Vec::new();
         if found.change.is_some()
             && let Some(autoscaler) = &found.autoscaler
         {
-            warnings.extend(manifest::may_be_reverted(autoscaler));
+            warnings.extend(manifest::revert_warning(autoscaler));
         }
         warnings.extend(found.route.warning.clone());
         warnings.extend(controllers::warnings(
@@ -101,7 +101,7 @@ impl Deployed {
         deployed.cluster.watch_pods(
             Some(found.object),
             Vec::new(),
-            deployed.route.served.unwrap_or_default(),
+            deployed.route.pod_port.unwrap_or_default(),
         )?;
         trial.step(&deployed.describe());
         Ok(deployed)
@@ -111,15 +111,14 @@ impl Deployed {
     ///
     /// # Errors
     /// If no port is free for a port-forward.
-    #[deprecated = "reachable_service"]
-    pub(crate) fn reached(&self, service: &Service) -> Result<(Service, Url), TrialError> {
+    pub(crate) fn reachable_service(&self, service: &Service) -> Result<(Service, Url), TrialError> {
         let mut service = service.clone();
         if service.url.is_none() {
             // The experiment names the cluster, so a host that the cluster reports is allowed to receive load.
             service.hosts.push(self.route.url.host.clone());
             service.url = Some(self.route.url.clone());
         }
-        if let Some(port) = self.route.forwarded {
+        if let Some(port) = self.route.forwarded_port {
             let opened = forward::open(self.cluster.pods(), port, Arc::clone(&self.cluster.view));
             let address = self
                 .cluster
@@ -144,15 +143,17 @@ impl Deployed {
     pub(crate) fn prepare(&self, cx: &dyn Context) -> Result<(), TrialError> {
         if let Some(change) = &self.change {
             // Noted first, so that the change can be undone even if this process dies.
-            self.cluster.note(change)?;
+            self.cluster.save_restore_record(change)?;
             self.apply(change, cx)
                 .map_err(|error| TrialError::Setup(error.to_string()))?;
-            if change.note.kind == Kind::ScaledObject {
+            if change.restore_record.kind == Kind::ScaledObject {
                 cx.step("waiting until KEDA's HPA has the new settings");
             }
             self.await_keda(change, cx)?;
             // Stability before the change does not count.
-            self.cluster.view.with(|state| state.since = Some(Instant::now()));
+            self.cluster
+                .view
+                .with(|state| state.last_scaling_change = Some(Instant::now()));
         }
 
         self.wait_until_stable(cx)
@@ -230,11 +231,11 @@ impl Deployed {
 
     /// Fails unless a changed ScaledObject has reached its HPA; the trial would otherwise measure the old settings.
     fn await_keda(&self, change: &Change, cx: &dyn Context) -> Result<(), TrialError> {
-        if change.note.kind != Kind::ScaledObject {
+        if change.restore_record.kind != Kind::ScaledObject {
             return Ok(());
         }
         let namespace = &self.cluster.workload.object.namespace;
-        match keda::await_hpa(&self.cluster.server, namespace, &change.note.name, cx) {
+        match keda::await_hpa(&self.cluster.server, namespace, &change.restore_record.name, cx) {
             Ok(None) => Ok(()),
             Ok(Some(why)) => Err(TrialError::Setup(why)),
             Err(error) => Err(TrialError::Setup(error.to_string())),
@@ -261,10 +262,10 @@ impl Deployed {
                 .view
                 .with(|state| state.expect_size(min_replicas as u32));
         }
-        let is_new = workload.recreate_autoscaler || change.note.found.is_none();
+        let is_new = workload.recreate_autoscaler || change.restore_record.found.is_none();
         self.cluster
             .view
-            .with(|state| state.fresh_with = is_new.then_some(min_replicas as u32));
+            .with(|state| state.new_autoscaler_size = is_new.then_some(min_replicas as u32));
         Ok(())
     }
 
@@ -289,7 +290,7 @@ impl Deployed {
         Some(Scaler {
             workloads: server.workloads(name),
             name: name.name.clone(),
-            samples: server.pod_metrics(&name.namespace),
+            pod_metrics: server.pod_metrics(&name.namespace),
             labels: selector(&self.selector),
             bounds: bounds(self.autoscaler.as_ref()?),
             view: Arc::clone(&self.cluster.view),
@@ -302,7 +303,7 @@ impl Deployed {
         let labels = selector(&self.selector);
         let view = || Arc::clone(&self.cluster.view);
         if let Some(entry) = self.route.entry.clone() {
-            server.confirm(entry.until_lost(server.client.clone()));
+            server.spawn_address_check(entry.until_lost(server.client.clone()));
         }
         runtime.spawn(watch::sizes(server.workloads(name), name.name.clone(), view()));
         let may_watch_events = self
@@ -318,7 +319,7 @@ impl Deployed {
             ));
         }
         if (self.autoscaler.is_some() || self.change.is_some()) && self.scaling_program.is_none() {
-            self.cluster.view.with(|state| state.is_scaled = true);
+            self.cluster.view.with(|state| state.expects_autoscaler = true);
             let samples = server.pod_metrics(&name.namespace);
             let autoscalers = server.autoscalers(&name.namespace);
             runtime.spawn(watch::autoscalers(
@@ -332,14 +333,15 @@ impl Deployed {
     }
 
     /// Starts recording into the directory `trial_directory`, and starts the scaling program. The trial begins at `start`.
-    #[deprecated = "begin_trial"]
-    pub(crate) fn begin(&self, start: Instant, trial_directory: &Path) -> Result<(), TrialError> {
+    pub(crate) fn begin_trial(&self, start: Instant, trial_directory: &Path) -> Result<(), TrialError> {
         let tested = WorkloadFact::Tested {
             workload: self.cluster.workload.object.to_string(),
             endpoint: self.route.to_string(),
             server: self.cluster.server.version.clone(),
         };
-        self.cluster.view.record(start, trial_directory, tested)?;
+        self.cluster
+            .view
+            .start_recording(start, trial_directory, tested)?;
         if let (Some(scaler), Some(program)) = (self.scaler(), &self.scaling_program) {
             let [min, max] = scaler.bounds;
             let rule = WorkloadFact::Rule {

@@ -26,8 +26,7 @@ pub(crate) struct Discovered {
     /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
     /// Nodes that a fault may kill; empty if no fault kills one.
-    #[deprecated = "killable_machines"]
-    pub(crate) nodes: Vec<String>,
+    pub(crate) killable_machines: Vec<String>,
 }
 
 impl Discovered {
@@ -39,13 +38,13 @@ impl Discovered {
         faults: &[Fault],
         in_cluster: bool,
     ) -> Result<Self, TrialError> {
-        let object = &object(server, workload)?;
-        let autoscaler = autoscaler(server, workload)?;
+        let object = &get_workload(server, workload)?;
+        let autoscaler = find_autoscaler(server, workload)?;
         for fault in faults {
             check_fault_selector(server, workload, object, fault)?;
         }
 
-        let faults = kinds(faults);
+        let faults = fault_primitives(faults);
         let pods_may_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
         let mut route = route::find(server, service, workload, object, in_cluster, pods_may_change)?;
         check_endpoints(server, workload, object, &mut route)?;
@@ -80,7 +79,7 @@ impl Discovered {
             route,
             autoscaler,
             change,
-            nodes,
+            killable_machines: nodes,
         })
     }
 }
@@ -110,17 +109,17 @@ fn plan_autoscaler_change(
     // Save the size where no autoscaler would restore it: if there was none, or if KEDA replaces an HPA. KEDA may scale
     // to zero, and an HPA does not scale up from zero.
     if let Some(change) = &mut change
-        && (autoscaler.is_none() || change.note.displaced.is_some())
+        && (autoscaler.is_none() || change.restore_record.displaced.is_some())
     {
-        change.note.replicas = object.data["spec"]["replicas"].as_u64();
+        change.restore_record.replicas = object.data["spec"]["replicas"].as_u64();
     }
     // KEDA may not reset its HPA when the ScaledObject is restored, so the HPA is saved too.
     if owning_scaled_object.is_some()
         && let Some(change) = &mut change
         && let Some(hpa) = autoscaler
-        && change.note.displaced.is_none()
+        && change.restore_record.displaced.is_none()
     {
-        change.note.hpa = Some(OriginalHpa {
+        change.restore_record.hpa = Some(OriginalHpa {
             name: hpa.name_any(),
             spec: hpa.data["spec"].clone(),
         });
@@ -139,8 +138,7 @@ pub(crate) const fn takes_pod_out(fault: &Primitive) -> bool {
     }
 }
 
-#[deprecated = "fault_primitives"]
-pub(crate) fn kinds(faults: &[Fault]) -> Vec<Primitive> {
+pub(crate) fn fault_primitives(faults: &[Fault]) -> Vec<Primitive> {
     faults.iter().filter_map(|fault| fault.kind.primitive()).collect()
 }
 
@@ -156,8 +154,8 @@ async fn live_pods(server: &Server, workload: &DynamicObject, labels: &str) -> k
     let api: Api<Pod> = Api::namespaced(server.client.clone(), &namespace);
     let mut owners = watch::PodOwners {
         workload: Some(workload.clone()),
-        sets: server.objects(&namespace, ["apps", "v1", "ReplicaSet", "replicasets"]),
-        known: Default::default(),
+        replica_sets: server.objects(&namespace, ["apps", "v1", "ReplicaSet", "replicasets"]),
+        is_ours_by_uid: Default::default(),
     };
 
     let live = ListParams::default()
@@ -165,7 +163,7 @@ async fn live_pods(server: &Server, workload: &DynamicObject, labels: &str) -> k
         .fields("status.phase!=Failed,status.phase!=Succeeded");
     let mut selected = Selected::default();
     for pod in api.list(&live).await? {
-        if owners.made(&pod).await {
+        if owners.owns(&pod).await {
             selected.own.push(pod.name_any());
         } else if pod.metadata.deletion_timestamp.is_none() {
             selected.foreign.push(pod.name_any());
@@ -186,7 +184,7 @@ fn check_endpoints(
     };
     let name = entry.service.name_any();
 
-    let listed = server.call("list pods", live_pods(server, object, &entry.labels()));
+    let listed = server.call("list pods", live_pods(server, object, &entry.pod_selector()));
     let foreign = listed
         .map_err(|error| TrialError::Setup(error.to_string()))?
         .foreign;
@@ -199,7 +197,7 @@ fn check_endpoints(
         workload.object
     );
 
-    if route.served.is_none() {
+    if route.pod_port.is_none() {
         return Err(TrialError::input(
             shared,
             "only they would get the load: no container of the workload has its `targetPort`",
@@ -276,7 +274,7 @@ fn scaled_object(
 
 /// Whether KEDA scales the workload, or will in the trial. Read errors are reported elsewhere.
 pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workload) -> bool {
-    let existing = autoscaler(server, workload).ok().flatten();
+    let existing = find_autoscaler(server, workload).ok().flatten();
     existing
         .iter()
         .flat_map(ResourceExt::owner_references)
@@ -309,8 +307,7 @@ fn check_pod_to_spare(
 }
 
 /// The workload itself.
-#[deprecated = "get_workload"]
-pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
+pub(crate) fn get_workload(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
     let name = &workload.object;
     let api = server.workloads(name);
     let failed =
@@ -340,8 +337,10 @@ pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObje
 }
 
 /// The autoscaler that scales the workload, if it has one.
-#[deprecated = "find_autoscaler"]
-pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<DynamicObject>, TrialError> {
+pub(crate) fn find_autoscaler(
+    server: &Server,
+    workload: &Workload,
+) -> Result<Option<DynamicObject>, TrialError> {
     let name = &workload.object;
     let api = server.autoscalers(&name.namespace);
     let listed = server.call("list autoscalers", api.list(&ListParams::default()));

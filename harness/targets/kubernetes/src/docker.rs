@@ -64,8 +64,7 @@ impl Outage {
     ///
     /// # Errors
     /// Docker's error message.
-    #[deprecated = "wait_until_killed"]
-    pub fn gone(&mut self) -> Result<(), FaultError> {
+    pub fn wait_until_killed(&mut self) -> Result<(), FaultError> {
         let mut line = String::new();
         // The script prints one line, and only if the kill succeeded.
         if let Some(stdout) = &mut self.stdout
@@ -159,7 +158,7 @@ mod tests {
     fn a_node_is_down_until_its_outage_ends() {
         let folder = folder("ends");
         let mut outage = outage(&folder);
-        outage.gone().unwrap();
+        outage.wait_until_killed().unwrap();
         let did = |what: &str| folder.join(what).exists();
         assert_eq!((did("kill"), did("wait"), did("start")), (true, true, false));
         outage.end().unwrap();
@@ -172,7 +171,7 @@ mod tests {
     fn a_node_is_restarted_if_tally_is_killed() {
         let folder = folder("left");
         let mut outage = outage(&folder);
-        outage.gone().unwrap();
+        outage.wait_until_killed().unwrap();
         drop((
             outage.stdout.take(),
             outage.script.stderr.take(),
@@ -190,7 +189,7 @@ mod tests {
         // A dangling link, so that `touch` fails.
         symlink("nowhere/kill", folder.join("kill")).unwrap();
         let mut outage = outage(&folder);
-        let FaultError(why) = outage.gone().unwrap_err();
+        let FaultError(why) = outage.wait_until_killed().unwrap_err();
         assert!(why.contains("kill") && why.contains("No such file"), "{why}");
         outage.end().unwrap();
         assert!(folder.join("start").exists());

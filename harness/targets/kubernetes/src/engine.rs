@@ -73,11 +73,11 @@ impl Engine for Pods {
     }
 
     fn check(&self) -> Result<(), String> {
-        self.cluster.lanes().check()
+        self.cluster.lanes().check_pod_count()
     }
 
     fn lost(&self) -> Option<String> {
-        self.cluster.server.lost.get().cloned()
+        self.cluster.server.lost_reason.get().cloned()
     }
 
     fn has_privileged_agents(&self) -> bool {

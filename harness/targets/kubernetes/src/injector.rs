@@ -139,7 +139,7 @@ impl Fault for InPod<'_, '_> {
         self.faults
             .cluster
             .view
-            .with(|state| state.hit.remove(&self.victim.uid));
+            .with(|state| state.victim_uids.remove(&self.victim.uid));
         self.fault.as_mut().map_or(Ok(()), |fault| fault.clean_up())
     }
 }

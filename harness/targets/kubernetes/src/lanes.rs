@@ -76,8 +76,7 @@ impl Lanes {
         self.pods.keys().filter(|uid| self.is_present(uid)).count()
     }
 
-    #[deprecated = "check_pod_count"]
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check_pod_count(&self) -> Result<(), String> {
         if self.count() == self.names.len() {
             return Ok(());
         }
@@ -337,8 +336,8 @@ mod tests {
         lanes.apply([pod("a", "3"), pod("c", "1")].map(Change::Deleted).into());
         lanes.apply([pod("c", "4"), pod("x", "5")].map(Change::Applied).into());
         assert_eq!(lanes.to_string(), "n-0 is x, n-1 is b, n-2 is c");
-        assert_eq!(lanes.check(), Ok(()));
+        assert_eq!(lanes.check_pod_count(), Ok(()));
         lanes.apply(vec![Change::Applied(pod("y", "6"))]);
-        assert!(lanes.check().is_err());
+        assert!(lanes.check_pod_count().is_err());
     }
 }

@@ -134,8 +134,11 @@ impl LeaseLock {
     ///
     /// # Errors
     /// If it is not written: then nothing may be changed.
-    #[deprecated = "save_restore_record"]
-    pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), TrialError> {
+    pub(crate) fn save_restore_record(
+        &self,
+        server: &Server,
+        note: &RestoreRecord,
+    ) -> Result<(), TrialError> {
         self.annotate(server, RESTORE_ANNOTATION, note)
             .map_err(|why| TrialError::Setup(format!("the original state could not be saved: {why}")))
     }
@@ -144,8 +147,7 @@ impl LeaseLock {
     ///
     /// # Errors
     /// If it is not written: then no such fault may begin.
-    #[deprecated = "save_undo_steps"]
-    pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
+    pub(crate) fn save_undo_steps(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
         self.annotate(server, UNDO_ANNOTATION, undo)
             .map_err(|why| format!("the undo step of the fault could not be saved: {why}"))
     }
@@ -174,8 +176,7 @@ impl LeaseLock {
     }
 
     /// Stops renewing the Lease and leaves it, with its note, for the next run.
-    #[deprecated = "leave_for_next_run"]
-    pub(crate) fn leave(self) {
+    pub(crate) fn leave_for_next_run(self) {
         self.renewal.abort();
     }
 }

@@ -160,8 +160,7 @@ pub(crate) fn read(
 }
 
 /// The controller that would undo a change to an object, and a remedy; none if there is no such controller.
-#[deprecated = "reverting_controller"]
-pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
+pub(crate) fn reverting_controller(found: &DynamicObject) -> Option<(String, String)> {
     let name = found.name_any();
     let kind = match Kind::of(found) {
         Kind::HorizontalPodAutoscaler => "hpa",
@@ -208,8 +207,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
 }
 
 /// A warning if a tool may undo a change to an object. Argo CD can mark its objects with a label that other tools use too.
-#[deprecated = "revert_warning"]
-pub(crate) fn may_be_reverted(found: &DynamicObject) -> Option<String> {
+pub(crate) fn revert_warning(found: &DynamicObject) -> Option<String> {
     if let Some(release) = found.annotations().get("meta.helm.sh/release-name") {
         return Some(format!(
             "do not upgrade the Helm release `{release}` meanwhile: that reverts its autoscaler"
@@ -248,7 +246,7 @@ spec:
     #[test]
     fn tools_that_may_revert_a_change_are_named() {
         let warning =
-            |metadata| may_be_reverted(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());
+            |metadata| revert_warning(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());
         let helm = warning(json!({ "annotations": { "meta.helm.sh/release-name": "shop" } }));
         assert!(helm.is_some_and(|text| text.contains("Helm release `shop`")));
         let argo = warning(json!({ "labels": { "app.kubernetes.io/instance": "shop" } }));
@@ -320,7 +318,9 @@ spec:
     /// A controller that would undo the change is recognised by the marks that it leaves on the object.
     #[test]
     fn controllers_that_revert_changes_are_recognised() {
-        let of = |metadata: Value| owner(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());
+        let of = |metadata: Value| {
+            reverting_controller(&serde_json::from_value(json!({ "metadata": metadata })).unwrap())
+        };
         let keda = json!({ "name": "h", "ownerReferences": [
             { "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "s", "uid": "u", "controller": true }] });
         assert!(of(keda).is_some_and(|(who, _)| who.contains("ScaledObject `s`")));

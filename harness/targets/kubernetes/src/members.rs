@@ -65,7 +65,7 @@ pub(crate) fn find(
             .map_err(|error| TrialError::input(format!("`workload` of [target]: {error}"), &help))?;
         None
     } else {
-        Some(discovery::object(server, workload)?)
+        Some(discovery::get_workload(server, workload)?)
     };
     let spec = object
         .as_ref()
@@ -102,19 +102,19 @@ pub(crate) fn find(
     if cluster.faults.contains(&Primitive::Pod(PodFault::NodeKill)) {
         let pod = pods.first().unwrap_or(&spec["template"]);
         let load_host = service.url.as_ref().map_or("", |url| &url.host);
-        cluster.nodes = nodes::find(server, workload, &pod["spec"], load_host)?;
+        cluster.killable_machines = nodes::find(server, workload, &pod["spec"], load_host)?;
     }
 
     let Some(service_name) = &workload.service else {
         return Ok(None);
     };
-    let (address, entry) = route::to_pod_port(server, &name.namespace, service_name, port, &pods)?;
-    if let Some(other) = foreign_pod(cluster, &entry.labels(), &pods)? {
+    let (address, entry) = route::service_address_for(server, &name.namespace, service_name, port, &pods)?;
+    if let Some(other) = foreign_pod(cluster, &entry.pod_selector(), &pods)? {
         notify(&format!(
             "Service `{service_name}` also selects pods outside {name}, such as {other}, and their responses count"
         ));
     }
-    server.confirm(entry.until_lost(server.client.clone()));
+    server.spawn_address_check(entry.until_lost(server.client.clone()));
     Ok(Some(address))
 }
 

@@ -90,7 +90,7 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
     needed.extend(needs_of_faults(faults, kind));
     needed.extend(needs_of_options(workload, uses));
     if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
-        needed.push((&["patch"], "apps", scale_of(kind), "to scale it"));
+        needed.push((&["patch"], "apps", scale_subresource(kind), "to scale it"));
     }
     needed.push((
         &["list"],
@@ -128,8 +128,7 @@ fn unchecked_permissions(needs: impl IntoIterator<Item = Need>, namespace: Optio
 }
 
 /// The subresource that sets the number of pods.
-#[deprecated = "scale_subresource"]
-pub(crate) fn scale_of(resource: &str) -> &'static str {
+pub(crate) fn scale_subresource(resource: &str) -> &'static str {
     if resource == "deployments" {
         "deployments/scale"
     } else {
@@ -256,8 +255,8 @@ pub(crate) fn query(
 
 fn uses(server: &Server, service: &Service, workload: &Workload, in_cluster: bool) -> Uses {
     let keda = workload.changes_autoscaler() && discovery::involves_keda(server, service, workload);
-    let restores_size =
-        workload.manifest.is_some() && (keda || matches!(discovery::autoscaler(server, workload), Ok(None)));
+    let restores_size = workload.manifest.is_some()
+        && (keda || matches!(discovery::find_autoscaler(server, workload), Ok(None)));
     Uses {
         url: service.url.is_some(),
         in_cluster,
@@ -431,8 +430,7 @@ pub(crate) fn require(permissions: &[Permission], server: &Server) -> Result<(),
 }
 
 /// Says what a trial does without each permission that it does not have.
-#[deprecated = "notices_of_missing"]
-pub(crate) fn missing(permissions: &[Permission]) -> impl Iterator<Item = String> {
+pub(crate) fn notices_of_missing(permissions: &[Permission]) -> impl Iterator<Item = String> {
     permissions.iter().filter(|permission| !permission.allowed).map(|permission| {
         if permission.verb == "watch" && permission.resource != "events" {
             format!(

@@ -174,7 +174,7 @@ fn restore_autoscaler(
 }
 
 /// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
-/// (`Cluster::remember`); the next run or `tally down` carries out what is left there.
+/// (`Cluster::save_undo`); the next run or `tally down` carries out what is left there.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Undo {

@@ -16,7 +16,7 @@ use serde_json::Value;
 use tally_config::{Url, Workload};
 use tally_trial::TrialError;
 
-use crate::confirm::{Entry, balancer};
+use crate::confirm::{Entry, load_balancer_address};
 use crate::server::Server;
 
 /// How a workload is reached.
@@ -25,37 +25,34 @@ pub(crate) struct Route {
     /// The URL that requests go to.
     pub(crate) url: Url,
     /// The port of its pods, if this host reaches them only through the API server.
-    #[deprecated = "forwarded_port"]
-    pub(crate) forwarded: Option<u16>,
+    pub(crate) forwarded_port: Option<u16>,
     /// Where agents on the cluster reach it, if not by the URL.
-    #[deprecated = "in_cluster_address"]
-    pub(crate) inside: Option<SocketAddr>,
+    pub(crate) in_cluster_address: Option<SocketAddr>,
     /// Why the load may miss some of its pods, or reach others.
     pub(crate) warning: Option<String>,
     /// The Service through which the load enters, kept to check during the trial that its address is still valid. `None`
     /// if the load does not go to an address of the Service.
     pub(crate) entry: Option<Entry>,
     /// The port of its pods that receives the load, if that is known.
-    #[deprecated = "pod_port"]
-    pub(crate) served: Option<u16>,
+    pub(crate) pod_port: Option<u16>,
 }
 
 impl From<Url> for Route {
     fn from(url: Url) -> Self {
         Self {
             url,
-            forwarded: None,
-            inside: None,
+            forwarded_port: None,
+            in_cluster_address: None,
             warning: None,
             entry: None,
-            served: None,
+            pod_port: None,
         }
     }
 }
 
 impl std::fmt::Display for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let via = match (self.inside, self.forwarded) {
+        let via = match (self.in_cluster_address, self.forwarded_port) {
             (Some(_), _) => " from inside the cluster",
             (None, Some(_)) => " through a port-forward, whose delay is in every latency",
             (None, None) => "",
@@ -106,16 +103,16 @@ pub(crate) fn find(
     let entry = Entry {
         service: service.clone(),
         // Later checks also read the Service with `list`: the user may lack the permission to `get` it.
-        is_listed: true,
-        node: None,
+        was_found_by_list: true,
+        node_address: None,
     };
 
     let port_forward_route = || -> Result<Route, TrialError> {
         let forwarded_port = target_port
             .ok_or_else(|| address_not_found("no container has the port that the Service names"))?;
         Ok(Route {
-            forwarded: Some(forwarded_port),
-            served: target_port,
+            forwarded_port: Some(forwarded_port),
+            pod_port: target_port,
             ..url(secure, format!("{name}.{namespace}.svc"), port.port).into()
         })
     };
@@ -123,7 +120,7 @@ pub(crate) fn find(
         // The agents send to the cluster IP. This host still needs a port-forward for its own requests.
         let address = SocketAddr::new(cluster_ip(service)?, port.port as u16);
         return Ok(Route {
-            inside: Some(address),
+            in_cluster_address: Some(address),
             entry: Some(entry),
             ..port_forward_route()?
         });
@@ -131,11 +128,11 @@ pub(crate) fn find(
     if workload.port_forward {
         return port_forward_route();
     }
-    if let Some(host) = balancer(service) {
+    if let Some(host) = load_balancer_address(service) {
         let is_host_name = host.parse::<IpAddr>().is_err();
         return Ok(Route {
             warning: is_host_name.then(|| format!("`{host}` is resolved once per trial; if the balancer may change its addresses meanwhile, use --in-cluster")),
-            served: target_port,
+            pod_port: target_port,
             entry: Some(entry),
             ..url(secure, host, port.port).into()
         });
@@ -157,9 +154,9 @@ pub(crate) fn find(
     let (host, warning) = node_port::address(server, service, object, pods_change)?;
     Ok(Route {
         warning,
-        served: target_port,
+        pod_port: target_port,
         entry: Some(Entry {
-            node: Some(host.clone()),
+            node_address: Some(host.clone()),
             ..entry
         }),
         ..url(secure, host, exposed_port).into()
@@ -167,8 +164,7 @@ pub(crate) fn find(
 }
 
 /// The address at which the Service `name` leads to `port` of some of `pods`.
-#[deprecated = "service_address_for"]
-pub(crate) fn to_pod_port(
+pub(crate) fn service_address_for(
     server: &Server,
     namespace: &str,
     name: &str,
@@ -202,8 +198,8 @@ pub(crate) fn to_pod_port(
         Entry {
             service,
             // Later checks also read the Service with `get`.
-            is_listed: false,
-            node: None,
+            was_found_by_list: false,
+            node_address: None,
         },
     ))
 }

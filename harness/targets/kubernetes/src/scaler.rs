@@ -78,8 +78,7 @@ pub(crate) struct Scaler {
     /// The workload's name.
     pub(crate) name: String,
     /// The pods' resource usage.
-    #[deprecated = "pod_metrics"]
-    pub(crate) samples: Api<DynamicObject>,
+    pub(crate) pod_metrics: Api<DynamicObject>,
     /// The label selector of the pods.
     pub(crate) labels: String,
     /// The minimum and maximum number of pods.
@@ -89,8 +88,7 @@ pub(crate) struct Scaler {
 
 impl Scaler {
     /// Scales the workload to `pods`.
-    #[deprecated = "scale_to"]
-    pub(crate) async fn set(&self, pods: u32) -> Result<(), kube::Error> {
+    pub(crate) async fn scale_to(&self, pods: u32) -> Result<(), kube::Error> {
         let change = json!({ "spec": { "replicas": pods } });
         let parameters = PatchParams::default();
         self.workloads
@@ -151,7 +149,7 @@ impl Scaler {
             };
 
             if pods != wanted
-                && let Err(error) = self.set(pods).await
+                && let Err(error) = self.scale_to(pods).await
             {
                 self.view
                     .update(Instant::now(), [no_decision_status(wanted, &error.to_string())]);
@@ -161,7 +159,7 @@ impl Scaler {
 
     async fn used_cores(&self) -> Option<f64> {
         let list = ListParams::default().labels(&self.labels);
-        let pods = self.samples.list(&list).await.ok()?.items;
+        let pods = self.pod_metrics.list(&list).await.ok()?.items;
         let containers = pods
             .iter()
             .flat_map(|pod| pod.data["containers"].as_array().into_iter().flatten());

@@ -25,11 +25,9 @@ pub(crate) struct Server {
     /// The version of Kubernetes, such as `v1.20.2`.
     pub(crate) version: String,
     /// The newest version of `autoscaling` with metrics: `v2`.
-    #[deprecated = "autoscaling_version"]
-    pub(crate) autoscaling: &'static str,
+    pub(crate) autoscaling_version: &'static str,
     /// Why the addresses that it reported can no longer be trusted.
-    #[deprecated = "lost_reason"]
-    pub(crate) lost: Arc<OnceLock<String>>,
+    pub(crate) lost_reason: Arc<OnceLock<String>>,
 }
 
 impl Debug for Server {
@@ -46,12 +44,11 @@ impl Server {
     /// # Errors
     /// If there is no such context, or its server does not respond.
     pub(crate) fn connect(workload: &Workload) -> Result<Self, TrialError> {
-        Self::among(&workload.contexts)
+        Self::connect_to_one_of(&workload.contexts)
     }
 
     /// Connects to one of the contexts that a file allows.
-    #[deprecated = "connect_to_one_of"]
-    pub(crate) fn among(contexts: &[String]) -> Result<Self, TrialError> {
+    pub(crate) fn connect_to_one_of(contexts: &[String]) -> Result<Self, TrialError> {
         let context = choose_context(contexts)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -81,16 +78,15 @@ impl Server {
             client_without_retries,
             runtime,
             version,
-            autoscaling,
-            lost: Arc::default(),
+            autoscaling_version: autoscaling,
+            lost_reason: Arc::default(),
         })
     }
 
     /// Spawns a task that keeps checking that the addresses under load still belong to the workload. The task ends with
     /// the reason why they may not, which is stored for the trial to read.
-    #[deprecated = "spawn_address_check"]
-    pub(crate) fn confirm(&self, task: impl Future<Output = String> + Send + 'static) {
-        let lost = Arc::clone(&self.lost);
+    pub(crate) fn spawn_address_check(&self, task: impl Future<Output = String> + Send + 'static) {
+        let lost = Arc::clone(&self.lost_reason);
         self.runtime.spawn(async move { lost.set(task.await) });
     }
 
@@ -135,7 +131,7 @@ impl Server {
     pub(crate) fn autoscalers(&self, namespace: &str) -> Api<DynamicObject> {
         let kind = [
             "autoscaling",
-            self.autoscaling,
+            self.autoscaling_version,
             "HorizontalPodAutoscaler",
             "horizontalpodautoscalers",
         ];

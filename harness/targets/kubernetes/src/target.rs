@@ -37,7 +37,7 @@ impl Target for KubernetesTarget<'_> {
         }
 
         let workload = Deployed::find(cluster, self.0, trial)?;
-        let (service, url) = workload.reached(self.0)?;
+        let (service, url) = workload.reachable_service(self.0)?;
         let client = ServiceClient::at(trial, &service, url)?;
         let cluster = &workload.cluster;
         Ok(Box::new(Running {
@@ -92,14 +92,14 @@ impl Deployment for Running<'_> {
         let (hosts, _) =
             agents.load_agents(server, Some(&self.workload.selector), count, limit, self.trial)?;
         Ok(AgentHosts {
-            addresses: Vec::from_iter(self.workload.route.inside),
+            addresses: Vec::from_iter(self.workload.route.in_cluster_address),
             ..hosts
         })
     }
 
     fn on_start(&self) -> Result<(), TrialError> {
         self.workload
-            .begin(self.trial.start().start, &self.trial.directory())
+            .begin_trial(self.trial.start().instant, &self.trial.directory())
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
@@ -125,7 +125,7 @@ impl Deployment for Running<'_> {
     }
 
     fn lost(&self) -> Option<String> {
-        self.workload.cluster.server.lost.get().cloned()
+        self.workload.cluster.server.lost_reason.get().cloned()
     }
 
     fn stop(self: Box<Self>) -> Result<(), String> {

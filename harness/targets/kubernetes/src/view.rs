@@ -26,25 +26,19 @@ pub(crate) struct WorkloadState {
     /// Desired, existing and ready pods; none before the workload was seen.
     pub(crate) size: Option<[u32; 3]>,
     /// When its size last changed, or Tally last changed its autoscaler.
-    #[deprecated = "last_scaling_change"]
-    pub(crate) since: Option<Instant>,
+    pub(crate) last_scaling_change: Option<Instant>,
     /// Whether an autoscaler scales it; if so, the autoscaler's status must be seen before the state is known.
-    #[deprecated = "expects_autoscaler"]
-    pub(crate) is_scaled: bool,
+    pub(crate) expects_autoscaler: bool,
     /// The initial pod count of a newly created autoscaler. It holds that count although it has seen no load.
-    #[deprecated = "new_autoscaler_size"]
-    pub(crate) fresh_with: Option<u32>,
+    pub(crate) new_autoscaler_size: Option<u32>,
     /// The size that Tally has asked for, until a watch reports it.
-    #[deprecated = "pending_size"]
-    pub(crate) asked_for: Option<u32>,
+    pub(crate) pending_size: Option<u32>,
     /// When a pod last came, went or changed.
     last_pod_change: Option<Instant>,
     /// Whether pods were listed yet.
-    #[deprecated = "are_pods_listed"]
-    pub(crate) listed: bool,
+    pub(crate) are_pods_listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
-    #[deprecated = "victim_uids"]
-    pub(crate) hit: BTreeSet<String>,
+    pub(crate) victim_uids: BTreeSet<String>,
     /// The name and the spec of the autoscaler.
     rule: Option<(String, Value)>,
     /// The autoscaler's latest status.
@@ -79,25 +73,27 @@ impl WorkloadState {
     /// Pods that take requests.
     pub(crate) fn ready(&self) -> impl Iterator<Item = &PodState> {
         let pods = self.pods.values();
-        pods.filter(|pod| pod.ready && !self.hit.contains(&pod.uid))
+        pods.filter(|pod| pod.ready && !self.victim_uids.contains(&pod.uid))
     }
 
     /// Whether as many pods exist and are ready as are desired.
     pub(crate) fn is_settled(&self) -> bool {
         let all_ready = self.pods.values().all(|pod| pod.ready);
         let pod_count = self.pods.len();
-        self.listed && all_ready && self.size.is_some_and(|[wanted, ..]| wanted as usize == pod_count)
+        self.are_pods_listed
+            && all_ready
+            && self.size.is_some_and(|[wanted, ..]| wanted as usize == pod_count)
     }
 
     /// Notes that the workload was just scaled to `pods`; it is not stable while the watches still report the old size.
     pub(crate) fn expect_size(&mut self, pods: u32) {
         let is_reported = self.size.is_some_and(|[wanted, ..]| wanted == pods);
-        self.asked_for = if is_reported { None } else { Some(pods) };
+        self.pending_size = if is_reported { None } else { Some(pods) };
     }
 
     /// Whether it is to have an autoscaler, and none was seen.
     pub(crate) const fn lacks_autoscaler(&self) -> bool {
-        self.is_scaled && self.status.is_none()
+        self.expects_autoscaler && self.status.is_none()
     }
 
     /// Why the workload is not stable at `moment`; none if it has been stable for `settle_time`.
@@ -105,7 +101,7 @@ impl WorkloadState {
         let elapsed_since = |then: Option<Instant>| {
             then.map_or(Duration::ZERO, |then| moment.saturating_duration_since(then))
         };
-        if let Some(asked_for) = self.asked_for {
+        if let Some(asked_for) = self.pending_size {
             return Some(format!("it is being scaled to {asked_for} pod(s)"));
         }
         if !self.is_settled() {
@@ -122,13 +118,13 @@ impl WorkloadState {
         }
         let Some(WorkloadFact::Status { conditions, .. }) = &self.status else {
             let why = "its autoscaler has no status yet";
-            return self.is_scaled.then(|| why.to_owned());
+            return self.expects_autoscaler.then(|| why.to_owned());
         };
-        let is_fresh = self.fresh_with == Some(self.pods.len() as u32);
+        let is_fresh = self.new_autoscaler_size == Some(self.pods.len() as u32);
         if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
             return Some("its autoscaler's stabilization window has not passed".to_owned());
         }
-        let waited = elapsed_since(self.since);
+        let waited = elapsed_since(self.last_scaling_change);
         if waited < FIRST_METRIC_TIMEOUT && conditions.iter().any(HpaCondition::lacks_metric) {
             return Some(format!(
                 "its autoscaler cannot read its metric yet; after {FIRST_METRIC_TIMEOUT:?} the load starts without it"
@@ -141,18 +137,18 @@ impl WorkloadState {
         match fact {
             WorkloadFact::Size { wanted, there, ready } => {
                 if self.size.is_none_or(|[before, ..]| before != *wanted) {
-                    self.since = Some(received);
+                    self.last_scaling_change = Some(received);
                 }
                 self.size = Some([*wanted, *there, *ready]);
-                if self.asked_for == Some(*wanted) {
-                    self.asked_for = None;
+                if self.pending_size == Some(*wanted) {
+                    self.pending_size = None;
                 }
             }
             WorkloadFact::Rule { name, spec } => {
                 self.rule = Some((name.clone(), spec.clone()));
                 // The last status was about the previous spec.
                 self.status = None;
-                self.since = Some(received);
+                self.last_scaling_change = Some(received);
             }
             WorkloadFact::Status { .. } => self.status = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
@@ -212,9 +208,8 @@ impl View {
     }
 
     /// Marks the initial list of pods as complete.
-    #[deprecated = "mark_pods_listed"]
-    pub(crate) fn list(&self) {
-        self.with(|state| state.listed = true);
+    pub(crate) fn mark_pods_listed(&self) {
+        self.with(|state| state.are_pods_listed = true);
         self.changed.notify_all();
     }
 
@@ -240,8 +235,7 @@ impl View {
     }
 
     /// Starts recording into a trial's directory, beginning with the current state; `start` is when the trial begins.
-    #[deprecated = "start_recording"]
-    pub(crate) fn record(
+    pub(crate) fn start_recording(
         &self,
         start: Instant,
         trial: &Path,
@@ -277,8 +271,7 @@ impl View {
     }
 
     /// Ends the record.
-    #[deprecated = "finish_recording"]
-    pub(crate) fn close(&self) -> Result<(), HistoryError> {
+    pub(crate) fn finish_recording(&self) -> Result<(), HistoryError> {
         match self.with(|state| state.record.take()) {
             Some(Record {
                 error: Some(error), ..
@@ -313,7 +306,7 @@ mod tests {
         };
         view.update(Instant::now(), [size(2), pod("a", true), pod("b", true)]);
         assert!(!settled(), "nobody has listed the pods");
-        view.list();
+        view.mark_pods_listed();
         assert!(settled());
         view.update(Instant::now(), [pod("b", false)]);
         assert!(!settled());
@@ -333,12 +326,12 @@ mod tests {
             ready: 1,
         };
         view.update(received, [size, pod("a", true)]);
-        view.list();
+        view.mark_pods_listed();
         let settle_time = Duration::from_secs(35);
         let instability =
             |after| view.with(|now| now.instability(received + Duration::from_secs(after), settle_time));
         assert_eq!(instability(3), None);
-        view.with(|now| now.is_scaled = true);
+        view.with(|now| now.expects_autoscaler = true);
         assert!(instability(99).is_some_and(|why| why.contains("no status")));
         let status = |reason: &str| WorkloadFact::Status {
             desired: 1,
@@ -364,9 +357,9 @@ mod tests {
         };
         view.update(received, [status("ScaleDownStabilized")]);
         assert!(instability(99).is_some_and(|why| why.contains("stabilization window")));
-        view.with(|now| now.fresh_with = Some(1));
+        view.with(|now| now.new_autoscaler_size = Some(1));
         assert_eq!(instability(99), None, "a new one has seen no load");
-        view.with(|now| now.fresh_with = None);
+        view.with(|now| now.new_autoscaler_size = None);
         view.update(received, [status("ReadyForNewScale")]);
         assert!(instability(34).is_some_and(|why| why.contains("synced twice")));
         assert_eq!(instability(35), None);
@@ -387,7 +380,7 @@ mod tests {
             ready: wanted,
         };
         view.update(received, [size(2), pod("a", true), pod("b", true)]);
-        view.list();
+        view.mark_pods_listed();
         view.with(|now| now.expect_size(2));
         assert_eq!(instability(10), None);
         view.with(|now| now.expect_size(1));
@@ -410,9 +403,9 @@ mod tests {
             server: "s".into(),
         };
         let start = Instant::now() + Duration::from_mins(1);
-        view.record(start, &folder, tested.clone()).unwrap();
+        view.start_recording(start, &folder, tested.clone()).unwrap();
         view.update(Instant::now(), [pod("a", false), pod("a", true)]);
-        view.close().unwrap();
+        view.finish_recording().unwrap();
         let text = std::fs::read_to_string(folder.join("workload.jsonl")).unwrap();
         std::fs::remove_dir_all(&folder).unwrap();
         let lines: Vec<WorkloadLine> = text

@@ -148,19 +148,16 @@ async fn oldest_sample_age(samples: &Api<DynamicObject>, labels: &str) -> Option
 /// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
 #[derive(Debug)]
 pub(crate) struct PodOwners {
-    #[deprecated = "replica_sets"]
-    pub(crate) sets: Api<DynamicObject>,
+    pub(crate) replica_sets: Api<DynamicObject>,
     /// None if labels alone select the pods.
     pub(crate) workload: Option<DynamicObject>,
     /// By uid, whether a ReplicaSet is one of the workload's.
-    #[deprecated = "is_ours_by_uid"]
-    pub(crate) known: BTreeMap<String, bool>,
+    pub(crate) is_ours_by_uid: BTreeMap<String, bool>,
 }
 
 impl PodOwners {
     /// Whether a pod belongs to the workload; labels alone could match other pods.
-    #[deprecated = "owns"]
-    pub(crate) async fn made(&mut self, pod: &Pod) -> bool {
+    pub(crate) async fn owns(&mut self, pod: &Pod) -> bool {
         let Some(workload) = &self.workload else {
             return true;
         };
@@ -172,10 +169,10 @@ impl PodOwners {
         if owner.uid == uid {
             return true;
         }
-        if let Some(known) = self.known.get(&owner.uid) {
+        if let Some(known) = self.is_ours_by_uid.get(&owner.uid) {
             return *known;
         }
-        let Ok(replica_set) = self.sets.get(&owner.name).await else {
+        let Ok(replica_set) = self.replica_sets.get(&owner.name).await else {
             // A trial with `pods` in [target] may lack the permission to read ReplicaSets. Fall back on the name, which
             // a Deployment derives from its own.
             let hash = pod.labels().get("pod-template-hash");
@@ -183,7 +180,7 @@ impl PodOwners {
         };
         let mut owners = replica_set.metadata.owner_references.iter().flatten();
         let is_ours = owners.any(|one| one.uid == uid);
-        self.known.insert(owner.uid.clone(), is_ours);
+        self.is_ours_by_uid.insert(owner.uid.clone(), is_ours);
         is_ours
     }
 }
@@ -216,7 +213,7 @@ pub(crate) async fn pods(
                         facts.extend([WorkloadFact::Pod(state(pod)), WorkloadFact::Gone { uid }]);
                     }
                 }
-                Change::Applied(_) if is_known || owners.made(pod).await => {
+                Change::Applied(_) if is_known || owners.owns(pod).await => {
                     facts.push(WorkloadFact::Pod(state(pod)));
                 }
                 // The pod has the same labels, but another owner.
@@ -230,7 +227,7 @@ pub(crate) async fn pods(
             .unwrap_or_else(PoisonError::into_inner)
             .apply(workload_changes);
         view.update(received, facts);
-        view.list();
+        view.mark_pods_listed();
     }
 }
 

@@ -167,7 +167,7 @@ impl Baseline {
 /// Adds the file's own settings, named after their scaler, unless they are among the arms.
 pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, experiment: &Experiment) -> Vec<Arm> {
     let scaler = serde_json::to_value(experiment.platform().scaler).unwrap_or_default();
-    let own = Arm::own(tally_platform_reports::scaler_name(&scaler));
+    let own = Arm::unchanged(tally_platform_reports::scaler_name(&scaler));
     if arms.iter().all(|arm| arm.label != own.label) {
         arms.push(own);
     }

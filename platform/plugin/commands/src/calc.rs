@@ -123,7 +123,9 @@ fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String
         .prefix("tally-")
         .tempdir()
         .map_err(|error| error.to_string())?;
-    Interrupt::listen().leaves_at_once().owns(dir.path());
+    Interrupt::listen()
+        .exit_on_first_signal()
+        .remove_on_forced_exit(dir.path());
     let options = Options {
         data: dir.path().to_owned(),
         platform: PlatformConfig::default(),

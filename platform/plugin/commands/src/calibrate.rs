@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::json;
-use tally_commands::run::pairs;
+use tally_commands::run::parse_overrides;
 use tally_commands::{Global, load};
 use tally_config::{Experiment, Plan};
 use tally_output::{Exit, Output};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
 use tally_reports::unit;
-use tally_runner::run::{Interrupt, Settings, execute, sets};
+use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
 use crate::args::Sim;
 use crate::launcher::Platform;
@@ -29,10 +29,10 @@ const TOLERANCE: f64 = 0.25;
 
 /// Measures, fits and stores. An error has been reported already.
 pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, Exit> {
-    let set = pairs(&args.set, output).ok_or(Exit::BadInput)?;
+    let set = parse_overrides(&args.set, output).ok_or(Exit::BadInput)?;
     let experiments = read_experiments(args, &set, output)?;
     let settings = Settings {
-        changes: sets(&set),
+        changes: set_flags(&set),
         ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
     };
 
@@ -167,7 +167,7 @@ fn measure(
         ));
         let finished = execute(source, experiment, settings, interrupt, output);
         if !matches!(finished.exit, Exit::Pass | Exit::Fail | Exit::Inconclusive) {
-            tally_commands::run::show(&finished, output);
+            tally_commands::run::print_finished(&finished, output);
             return Err(finished.exit);
         }
         let latency = finished

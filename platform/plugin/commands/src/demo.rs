@@ -14,7 +14,7 @@ use tally_commands::Entry;
 use tally_commands::Global;
 use tally_output::{Exit, Output};
 use tally_platform_target::Location;
-use tally_runner::run::{Interrupt, Settings, execute, sets};
+use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
 /// An unoptimised build needs so much CPU time for a task that the catalog's load overloads two cores. This burst is smaller,
 /// and still forces a scale-up, because it hits one operation whose tasks take longer.
@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
     if cfg!(debug_assertions) {
         overrides.extend(DEBUG_BUILD_OVERRIDES.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
-    let changes = sets(&overrides);
+    let changes = set_flags(&overrides);
     if let Some(seed) = args.seed {
         overrides.push(("seed".to_owned(), seed.to_string()));
     }
@@ -68,7 +68,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
     if output.is_quiet() {
         output.line(&entry.line());
     } else {
-        tally_commands::run::show(finished, output);
+        tally_commands::run::print_finished(finished, output);
         if let Some(text) = finished.directory.as_deref().and_then(certified_answer) {
             output.line(&text);
         }

@@ -24,7 +24,9 @@ use tally_platform_reports::{
 };
 use tally_platform_target::Location;
 
-use tally_runner::comparison::{ComparisonPlan, PAGE, finished_trials, link, resume_all, write_comparison};
+use tally_runner::comparison::{
+    ComparisonPlan, PAGE, count_finished_trials, link, resume_all, write_comparison,
+};
 use tally_runner::run::{Interrupt, Settings};
 pub(crate) use topic::Topic;
 pub(crate) use topics::TOPICS;
@@ -90,9 +92,9 @@ impl Schedule {
     pub(crate) fn remaining(&self) -> Vec<Remaining> {
         let remaining_of = |(topic, plan): &(&'static Topic, ComparisonPlan)| {
             let trials = plan.slots().len();
-            let done = finished_trials(plan, &self.root);
+            let done = count_finished_trials(plan, &self.root);
             let load = plan
-                .first()
+                .first_experiment()
                 .map_or(Duration::ZERO, |first| first.phases.warmup + first.phases.measure);
             let venue = topic.venue(self.venue);
             let per_trial = match venue {
@@ -148,7 +150,7 @@ impl Schedule {
 
             let result = resume_all(plan, &settings, interrupt, output);
             let worst = exit.worse(result.exit);
-            let is_complete = finished_trials(plan, &self.root) == plan.slots().len();
+            let is_complete = count_finished_trials(plan, &self.root) == plan.slots().len();
             let is_usable = is_complete && !interrupt.is_set();
             let (true, Some(directory)) = (is_usable, result.directory) else {
                 // Only the finished comparison tells the baseline's expected wrong answers from a violation.
@@ -245,7 +247,7 @@ fn expectations_about_wrong_answers(plan: &ComparisonPlan) -> Vec<String> {
         metrics.any(|metric| metric == Metric::Wrong)
     };
     let expectations = plan
-        .first()
+        .first_experiment()
         .into_iter()
         .flat_map(|experiment| &experiment.expectations);
     expectations.filter(uses_wrong).map(Expectation::text).collect()

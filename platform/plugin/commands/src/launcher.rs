@@ -41,7 +41,7 @@ impl Platform {
     /// Default settings with this launcher.
     pub(crate) fn settings(self, runs_dir: &Path) -> Settings {
         Settings {
-            plugin: Some(Arc::new(Self {
+            plugin_launcher: Some(Arc::new(Self {
                 runs_dir: Some(runs_dir.to_owned()),
                 ..self
             })),

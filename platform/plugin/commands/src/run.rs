@@ -14,7 +14,7 @@ use tally_platform_config::{PlatformExperiment, drain_on_shared_pool};
 use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
 use tally_platform_target::{Location, changes_for_shared_pool};
 use tally_runner::comparison::{Arm, ArmError};
-use tally_runner::run::{Launcher, Settings, sets};
+use tally_runner::run::{Launcher, Settings, set_flags};
 
 use crate::args::RunFlags;
 use crate::launcher::Platform;
@@ -140,7 +140,7 @@ impl RunPlugin for PlatformRun<'_> {
         }
         output.note(&format!(
             "this run uses the settings of the running platform, as if with {}",
-            sets(&changes).join(" ")
+            set_flags(&changes).join(" ")
         ));
 
         // A change applies to every file, so it takes the longest drain and shortens none.
@@ -196,7 +196,7 @@ impl RunPlugin for PlatformRun<'_> {
         if *attach {
             settings.changes.push("--attach".to_owned());
         }
-        settings.plugin = Some(Arc::new(platform));
+        settings.plugin_launcher = Some(Arc::new(platform));
         Ok(())
     }
 

@@ -20,10 +20,10 @@ use crate::sweep::PolicyChoice;
 use crate::unsupported;
 use tally_commands::Global;
 use tally_commands::load;
-use tally_commands::run::{pairs, run_all};
+use tally_commands::run::{parse_overrides, run_all};
 use tally_output::{Exit, Output};
 use tally_platform_target::Location;
-use tally_runner::run::{Settings, sets};
+use tally_runner::run::{Settings, set_flags};
 
 /// The default number of seeds in a swarm.
 const DEFAULT_SEEDS: u64 = 100;
@@ -109,7 +109,7 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         }
     };
 
-    let Some(mut set) = pairs(&args.set, output) else {
+    let Some(mut set) = parse_overrides(&args.set, output) else {
         return Exit::BadInput;
     };
     if let Some(minutes) = args.minutes {
@@ -162,7 +162,7 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .flat_map(|(_, loaded)| loaded)
         .collect();
     let settings = Settings {
-        changes: sets(&set),
+        changes: set_flags(&set),
         ..Platform {
             costs,
             ..Platform::at(Location::Sim)

@@ -17,14 +17,14 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
                 .any(|metric| metric.is_per_scale_up())
     });
     Explanation {
-        target: format!("Platform\n  {}\n", describe_platform(experiment.platform())),
+        target_section: format!("Platform\n  {}\n", describe_platform(experiment.platform())),
         loads: experiment
             .loads
             .iter()
             .map(|load| describe_shape(&shape_of(&load.extension)))
             .collect(),
-        max_closed: MAX_CLOSED,
-        inconclusive: never_scales
+        max_closed_requests: MAX_CLOSED,
+        inconclusive_reasons: never_scales
             .map(|expectation| {
                 format!(
                     "`{}` needs a scale-up, and `{scaler}` never scales up",

@@ -175,7 +175,7 @@ impl FaultTarget for Members {
         diagnostics: &mut Diagnostics,
     ) -> Option<Selector> {
         if !table.has("role") && !table.has("member") {
-            table.lacks(
+            table.report_incomplete(
                 "`role` is missing in [[fault]]",
                 "add `role = \"worker\"`: which members are hit",
                 diagnostics,

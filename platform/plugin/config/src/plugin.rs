@@ -107,7 +107,7 @@ impl Plugin for Platform {
         }
         if !load.has("expr") {
             let help = "add `expr = { kind = \"flat\" }` to test Tally's platform, or `[target]` to test your own service";
-            load.lacks("`expr` is missing in [[load]]", help, diagnostics);
+            load.report_incomplete("`expr` is missing in [[load]]", help, diagnostics);
         }
         load.get::<Expressions>("expr", diagnostics).map(Extension::new)
     }

@@ -51,7 +51,7 @@ fn a_fault_repeats_until_the_phase_ends() {
     assert_ne!(plan.faults[0].seed, plan.faults[1].seed);
     assert_eq!(plan.windows(&When::During(Some("f".to_owned()))).len(), 4);
     assert!(
-        fault.times(Duration::from_secs(18)).count() == 4,
+        fault.start_times(Duration::from_secs(18)).count() == 4,
         "the last one ends with the phase"
     );
 }
@@ -100,11 +100,14 @@ fn a_schedule_draws_one_fault_for_each_time() {
 fn pick_sizes_follow_the_number_of_candidates() {
     for (all, minority, majority) in [(1, 0, 1), (2, 0, 2), (3, 1, 2), (4, 1, 3), (5, 2, 3)] {
         assert_eq!(
-            (Pick::Minority.of(all), Pick::Majority.of(all)),
+            (Pick::Minority.victim_count(all), Pick::Majority.victim_count(all)),
             (minority, majority),
             "{all}"
         );
-        assert_eq!((Pick::One.of(all), Pick::All.of(all)), (1, all));
+        assert_eq!(
+            (Pick::One.victim_count(all), Pick::All.victim_count(all)),
+            (1, all)
+        );
     }
 }
 

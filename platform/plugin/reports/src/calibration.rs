@@ -86,7 +86,7 @@ fn simulation_errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec
             let values = arm
                 .trials
                 .iter()
-                .filter_map(|entry| entry.trial.summary.decided(*percentile, *metric));
+                .filter_map(|entry| entry.trial.summary.reliable_number(*percentile, *metric));
             median(&values.collect::<Vec<f64>>())
         };
         let (simulated, measured) = (median_of(simulated)?, median_of(measured)?);

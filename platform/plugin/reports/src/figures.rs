@@ -60,7 +60,7 @@ pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 8] {
                 run.report
                     .trials
                     .first()
-                    .filter(|trial| trial.validity().counts())?,
+                    .filter(|trial| trial.validity().is_valid())?,
             )
         };
         let values = arms.iter().map(|arm| arm.runs.iter().map(of_run).collect());

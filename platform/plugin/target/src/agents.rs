@@ -33,14 +33,15 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         target: assignment.address,
         tag: assignment.tag,
         trial: assignment.trial,
-        agents: share.of(),
+        agents: share.parts(),
     };
     let driver = &LoadDriver::new(&plan, address, share).map_err(|error| error.to_string())?;
     let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
-    let (_stream, answers) =
-        open_before_start(trial_start.start, || driver.subscribe(trial_start, share.index()))?;
+    let (_stream, answers) = open_before_start(trial_start.instant, || {
+        driver.subscribe(trial_start, share.index())
+    })?;
     let is_sending_over = &AtomicBool::new(false);
     let emit = &|event: Event| {
         harness.emit(event.encode());

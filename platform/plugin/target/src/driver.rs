@@ -114,7 +114,7 @@ impl LoadDriver {
             let trial_start = TrialStart::after(LEAD_TIME);
             match self.subscribe(trial_start, 0) {
                 // If the connection took longer than the lead time, the first requests would be late.
-                Ok(subscription) if Instant::now() < trial_start.start || poller.is_expired() => {
+                Ok(subscription) if Instant::now() < trial_start.instant || poller.is_expired() => {
                     return Ok((trial_start, subscription));
                 }
                 Err(error) if poller.is_expired() => {
@@ -130,7 +130,7 @@ impl LoadDriver {
     /// Subscribes to the answers of `agent`, or of this process.
     pub(crate) fn subscribe(&self, trial_start: TrialStart, agent: u32) -> std::io::Result<Subscription> {
         let name = self.address.stream(agent);
-        AnswerStream::open(self.address.target, &name, trial_start.start, STREAM_CAPACITY)
+        AnswerStream::open(self.address.target, &name, trial_start.instant, STREAM_CAPACITY)
     }
 
     /// Sends every request when it is due; returns when the last one is finished.
@@ -143,7 +143,7 @@ impl LoadDriver {
         let plan = &self.plan;
         let deadline = plan.phases.drain.max(Duration::from_secs(5));
         run_lanes(&self.lanes, plan.measure_end(), Control::stop, cx, &|lane| {
-            lanes::run(lane, trial_start.start, plan.seed, deadline, &|sent| {
+            lanes::run(lane, trial_start.instant, plan.seed, deadline, &|sent| {
                 // A closed load has more planned requests than it can send; unsent ones are not recorded.
                 if lane.is_open() || sent.sent_ns.is_some() {
                     emit(Event::Sent(sent));

@@ -53,14 +53,14 @@ impl<'w> PlatformFaults<'w> {
     pub(crate) fn capabilities(self) -> Capabilities<'w> {
         let platform = Arc::new(self);
         Capabilities {
-            nodes: None,
+            role_source: None,
             processes: Some(platform.clone()),
             network: Some(platform.clone()),
             disk: Some(platform.clone()),
             pods: Some(platform.clone()),
             commands: None,
-            host: matches!(platform.site, Site::Local(_)),
-            role: Some(MemberSelector::logged_role),
+            shares_host_cpus: matches!(platform.site, Site::Local(_)),
+            role_name_of: Some(MemberSelector::logged_role),
             plugin: Some(platform),
         }
     }

@@ -159,7 +159,7 @@ impl Requests {
                 load: planned.load as u16,
                 expression: planned.payload.to_owned(),
                 work_key: planned.seed,
-                agent: Share::holder(n, agents),
+                agent: Share::part_of_request(n, agents),
             }),
             Origin::Closed {
                 first,
@@ -174,7 +174,7 @@ impl Requests {
                     load: *load,
                     expression: request.text.clone(),
                     work_key: request.seed,
-                    agent: Share::holder(offset % u64::from((*users).max(1)), agents),
+                    agent: Share::part_of_request(offset % u64::from((*users).max(1)), agents),
                 })
             }
         }
@@ -249,16 +249,16 @@ pub(super) fn run(
         deadline,
         seed,
         mode: lane.mode,
-        ticket: Some(ticket),
+        extract_ticket: Some(ticket),
         connections_min: 32,
         connections_max: 1_024,
         retry: RetryPolicy {
-            busy: false,
-            unavailable: true,
+            retries_429_and_503: false,
+            retries_503: true,
             ..RetryPolicy::default()
         },
-        live: Some(live),
-        keep: false,
+        live_records: Some(live),
+        keeps_records: false,
         ..Options::to(lane.source.address.target)
     };
     std::thread::scope(|scope| {

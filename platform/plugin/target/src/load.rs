@@ -218,7 +218,7 @@ impl Load for PlatformLoad<'_> {
 
     /// Writes the platform's events, shifted to trial time, and uses them to add detection and recovery to `faults`.
     fn complete(&self, faults: &mut [FaultRecord]) {
-        let (trial, trial_start) = (self.trial, self.trial.start().wall);
+        let (trial, trial_start) = (self.trial, self.trial.start().unix_ns);
         let mut observations = self.world.observations();
         for observation in &mut observations {
             observation.at =

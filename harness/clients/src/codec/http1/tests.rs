@@ -37,13 +37,13 @@ fn every_cut_of_a_response_is_partial_and_the_whole_is_complete() {
                 Parsed::Partial,
                 "{text} read on to {cut}"
             );
-            assert_eq!(on.ended(&bytes[..cut]), None, "{text} ended at {cut}");
+            assert_eq!(on.message_at_close(&bytes[..cut]), None, "{text} ended at {cut}");
         }
         let Parsed::Complete(message) = read(bytes) else {
             panic!("{text}: the whole must be complete")
         };
         assert_eq!(on.read(bytes, false, LIMIT), Parsed::Complete(message));
-        assert_eq!(&bytes[message.body..message.end], *body, "{text}");
+        assert_eq!(&bytes[message.body_start..message.end], *body, "{text}");
         assert_eq!(message.keep_alive, *kept, "{text}");
         assert!(bytes[message.start..].starts_with(b"HTTP/1."), "{text}");
         // What follows a response was not asked for.
@@ -60,10 +60,10 @@ fn every_cut_of_a_response_is_partial_and_the_whole_is_complete() {
 fn a_body_may_end_with_the_connection() {
     let bytes = b"HTTP/1.1 200 OK\r\nServer: x\r\n\r\nhello";
     let mut parser = Parser::default();
-    assert_eq!(parser.ended(b""), None);
+    assert_eq!(parser.message_at_close(b""), None);
     assert_eq!(parser.read(bytes, false, LIMIT), Parsed::Partial);
-    let message = parser.ended(bytes).unwrap();
-    assert_eq!(&bytes[message.body..message.end], b"hello");
+    let message = parser.message_at_close(bytes).unwrap();
+    assert_eq!(&bytes[message.body_start..message.end], b"hello");
     assert!(!message.keep_alive);
 }
 
@@ -77,7 +77,7 @@ fn a_response_to_head_has_no_body() {
             panic!("{head}: {parsed:?}")
         };
         assert_eq!(
-            (message.body, message.end, message.keep_alive),
+            (message.body_start, message.end, message.keep_alive),
             (bytes.len(), bytes.len(), true)
         );
     }

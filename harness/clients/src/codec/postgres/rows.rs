@@ -77,8 +77,7 @@ impl Results {
         self.first_value = None;
     }
 
-    #[deprecated = "push_row"]
-    pub(super) fn row(&mut self, columns: &[Column], row: &DataRowBody) -> io::Result<()> {
+    pub(super) fn push_row(&mut self, columns: &[Column], row: &DataRowBody) -> io::Result<()> {
         let json = &mut self.json;
         let mut ranges = row.ranges();
         if self.rows > 0 {

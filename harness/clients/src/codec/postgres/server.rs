@@ -47,8 +47,7 @@ impl Server {
         self.has_standby.load(Ordering::Relaxed)
     }
 
-    #[deprecated = "record_standby_answer"]
-    pub(super) fn set_standby(&self, has_standby: bool) {
+    pub(super) fn record_standby_answer(&self, has_standby: bool) {
         self.has_standby.fetch_or(has_standby, Ordering::Relaxed);
         self.was_standby_queried.store(true, Ordering::Relaxed);
     }

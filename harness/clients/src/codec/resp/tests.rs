@@ -164,7 +164,7 @@ fn decode(bytes: &[u8], chunk: usize) -> Result<Option<Vec<u8>>, &'static str> {
             .map_err(DecodeError::reason)?;
     }
     Ok(decoded.events.iter().find_map(|(_, event)| match event {
-        Event::Response(message) => Some(decoded.bytes[message.body..message.end].to_vec()),
+        Event::Response(message) => Some(decoded.bytes[message.body_start..message.end].to_vec()),
         _ => None,
     }))
 }

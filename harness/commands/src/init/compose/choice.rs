@@ -20,7 +20,7 @@ pub(super) fn application<'a>(all: &'a [Service<'a>]) -> Result<Services<'a>, Se
         // Redis Sentinel, on port 26379, only monitors the servers that hold the data.
         prefer(&mut candidates, |service| service.usual_port != Some(26379));
     } else {
-        prefer(&mut candidates, |service| !service.ports().is_empty());
+        prefer(&mut candidates, |service| !service.candidate_ports().is_empty());
         // Prefer an API to a front end: first those that reach a backing service at all, then those that use one directly.
         prefer(&mut candidates, |service| {
             dependencies(service, all).iter().any(|other| other.is_backing())

@@ -145,8 +145,7 @@ impl<'a> Service<'a> {
     }
 
     /// The ports that may be the one to load.
-    #[deprecated = "candidate_ports"]
-    pub(super) fn ports(&self) -> Vec<u64> {
+    pub(super) fn candidate_ports(&self) -> Vec<u64> {
         let mut ports = self.declared_ports();
         let is_fastcgi = has_word(&self.definition.to_string(), "php fpm var-www");
         // PHP-FPM speaks FastCGI on port 9000, not HTTP.
@@ -208,6 +207,8 @@ impl<'a> Service<'a> {
             .all(|key| self.definition[key] == other.definition[key]);
         let differs_only_by_number =
             self.name.trim_end_matches(char::is_numeric) == other.name.trim_end_matches(char::is_numeric);
-        has_same_image && self.ports() == other.ports() && (self.is_backing() || differs_only_by_number)
+        has_same_image
+            && self.candidate_ports() == other.candidate_ports()
+            && (self.is_backing() || differs_only_by_number)
     }
 }

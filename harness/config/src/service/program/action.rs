@@ -10,7 +10,7 @@ use crate::document::{Node, Value};
 use crate::keys;
 use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
 use crate::service::CommandLine;
-use crate::service::variables::located;
+use crate::service::variables::report_parse_error;
 
 /// A probe or a setup step of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -165,7 +165,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
     // Exactly one call is needed, except that a label alone is a probe too.
     if call_count > 1 || call_count == 0 && keys.label.is_none() {
         let message = "a probe or setup step needs exactly one of `request`, `http` and `command`";
-        table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
+        table.report_incomplete(message, "write `request = \"GET /health\"`", diagnostics);
         return None;
     }
     let is_other_protocol = table.scheme.is_some();
@@ -185,7 +185,11 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
     let call = if let Some(request) = keys.request {
         NodeCall::Request(with_content(request))
     } else if let Some((text, node)) = keys.http {
-        NodeCall::Http(with_content(located(Request::parse(&text), &node, diagnostics)?))
+        NodeCall::Http(with_content(report_parse_error(
+            Request::parse(&text),
+            &node,
+            diagnostics,
+        )?))
     } else if call_count == 0 {
         table.refuse(
             &["headers", "body", "port", "that"],

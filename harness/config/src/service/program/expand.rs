@@ -288,7 +288,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
             let replicas = services.iter().filter(|other| *other == compose_service).count();
             (replicas == 1).then(|| compose_service.clone())
         }
-        None if service.separate_host().is_none() => Some("127.0.0.1".to_owned()),
+        None if service.node_needing_own_host().is_none() => Some("127.0.0.1".to_owned()),
         None => {
             let index = service.nodes().position(|other| other.name == node.name)?;
             Some(node_address(index).map(|octet| octet.to_string()).join("."))

@@ -149,7 +149,7 @@ impl FromValue for Ports {
         };
         let mut seen = std::collections::BTreeSet::new();
         if let Some(duplicate) = ports.iter().find(|port| !seen.insert(port.name.clone())) {
-            diagnostics.same_name(&field.node.place, "port", &duplicate.name);
+            diagnostics.report_duplicate_name(&field.node.place, "port", &duplicate.name);
         }
         Some(Self(ports))
     }

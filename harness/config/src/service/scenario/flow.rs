@@ -84,8 +84,7 @@ impl Block {
     }
 
     /// The number of values of `each`, if the file spells them out.
-    #[deprecated = "each_value_count"]
-    pub(super) fn listed(&self) -> Option<u64> {
+    pub(super) fn each_value_count(&self) -> Option<u64> {
         let (_variable, values) = self.each.as_ref()?;
         let list = Cell::from(values.text());
         match list.range() {
@@ -105,7 +104,7 @@ impl Block {
         }
         match self.repeat {
             Some(Repeat::Times(least, most)) => (least + most) as f64 / 2.0,
-            _ => self.listed().unwrap_or(1) as f64,
+            _ => self.each_value_count().unwrap_or(1) as f64,
         }
     }
 }

@@ -19,8 +19,8 @@ use crate::service::Url;
 use crate::service::content::{BODIES, Content};
 use crate::service::structured::Structured;
 use crate::service::variables::{
-    built_in, condition, counters, declares_id, if_declared, located, require_in_conditions,
-    require_in_request, require_in_templates,
+    condition, counters, declares_id, initially_set, reject_undeclared, report_parse_error,
+    require_in_conditions, require_in_request, require_in_templates,
 };
 
 /// The keys that make a load a scenario.
@@ -65,7 +65,7 @@ pub(crate) fn read(
         load.refuse(&["headers"], "it only applies to HTTP", diagnostics);
     }
     if keys.clear_cookies {
-        load.not_both(
+        load.refuse_together(
             ["login", "clear_cookies"],
             "`clear_cookies` would log the users out",
             "make the login a step, or keep the cookies",
@@ -82,7 +82,7 @@ pub(crate) fn read(
             ..Scenario::default()
         },
         requests: Vec::new(),
-        certainly_set: built_in(load),
+        certainly_set: initially_set(load),
         possibly_set: BTreeSet::new(),
         header_variables: BTreeSet::new(),
         has_sent: false,
@@ -255,7 +255,7 @@ impl Builder<'_> {
 
     /// Whether the latest request is a gRPC call.
     fn is_grpc(&self) -> bool {
-        self.requests.last().is_some_and(Request::is_call)
+        self.requests.last().is_some_and(Request::is_grpc)
     }
 
     /// Reads the variables of `set` or `each` in order, and marks them as set. Each value may use the variables before
@@ -277,15 +277,15 @@ impl Builder<'_> {
         is_grpc: bool,
         table: &Reader,
     ) -> Option<Check> {
-        let parsed = if_declared(Check::try_from(text.clone()), table, Check::unknown_variables);
-        let check = located(parsed, node, self.diagnostics)?;
+        let parsed = reject_undeclared(Check::try_from(text.clone()), table, Check::unknown_variables);
+        let check = report_parse_error(parsed, node, self.diagnostics)?;
         if !check.asks_response() {
             return Some(check);
         }
         // What a response offers depends on the protocol, so the text is parsed again for it.
         let is_http = !is_grpc && !sends_commands(table);
         if is_http {
-            located(Check::of_attempt(text), node, self.diagnostics)
+            report_parse_error(Check::of_attempt(text), node, self.diagnostics)
         } else {
             condition(text, node, table, is_grpc, self.diagnostics)
         }
@@ -319,7 +319,7 @@ impl Builder<'_> {
 
     /// A step with the checks and metrics of `keys`.
     fn step_with_checks(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
-        let is_grpc = request.is_some_and(|addressed| addressed.request.is_call());
+        let is_grpc = request.is_some_and(|addressed| addressed.request.is_grpc());
         require_in_conditions(
             &["check", "capture"],
             table,
@@ -351,7 +351,7 @@ impl Builder<'_> {
         let is_grpc = keys
             .request
             .as_ref()
-            .is_some_and(|addressed| addressed.request.is_call());
+            .is_some_and(|addressed| addressed.request.is_grpc());
         if is_grpc || sends_commands(table) {
             table.refuse(&["redirects"], "it only applies to HTTP", self.diagnostics);
         }
@@ -406,7 +406,7 @@ impl Builder<'_> {
             step.effect = None;
         }
         if !table.has("request") {
-            return table.lacks(
+            return table.report_incomplete(
                 "`request` is missing",
                 "add `request = \"GET /\"`: the method and path to send",
                 diagnostics,
@@ -433,7 +433,8 @@ impl Builder<'_> {
                 self.header_variables.insert(name.clone());
             }
         }
-        let request = content.complete(request.map(|addressed| &addressed.request), table, diagnostics);
+        let request =
+            content.apply_to_request(request.map(|addressed| &addressed.request), table, diagnostics);
         // Another server does not get the load's headers, because they may hold the target's credentials.
         let request = request.map(|request| match step.origin {
             Some(_) => request,

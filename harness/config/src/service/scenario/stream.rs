@@ -25,7 +25,7 @@ keys! {
 
 pub(super) fn read(table: &Table<Stream>, diagnostics: &mut Diagnostics) -> Stream {
     if !["last", "events", "for"].iter().any(|key| table.has(key)) {
-        table.lacks(
+        table.report_incomplete(
             "`stream` does not say where it ends",
             "add `last = \"[DONE]\"`, `events = 10` or `for = \"30s\"`",
             diagnostics,

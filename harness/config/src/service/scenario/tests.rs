@@ -125,7 +125,7 @@ fn a_header_of_the_load_goes_with_the_requests_that_know_its_variable() {
         load.scenario
             .as_ref()
             .unwrap()
-            .read_back(&load.requests[0])
+            .with_read_back_headers(&load.requests[0])
             .headers
             .len(),
         2

@@ -10,7 +10,7 @@ use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{CustomKind, DAY, Field, FromValue, Kind, Reader};
 use crate::service::Url;
-use crate::service::variables::{condition, located};
+use crate::service::variables::{condition, report_parse_error};
 
 /// A probability of 100%, in millionths.
 pub(super) const CERTAIN: u32 = 1_000_000;
@@ -55,7 +55,7 @@ impl FromValue for Repeat {
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let node = field.node.as_text();
+        let node = field.node.coerced_to_text();
         let text = node.text().unwrap_or_default();
         let (least, most) = text.split_once("..").unwrap_or((text, text));
         if let Ok(least) = least.trim().parse()
@@ -116,7 +116,7 @@ impl FromValue for Addressed {
         let origin_end = text[host_start..]
             .find(['/', '?'])
             .map_or(text.len(), |length| host_start + length);
-        let origin = located(
+        let origin = report_parse_error(
             Template::parse(&text[origin_start..origin_end]),
             field.node,
             diagnostics,
@@ -138,7 +138,11 @@ impl FromValue for Addressed {
         };
         if let Some((message, help)) = problem {
             diagnostics
-                .at(&field.node.inside(origin_start, origin_end), "F0204", message)
+                .at(
+                    &field.node.place_of_range(origin_start, origin_end),
+                    "F0204",
+                    message,
+                )
                 .label("here")
                 .help(help);
         }
@@ -155,7 +159,7 @@ impl FromValue for Addressed {
             *text = line;
         }
         let request = Request::from_value(&field.element(&node), diagnostics)?;
-        if request.is_call() {
+        if request.is_grpc() {
             diagnostics
                 .at(&node.place, "F0210", "a gRPC call cannot go to another server")
                 .label("here")
@@ -203,7 +207,7 @@ impl Conditions {
             return all.pop();
         }
         let parts: Vec<String> = all.iter().map(|check| format!("({})", check.text())).collect();
-        located(
+        report_parse_error(
             Check::try_from(parts.join(" && ")),
             table.node("check")?,
             diagnostics,

@@ -54,7 +54,7 @@ pub(super) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>
         }
     }
     if !history.operations.iter().any(|op| op.has_read_a_value()) {
-        report.untested("no transaction read an appended element");
+        report.note_untested("no transaction read an appended element");
     }
 }
 

@@ -32,16 +32,14 @@ impl Ledger {
     }
 
     /// Whether every combination of the uncertain transfers is tried. If not, they easily hide a lost one.
-    #[deprecated = "can_try_all_outcomes"]
-    pub(super) fn is_exact(&self) -> bool {
+    pub(super) fn can_try_all_outcomes(&self) -> bool {
         // The cap on the exponent prevents an overflow.
         let combinations = 1_u128 << self.uncertain.len().min(64);
         self.certain.len() as u128 * combinations <= MAX_BALANCES
     }
 
     /// Why the accounts cannot have these `balances`, in any order.
-    #[deprecated = "discrepancy"]
-    pub(super) fn objection(&self, balances: &[i64]) -> Option<String> {
+    pub(super) fn discrepancy(&self, balances: &[i64]) -> Option<String> {
         match self.out_of_range(balances) {
             Some((account, (low, high))) if low == high => {
                 Some(format!("its transfers leave account {account} with {low}"))
@@ -49,7 +47,10 @@ impl Ledger {
             Some((account, (low, high))) => Some(format!(
                 "its transfers leave account {account} with {low} to {high}"
             )),
-            None if balances.len() != self.certain.len() || !self.is_exact() || self.can_reach(balances) => {
+            None if balances.len() != self.certain.len()
+                || !self.can_try_all_outcomes()
+                || self.can_reach(balances) =>
+            {
                 None
             }
             None => Some(format!(

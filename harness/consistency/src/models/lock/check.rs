@@ -36,7 +36,7 @@ pub(super) fn check(history: &History, lease: Option<u64>, report: &mut Report) 
         check_tokens(history, &holds, report);
     }
     if !is_tested {
-        report.untested("no lock was held more than once");
+        report.note_untested("no lock was held more than once");
     }
 }
 
@@ -85,8 +85,11 @@ fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<
 }
 
 /// For each acquire that had to yield to another client: when that client was granted the lock, and when it was seen to hold it.
-#[deprecated = "contended_intervals"]
-pub(super) fn contention(history: &History, indices: &[usize], lease: Option<u64>) -> Vec<(i64, i64)> {
+pub(super) fn contended_intervals(
+    history: &History,
+    indices: &[usize],
+    lease: Option<u64>,
+) -> Vec<(i64, i64)> {
     let ops = &history.operations;
     let mut holds = holds(history, indices.to_vec(), lease);
     holds.retain(Hold::is_certain);

@@ -122,7 +122,7 @@ impl Contention {
 
     /// The key for a witness, if a fault is about to start and has no witness yet.
     fn witness_key(&self, timeline: &Timeline, now: u64) -> Option<u32> {
-        let next_fault = timeline.started(now);
+        let next_fault = timeline.started_count(now);
         let fault = timeline.faults.get(next_fault)?;
         let is_wanted = self.holders[WITNESS].is_none()
             && self.settings.users != Some(1)
@@ -136,7 +136,7 @@ impl Contention {
     }
 
     fn witness_times(&self, timeline: &Timeline, now: u64) -> WitnessTimes {
-        let announced = timeline.announced(now);
+        let announced = timeline.announced_count(now);
         let start = timeline.faults[..announced].last().map_or(0, |fault| fault.start);
         // If the fault goes on, rivals come shortly before the load ends, but leave the fault at least half of
         // the remaining time.
@@ -161,7 +161,7 @@ impl Contention {
     /// After a fault, every second guard takes a new key. A node that no longer replicates may consider the old one taken for
     /// good, and so never grant it twice.
     fn fresh_key(&mut self, timeline: &Timeline, now: u64) -> Option<u32> {
-        let is_after_fault = timeline.ended >= timeline.announced(now).max(1);
+        let is_after_fault = timeline.ended >= timeline.announced_count(now).max(1);
         let wants_guard = self.holders[GUARD].is_none() && self.next_guard_at <= now;
         if !(self.settings.is_keyed && is_after_fault && wants_guard) {
             return None;
@@ -173,8 +173,7 @@ impl Contention {
     }
 
     /// Begins an attempt of `user`, and returns its key: `drawn_key`, unless a holder needs a rival or a fault a witness.
-    #[deprecated = "begin_attempt"]
-    pub(super) fn begin(&mut self, timeline: &Timeline, user: u32, drawn_key: u32, now: u64) -> u32 {
+    pub(super) fn begin_attempt(&mut self, timeline: &Timeline, user: u32, drawn_key: u32, now: u64) -> u32 {
         // With a single lock, the guard that already holds it becomes the witness.
         if !self.settings.is_keyed && self.witness_key(timeline, now).is_some() {
             self.holders.swap(GUARD, WITNESS);
@@ -207,8 +206,7 @@ impl Contention {
     }
 
     /// Ends the attempt of `user`, which went to `node`.
-    #[deprecated = "end_attempt"]
-    pub(super) fn end(
+    pub(super) fn end_attempt(
         &mut self,
         timeline: &Timeline,
         user: u32,
@@ -305,8 +303,7 @@ impl Contention {
     }
 
     /// The next request of `user` is its release. Returns when that is due, if the user is to wait for a rival.
-    #[deprecated = "schedule_release"]
-    pub(super) fn hold(&mut self, timeline: &Timeline, user: u32, now: u64) -> Option<u64> {
+    pub(super) fn schedule_release(&mut self, timeline: &Timeline, user: u32, now: u64) -> Option<u64> {
         let role = self.role_of(user)?;
         let release_due = self.release_time(timeline, role, self.holders[role].as_ref()?, now);
         self.holders[role].as_mut()?.release_due = Some(release_due);
@@ -319,7 +316,7 @@ impl Contention {
             let holder = self.holders[role].as_ref()?;
             (holder.release_due? != self.release_time(timeline, role, holder, now)).then_some(holder.user)
         })?;
-        Some((user, self.hold(timeline, user, now)?))
+        Some((user, self.schedule_release(timeline, user, now)?))
     }
 
     /// The release of `user` is being sent, or its iteration is over.

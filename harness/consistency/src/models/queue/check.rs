@@ -69,7 +69,7 @@ pub(super) fn check(history: &History, promise: Promise, report: &mut Report) {
         });
     }
     if !has_delivered {
-        report.untested("no dequeue returned an element");
+        report.note_untested("no dequeue returned an element");
     }
 }
 
@@ -125,7 +125,7 @@ impl<'a> Queue<'a> {
             let copies = element.enqueues.len();
             if enqueue.is_none_or(|enqueue| ops[first].end < ops[enqueue].start) {
                 report.add(Anomaly::Unexpected, || {
-                    history.unexpected(first, *value, enqueue.or(element.failed_enqueue))
+                    history.explain_unexpected_value(first, *value, enqueue.or(element.failed_enqueue))
                 });
             } else if promise.delivery != Delivery::AtLeastOnce && element.dequeues.len() > copies {
                 report.add(Anomaly::Duplicated, || {

@@ -81,7 +81,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             "check the causes of the failures, and let `reads` and `writes` use the same keys",
         );
     } else if !is_tested {
-        report.untested(UNTESTED);
+        report.note_untested(UNTESTED);
     }
 }
 
@@ -110,12 +110,12 @@ fn to_call(history: &History, index: usize) -> Option<Call> {
 fn has_read_after_write(calls: &[Call]) -> bool {
     let first_write_end = calls
         .iter()
-        .filter(|call| !call.effect.is_pure())
+        .filter(|call| !call.effect.is_read_only())
         .map(|call| call.end)
         .min();
     calls.iter().any(|call| {
         call.is_required
-            && call.effect.compared().is_some()
+            && call.effect.compared_value().is_some()
             && first_write_end.is_some_and(|end| end < call.start)
     })
 }
@@ -164,8 +164,12 @@ fn check_unique(
     let mark = |value: Symbol| (value != history.initial).then(|| u128::from(value.0).to_le_bytes());
     let accesses = calls.iter().zip(0..).map(|(call, id)| unique::Access {
         id,
-        value: call.effect.needs().or(call.effect.stores()).and_then(mark),
-        kind: if call.effect.is_pure() {
+        value: call
+            .effect
+            .needed_value()
+            .or(call.effect.stored_value())
+            .and_then(mark),
+        kind: if call.effect.is_read_only() {
             unique::Kind::Read
         } else if repeated.contains(&call.index) {
             unique::Kind::Repeated

@@ -35,7 +35,7 @@ impl Shrinker<'_> {
         for (at, call) in self.core.iter().enumerate() {
             if keep(at) {
                 core.push(*call);
-            } else if !call.effect.is_pure() {
+            } else if !call.effect.is_read_only() {
                 optional.push(Call {
                     is_required: false,
                     ..*call
@@ -77,7 +77,7 @@ pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
     // Most violations need only one operation besides the blamed one, its partner, which halving could miss. A write
     // is the clearest partner.
     let mut partners: Vec<_> = (0..blamed).rev().take(MAX_PARTNERS).collect();
-    partners.sort_by_key(|at| shrinker.core[*at].effect.is_pure());
+    partners.sort_by_key(|at| shrinker.core[*at].effect.is_read_only());
     for partner in partners {
         if shrinker.try_keeping(|at| at == partner || at == blamed) {
             break;
@@ -102,7 +102,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     let Some((blamed, value)) = core
         .iter()
         .rev()
-        .find_map(|call| Some((call, call.effect.compared()?)))
+        .find_map(|call| Some((call, call.effect.compared_value()?)))
     else {
         unreachable!("writes alone are always linearizable");
     };
@@ -110,7 +110,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     let (source, is_possible) = likeliest_source(history, blamed, value);
     let is_mismatch = matches!(blamed.effect, Effect::Differs(_));
     if !is_possible && !is_mismatch {
-        return history.unexpected(blamed.index, value, source);
+        return history.explain_unexpected_value(blamed.index, value, source);
     }
 
     let show = |value| history.symbols.show(value);
@@ -123,8 +123,9 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     );
 
     let earlier = core.iter().filter(|call| call.end < blamed.start);
-    let contradicting =
-        earlier.filter(|call| is_mismatch || call.effect.stores().or(call.effect.needs()) != Some(value));
+    let contradicting = earlier.filter(|call| {
+        is_mismatch || call.effect.stored_value().or(call.effect.needed_value()) != Some(value)
+    });
     let competing_cas = core.iter().find(|call| {
         call.index != blamed.index && matches!(call.effect, Effect::Cas(expected, _) if expected == value)
     });

@@ -196,7 +196,7 @@ fn effect_classes(optional: &[Call<State>]) -> BTreeMap<Option<State>, Vec<std::
     let (mut optional_classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
     for class in optional.chunk_by(|a, b| a.effect == b.effect) {
         optional_classes
-            .entry(class[0].effect.needs())
+            .entry(class[0].effect.needed_value())
             .or_default()
             .push(first..first + class.len());
         first += class.len();
@@ -250,7 +250,7 @@ impl<'a> Search<'a> {
                 calls.len(),
                 starts
                     .iter()
-                    .filter_map(|at| Some((calls[*at].effect.stores()?, *at))),
+                    .filter_map(|at| Some((calls[*at].effect.stored_value()?, *at))),
             )
         };
 
@@ -270,7 +270,7 @@ impl<'a> Search<'a> {
             consumers: Lists::new(
                 states.count(),
                 count,
-                (0..count).filter_map(|at| Some((required[at].effect.needs()?, at))),
+                (0..count).filter_map(|at| Some((required[at].effect.needed_value()?, at))),
             ),
             producers: producers(&required, &starts),
             optional_producers: producers(&optional, &order_by_start(&optional)),
@@ -344,7 +344,7 @@ impl<'a> Search<'a> {
     }
 
     fn exceeded_limit(&self, budget: &Budget<'_>, max_steps: u64, pending_moves: usize) -> Option<Limit> {
-        let entries = self.visits.len() + pending_moves + self.states.cached();
+        let entries = self.visits.len() + pending_moves + self.states.cached_transitions();
         let memory = entries * ENTRY_SIZE + 2 * size_of_val(&self.usages[..]);
         let is_expired = (budget.is_expired)();
         if memory > budget.memory {
@@ -406,7 +406,9 @@ impl<'a> Search<'a> {
     }
 
     fn allows(&self, effect: Effect<State>) -> bool {
-        effect.needs().is_none_or(|state| state == self.current.state)
+        effect
+            .needed_value()
+            .is_none_or(|state| state == self.current.state)
             && !(self.current.is_speculative && effect.is_write())
     }
 
@@ -418,7 +420,7 @@ impl<'a> Search<'a> {
         let needs = unconditional.into_iter().chain([Some(self.current.state)]);
         let wanted: Vec<_> = self
             .started_by(deadline)
-            .filter_map(|at| self.required[at].effect.needs())
+            .filter_map(|at| self.required[at].effect.needed_value())
             .collect();
         let first = stack.len();
         for class in needs
@@ -433,7 +435,7 @@ impl<'a> Search<'a> {
         // Moves that store a wanted state go on top, to be tried first.
         // A detour would use up operations that may be needed later.
         stack[first..].sort_by_key(|(_, next)| {
-            matches!(next, Move::Optional(at) if self.optional[*at].effect.stores().is_some_and(|state| wanted.contains(&state)))
+            matches!(next, Move::Optional(at) if self.optional[*at].effect.stored_value().is_some_and(|state| wanted.contains(&state)))
         });
     }
 
@@ -514,7 +516,7 @@ impl<'a> Search<'a> {
         let mut next = self.by_start.first(ONLY_LIST);
         while let Some(at) = next.filter(|at| self.required[*at].start <= self.deadline()) {
             let effect = self.required[at].effect;
-            if effect.is_pure()
+            if effect.is_read_only()
                 && self.states.step(self.current.state, effect).is_some()
                 && self.keeps_optional_usable(at)
             {
@@ -538,7 +540,7 @@ impl<'a> Search<'a> {
                 continue;
             };
             let is_available = |read: usize| {
-                self.required[read].effect.is_pure()
+                self.required[read].effect.is_read_only()
                     && self.required[read].start <= deadline
                     && self.keeps_optional_usable(read)
             };
@@ -577,12 +579,12 @@ impl<'a> Search<'a> {
             .take(LOOKAHEAD)
             .map(|at| &self.required[at]);
         remaining
-            .find_map(|call| Some((call.effect.needs()?, call.end)))
+            .find_map(|call| Some((call.effect.needed_value()?, call.end)))
             .is_none_or(|(wanted, deadline)| {
                 let required = self.started_by(deadline).map(|at| &self.required[at]);
                 let stored = required
                     .chain(&self.optional)
-                    .filter_map(|call| call.effect.stores());
+                    .filter_map(|call| call.effect.stored_value());
                 [self.current.state]
                     .into_iter()
                     .chain(stored)

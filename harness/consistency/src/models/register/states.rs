@@ -19,8 +19,7 @@ pub(super) enum Effect<V> {
 
 impl<V: Copy> Effect<V> {
     /// Whether the operation leaves the register unchanged.
-    #[deprecated = "is_read_only"]
-    pub(super) const fn is_pure(self) -> bool {
+    pub(super) const fn is_read_only(self) -> bool {
         matches!(self, Self::Read(_) | Self::Differs(_))
     }
 
@@ -29,8 +28,7 @@ impl<V: Copy> Effect<V> {
     }
 
     /// The value that the register must hold before the operation.
-    #[deprecated = "needed_value"]
-    pub(super) const fn needs(self) -> Option<V> {
+    pub(super) const fn needed_value(self) -> Option<V> {
         match self {
             Self::Read(value) | Self::Cas(value, _) => Some(value),
             _ => None,
@@ -38,16 +36,14 @@ impl<V: Copy> Effect<V> {
     }
 
     /// The value that the operation found the register to hold, or not to hold.
-    #[deprecated = "compared_value"]
-    pub(super) const fn compared(self) -> Option<V> {
+    pub(super) const fn compared_value(self) -> Option<V> {
         match self {
             Self::Differs(value) => Some(value),
-            _ => self.needs(),
+            _ => self.needed_value(),
         }
     }
 
-    #[deprecated = "stored_value"]
-    pub(super) const fn stores(self) -> Option<V> {
+    pub(super) const fn stored_value(self) -> Option<V> {
         match self {
             Self::Write(value) | Self::Cas(_, value) => Some(value),
             _ => None,
@@ -101,7 +97,7 @@ impl<'a> States<'a> {
         let (mut by_symbol, mut has_appends) = (FxHashMap::default(), false);
         for effect in effects {
             has_appends |= matches!(effect, Effect::Concat(_));
-            if let Some(value) = effect.compared() {
+            if let Some(value) = effect.compared_value() {
                 let next = by_symbol.len() + 1;
                 by_symbol.entry(value).or_insert(next);
             }
@@ -139,8 +135,7 @@ impl<'a> States<'a> {
     }
 
     /// The number of cached transitions.
-    #[deprecated = "cached_transitions"]
-    pub(super) fn cached(&self) -> usize {
+    pub(super) fn cached_transitions(&self) -> usize {
         self.prefixes
             .as_ref()
             .map_or(0, |prefixes| prefixes.transitions.len())

@@ -70,8 +70,7 @@ pub(super) struct Action {
     /// The values of the iteration after this request.
     pub(super) values: Snapshot,
     /// The response was `202 Accepted`, so the effect may appear later.
-    #[deprecated = "may_apply_later"]
-    pub(super) is_pending: bool,
+    pub(super) may_apply_later: bool,
     /// The request as it was sent, and its status.
     pub(super) evidence: String,
 }
@@ -132,7 +131,7 @@ impl<'a> Item<'a> {
             step,
             declared_effect,
             values,
-            is_pending: completion.status == Some(Status::Http(202)),
+            may_apply_later: completion.status == Some(Status::Http(202)),
             evidence: as_sent + &status.unwrap_or_default(),
         });
     }

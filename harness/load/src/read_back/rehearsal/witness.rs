@@ -21,9 +21,9 @@ use tally_trial::TrialError;
 use super::item::{Action, Item, Snapshot};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, describe, operands};
-use crate::read_back::control::UNWRITTEN;
+use crate::read_back::control::UNWRITTEN_NUMBER;
 use crate::read_back::listing;
-use crate::read_back::unproven::{NEVER_HELD, missing_field};
+use crate::read_back::unproven::{NEVER_HELD_REMEDY, missing_field_hint};
 use crate::requests::ReadBackCheck;
 use crate::requests::observations::{Deletion, Mismatch, Observations, Path};
 use crate::requests::sample_replies::holds_only_if_absent;
@@ -138,7 +138,7 @@ impl<'a> Witness<'a> {
         if self.has_held {
             return None;
         }
-        Some(Doubt::new(self.evidence.clone()?, NEVER_HELD))
+        Some(Doubt::new(self.evidence.clone()?, NEVER_HELD_REMEDY))
     }
 
     /// Accepts the misses after steps that promise no write, if they began in the state that is expected.
@@ -171,8 +171,8 @@ impl<'a> Witness<'a> {
         let service_assigns_key = load
             .scenario
             .as_ref()
-            .is_some_and(|scenario| !scenario.key.is_empty());
-        let is_key_known = !check.names_captured
+            .is_some_and(|scenario| !scenario.key_variables.is_empty());
+        let is_key_known = !check.needs_captured_value
             && !service_assigns_key
             && key_variables
                 .iter()
@@ -190,7 +190,7 @@ impl<'a> Witness<'a> {
         if load.scenario.is_some() || !wants_absence {
             self.item_view.unwritten_reply = Empty::of(&check.request, &reply);
         }
-        self.observed.has_seen_nothing |= self.item_view.unwritten_reply == Some(Empty::Nothing);
+        self.observed.has_seen_empty_reply |= self.item_view.unwritten_reply == Some(Empty::Nothing);
         let state = self.judge(item, &reply, values);
         self.has_held |= state == Found::Kept;
         self.observed.has_seen_absence |= is_absent(state);
@@ -209,11 +209,11 @@ impl<'a> Witness<'a> {
                 break;
             }
             let request_values = action.values.values(item.load());
-            reply = reader.vary_name(
+            reply = reader.with_unwritten_values(
                 check,
                 item.position.load,
                 &request_values,
-                UNWRITTEN,
+                UNWRITTEN_NUMBER,
                 |values, names_other_item| {
                     if names_other_item {
                         reader.read_extra(check, item.position, values)
@@ -253,7 +253,7 @@ impl<'a> Witness<'a> {
             return Ok(());
         };
 
-        let entries = listing::entries(item.reader.loads, self.check, &reply);
+        let entries = listing::entry_count(item.reader.loads, self.check, &reply);
         self.observed.longest_listing = self.observed.longest_listing.max(entries);
         if action.declared_effect == Some(Effect::Write) {
             self.declared_writes.insert(action.step);
@@ -269,7 +269,7 @@ impl<'a> Witness<'a> {
         let state = if found_with_old == Found::Kept && !is_write {
             let scenario = item.load().scenario.as_ref();
             if found_with_new == Found::Kept
-                && scenario.is_some_and(|scenario| scenario.steps[action.step].sets_compared)
+                && scenario.is_some_and(|scenario| scenario.steps[action.step].sets_compared_variable)
             {
                 self.same_value_steps.insert(action.step);
             }
@@ -333,7 +333,7 @@ impl<'a> Witness<'a> {
             _ => judge(reply, &action.values),
         };
         let holds = |found| found == Found::Kept;
-        self.may_lag |= action.is_pending;
+        self.may_lag |= action.may_apply_later;
 
         if action.declared_effect.is_none() && self.item_view.state == Some(Found::Kept) {
             // The step declares no effect, so only waiting can rule out a delayed one. A miss may also come from a lagging replica.
@@ -444,7 +444,8 @@ impl<'a> Witness<'a> {
             self.observed.note_change(action.step, Change::Delete);
             self.observed.note_visibility(action.step, true);
             self.observed.has_seen_absence = true;
-            self.observed.has_seen_nothing |= Empty::of(&self.check.request, reply) == Some(Empty::Nothing);
+            self.observed.has_seen_empty_reply |=
+                Empty::of(&self.check.request, reply) == Some(Empty::Nothing);
             self.item_view.is_deleted = true;
             self.item_view.was_deletion_observed = true;
             return;
@@ -516,7 +517,7 @@ impl<'a> Witness<'a> {
                 action.evidence,
                 check.request.transcript(&values),
                 describe(reply, &check.request),
-                missing_field(check, reply)
+                missing_field_hint(check, reply)
             );
             tally_secrets::mask(&cause).into_owned()
         })

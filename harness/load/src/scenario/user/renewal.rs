@@ -9,7 +9,7 @@ use tally_history::{Completion, Outcome, Status};
 
 use super::User;
 use crate::jars::Jars;
-use crate::scenario::denials::{excuse, is_served};
+use crate::scenario::denials::{attribute_to_expired_login, is_served};
 use crate::scenario::step::Steps;
 use crate::users::LANES;
 
@@ -79,7 +79,7 @@ impl User {
         let step = iteration.step(lane);
         let renewal = &mut iteration.renewal;
         if !renewal.sends_again(step) {
-            steps.set(&steps.scenario.steps[step].set, session);
+            steps.assign(&steps.scenario.steps[step].set, session);
         }
         if iteration.stuck_reason.is_some() {
             return;
@@ -138,7 +138,7 @@ impl User {
                 renewal.probed_steps[lane] = Some(step as u16);
                 return Reaction::Probe;
             }
-            excuse(done);
+            attribute_to_expired_login(done);
             renewal.steps_to_repeat.push(step);
             renewal.needs_login = true;
             self.is_logged_in = false;
@@ -156,7 +156,7 @@ impl User {
         } else {
             self.is_logged_in = false;
         }
-        steps.forget(step, &mut self.session);
+        steps.forget_captures(step, &mut self.session);
         Reaction::Accept
     }
 
@@ -173,7 +173,7 @@ impl User {
             self.session.cookies = cookies;
         }
         if is_second_denial || !steps.scenario.steps[step].load.access.denies_valid_logins() {
-            excuse(done);
+            attribute_to_expired_login(done);
         }
     }
 }

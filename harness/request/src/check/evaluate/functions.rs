@@ -14,7 +14,7 @@ use crate::scope::Bound;
 impl<'a> Context<'a, '_, '_> {
     pub(super) fn apply(&self, function: &Function, inner: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         let decode_with = |decode: fn(&str) -> String| {
-            Ok(match self.extracted(inner)? {
+            Ok(match self.value_or_first_group(inner)? {
                 value if value.is_absent() => value,
                 value => Value::Text(decode(&value.text()).into()),
             })
@@ -22,7 +22,7 @@ impl<'a> Context<'a, '_, '_> {
         Ok(match function {
             Function::UrlDecode => decode_with(url_decode)?,
             Function::HtmlDecode => decode_with(html_decode)?,
-            Function::Optional => match self.extracted(inner) {
+            Function::Optional => match self.value_or_first_group(inner) {
                 Ok(Value::Missing) | Err(Unreadable::NotJson) => Value::Null,
                 other => other?,
             },
@@ -39,7 +39,7 @@ impl<'a> Context<'a, '_, '_> {
                 let elements: Vec<String> = self
                     .elements(inner)?
                     .iter()
-                    .map(|value| cell(inner, value).to_json())
+                    .map(|value| to_cell(inner, value).to_json())
                     .collect();
                 Value::Cell(format!("[{}]", elements.join(",")).into())
             }
@@ -47,8 +47,7 @@ impl<'a> Context<'a, '_, '_> {
     }
 
     /// Like [`Self::single_value`], but `TEXT matches PATTERN` is the pattern's first group.
-    #[deprecated = "value_or_first_group"]
-    pub(super) fn extracted(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
+    pub(super) fn value_or_first_group(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         let Node::Matches { left, pattern } = node else {
             return self.single_value(node);
         };
@@ -110,13 +109,12 @@ impl<'a> Context<'a, '_, '_> {
 }
 
 /// Converts the `value` of `node` for storage in a variable. A value that comes from JSON keeps its type.
-#[deprecated = "to_cell"]
-pub(super) fn cell(node: &Node<Bound>, value: &Value<'_>) -> Cell {
+pub(super) fn to_cell(node: &Node<Bound>, value: &Value<'_>) -> Cell {
     let kind = match (node, value) {
         (_, Value::Null) => return Cell::empty(CellType::Null),
-        (Node::Apply(Function::Pick(_) | Function::Optional, inner), _) => return cell(inner, value),
+        (Node::Apply(Function::Pick(_) | Function::Optional, inner), _) => return to_cell(inner, value),
         // In `pick(all(...))`, the value is one element. The whole list would be a `Value::Cell`.
-        (Node::Apply(Function::All, inner), Value::Text(_)) => return cell(inner, value),
+        (Node::Apply(Function::All, inner), Value::Text(_)) => return to_cell(inner, value),
         (Node::Json(_), Value::Text(_)) => CellType::String,
         (Node::Json(_) | Node::Apply(Function::All, _), _) => CellType::Json,
         _ => CellType::Untyped,

@@ -83,7 +83,7 @@ fn arms_of_the_file_are_known_by_name() {
 fn folders_are_plain_and_distinct() {
     let mut taken = Vec::new();
     for label in ["protocol=none", "protocol none", "..", "latest", "Fixed-4"] {
-        let arm = Arm::own(label.to_owned()).record(&taken);
+        let arm = Arm::unchanged(label.to_owned()).record(&taken);
         taken.push(arm);
     }
     let folders: Vec<&str> = taken.iter().map(|arm| arm.folder.as_str()).collect();

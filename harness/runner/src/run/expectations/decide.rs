@@ -9,7 +9,7 @@
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{FaultRecord, SETTLING, Validity, Window, WindowSummary};
+use tally_history::{FaultRecord, SETTLING_TIME, Validity, Window, WindowSummary};
 use tally_reports::{ExpectationLine, Reason};
 
 use super::{Disturbance, Evaluator};
@@ -21,8 +21,7 @@ pub(super) struct Case<'a> {
     pub(super) expectation: &'a Expectation,
     pub(super) plan: &'a Plan,
     /// The requests for the metrics that count errors. They may leave out the time that is allowed for recovery.
-    #[deprecated = "error_window"]
-    pub(super) errors: &'a WindowSummary,
+    pub(super) error_window: &'a WindowSummary,
     /// The requests for all other metrics.
     pub(super) window: &'a WindowSummary,
 }
@@ -85,14 +84,14 @@ impl Case<'_> {
         let decide_within = |spans: Vec<Window>| {
             let errors = &self.trial.selected_in_spans(self.expectation, spans);
             Case {
-                errors,
+                error_window: errors,
                 window: if has_recovered { self.window } else { errors },
                 ..self
             }
             .decide()
         };
         let final_span = Window {
-            from: last_span.to.saturating_sub(SETTLING),
+            from: last_span.to.saturating_sub(SETTLING_TIME),
             to: last_span.to,
         }
         .intersect(*last_span);
@@ -186,7 +185,7 @@ impl Case<'_> {
             return Some(self.unknown(Reason::NoRecovery, shown));
         }
         let mut line = Case {
-            errors: window,
+            error_window: window,
             window,
             ..self
         }
@@ -235,7 +234,9 @@ impl Case<'_> {
     fn window_of(&self, metric: &MetricRef) -> &WindowSummary {
         use Metric::{ErrorRate, Failed, Refused, Responses, SuccessRate, Timeout};
         match metric.sample {
-            Sample::One(SuccessRate | ErrorRate | Failed | Refused | Timeout | Responses) => self.errors,
+            Sample::One(SuccessRate | ErrorRate | Failed | Refused | Timeout | Responses) => {
+                self.error_window
+            }
             _ => self.window,
         }
     }
@@ -283,7 +284,8 @@ impl Case<'_> {
     /// share.
     fn overlong_wait(self, disturbances: &[Disturbance]) -> Option<(Limit, f64)> {
         let selection = &self.expectation.selection;
-        if self.trial.so_far || selection.status.is_some() || !self.trial.can_measure(Metric::SuccessRate) {
+        if self.trial.is_running || selection.status.is_some() || !self.trial.can_measure(Metric::SuccessRate)
+        {
             return None;
         }
 
@@ -296,7 +298,7 @@ impl Case<'_> {
     /// The share of their time that users waited, if it exceeds what `limit` allows and `disturbances` cannot explain it.
     fn excessive_waiting_share(self, limit: Limit, disturbances: &[Disturbance]) -> Option<f64> {
         let (window, latency_limit, allowed_share) = match limit {
-            Limit::Errors(share) => (self.errors, None, share),
+            Limit::Errors(share) => (self.error_window, None, share),
             Limit::Latency { nanos, beyond } => (self.window, Some(nanos), beyond),
             Limit::Recovery(_) => return None,
         };
@@ -305,7 +307,7 @@ impl Case<'_> {
         // Disturbances explain a wait only if they can have hit so many requests, for so long.
         let disturbed_share: f64 = disturbances
             .iter()
-            .map(|disturbance| disturbance.share(window))
+            .map(|disturbance| disturbance.delayed_share(window))
             .sum();
         let is_too_widespread = share - disturbed_share > allowed_share;
         let is_too_long = || match latency_limit {
@@ -313,7 +315,7 @@ impl Case<'_> {
                 let is_of_requests = true;
                 let delay: f64 = disturbances
                     .iter()
-                    .map(|disturbance| disturbance.delay(Function::Max, is_of_requests))
+                    .map(|disturbance| disturbance.max_delay_seconds(Function::Max, is_of_requests))
                     .sum();
                 let relaxed_limit = latency_limit.saturating_add((delay * 1e9) as u64);
                 self.waiting_share(window, Some(relaxed_limit)) > allowed_share
@@ -357,7 +359,7 @@ impl Case<'_> {
         };
 
         let (reason, shown) =
-            if !trial.so_far && trial.requests_due(self.window) == 0 && trial.validity.counts() {
+            if !trial.is_running && trial.requests_due(self.window) == 0 && trial.validity.is_valid() {
                 (Reason::NoData, "no request was due".to_owned())
             } else if let Some(doubt) = base_metrics
                 .clone()
@@ -415,7 +417,7 @@ impl Case<'_> {
                 };
                 return format!(
                     "{shown} by count, but users spent {} of the time waiting for {requests}",
-                    Unit::Share.with_digits(share)
+                    Unit::Share.format_value(share)
                 );
             }
             let lower_bounds = expectation

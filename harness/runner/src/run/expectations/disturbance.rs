@@ -45,7 +45,7 @@ impl Disturbance {
             lag: facts.lag_max,
             kept_up: generator.kept_up(plan.measure_end()),
         };
-        let busy = result.host.unwrap_or_default().disturbed();
+        let busy = result.host.unwrap_or_default().disturbed_time();
         let is_closed = !plan.closed.is_empty();
 
         let all = [
@@ -93,8 +93,7 @@ impl Disturbance {
     }
 
     /// The share of the requests in `window` that it can have delayed.
-    #[deprecated = "delayed_share"]
-    pub(super) fn share(self, window: &WindowSummary) -> f64 {
+    pub(super) fn delayed_share(self, window: &WindowSummary) -> f64 {
         let stalled = match self {
             Self::Late { count, .. } => {
                 count.max(window.counts.late) as f64 / window.counts.sent.max(1) as f64
@@ -107,8 +106,7 @@ impl Disturbance {
 
     /// The most seconds that it can have added to the statistic `function` of a duration. `is_of_requests` is true
     /// for durations of requests, and false for others, such as the time to recover.
-    #[deprecated = "max_delay_seconds"]
-    pub(super) fn delay(self, function: Function, is_of_requests: bool) -> f64 {
+    pub(super) fn max_delay_seconds(self, function: Function, is_of_requests: bool) -> f64 {
         match (self, function) {
             (Self::Crowded, _) if !is_of_requests => 0.0,
             (Self::Driver | Self::Crowded, _) => f64::INFINITY,
@@ -125,7 +123,7 @@ impl Disturbance {
 
     /// Counts the requests whose failure it may have caused as successes.
     pub(super) fn excuse_failures(self, window: &mut WindowSummary) {
-        let delayed = (window.counts.offered as f64 * self.share(window)) as u64;
+        let delayed = (window.counts.offered as f64 * self.delayed_share(window)) as u64;
         let counts = &mut window.counts;
         let (mut left_to_excuse, failure_counts) = match self {
             // The requests that were on time failed too, so the others would have.
@@ -164,9 +162,9 @@ impl Disturbance {
         let Sample::One(base_metric) = metric.sample else {
             return known;
         };
-        let delayed_share = self.share(window);
+        let delayed_share = self.delayed_share(window);
         let is_of_requests = base_metric.form() == Form::Times(DurationOf::Request);
-        let delay = self.delay(metric.function, is_of_requests);
+        let delay = self.max_delay_seconds(metric.function, is_of_requests);
         // The share of the mean latency that remains without the disturbance's delay.
         let service_share = || {
             let latency = measured(&MetricRef {

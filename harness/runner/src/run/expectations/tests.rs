@@ -96,12 +96,12 @@ fn judged_with(
         .history
         .analyze(reader, faults, &tally_checkers::Options::default())
         .unwrap();
-    let summary = analysis.summary(measure(&plan));
+    let summary = analysis.summary(measure_window(&plan));
     let evaluator = Evaluator {
         analysis: &analysis,
         summary: &summary,
         check: Some(&check),
-        so_far,
+        is_running: so_far,
         validity,
         disturbances: &[],
     };
@@ -121,9 +121,9 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
         let (experiment, plan) = experiment(that, "measure");
         let evaluator = Evaluator {
             analysis: &analysis,
-            summary: &analysis.summary(measure(&plan)),
+            summary: &analysis.summary(measure_window(&plan)),
             check: None,
-            so_far: false,
+            is_running: false,
             validity: &TrialValidity::default(),
             disturbances: &[],
         };
@@ -160,9 +160,9 @@ fn a_busy_machine_excuses_only_what_it_can_explain() {
         let (experiment, plan) = experiment(that, "measure");
         let evaluator = Evaluator {
             analysis: &analysis,
-            summary: &analysis.summary(measure(&plan)),
+            summary: &analysis.summary(measure_window(&plan)),
             check: None,
-            so_far: false,
+            is_running: false,
             validity: &TrialValidity::default(),
             disturbances: &[],
         };
@@ -423,9 +423,9 @@ fn a_late_generator_leaves_only_close_limits_undecided() {
         let (experiment, plan) = experiment(that, "measure");
         let evaluator = Evaluator {
             analysis: &analysis,
-            summary: &analysis.summary(measure(&plan)),
+            summary: &analysis.summary(measure_window(&plan)),
             check: None,
-            so_far: false,
+            is_running: false,
             validity: &TrialValidity::with([InvalidReason::GeneratorLate]),
             disturbances: &[Disturbance::Late {
                 count: 20,

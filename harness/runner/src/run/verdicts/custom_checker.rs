@@ -85,7 +85,10 @@ fn its_violation_decides_the_verdict() {
         assert_eq!((trial.exit(), validity), (exit, Validity::Violated));
         assert!(sentence.contains(": 1 reordered."), "{sentence}");
         assert!(check_line(&trial.check).ends_with("reordered 1"));
-        assert!(trial.check.is_unsafe_in_part(), "it stands in an unfinished run");
+        assert!(
+            trial.check.has_violation_despite_gaps(),
+            "it stands in an unfinished run"
+        );
         let examples = trial.report.correctness.unwrap().examples;
         assert_eq!(examples[0], "reordered: request 3: it overtook request 2");
     }

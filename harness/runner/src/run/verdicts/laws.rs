@@ -469,7 +469,7 @@ fn checked_again(judged: Judgement) -> Exit {
         exit: judged.exit(),
         judgements: vec![judged],
         problems: Vec::new(),
-        data: Vec::new(),
+        kept_data_directories: Vec::new(),
     };
     let stored = assemble(&experiment, &plan, "case", Path::new("nowhere"), trials, "local");
     verdict(&recheck(&mut check, Extent::Whole, Some(&stored), 1))

@@ -79,7 +79,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     write(&mut trial, 0..50, 2 * SECOND);
     watch.check(5 * SECOND).unwrap();
     assert_eq!(
-        watch.stop(),
+        watch.stop_reason(),
         None,
         "slow requests were due while the fault was in effect"
     );
@@ -96,7 +96,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     };
     watch.fault_ended(&over);
     watch.check(6 * SECOND).unwrap();
-    let stop = watch.stop().unwrap();
+    let stop = watch.stop_reason().unwrap();
     assert_eq!(
         stop.sentence(),
         "stopped at 6.0 s: `max(latency) < 100ms` (steady) did not hold for 0.0 s: max(latency) = 500 ms, allowed 100 ms"
@@ -117,7 +117,7 @@ fn a_late_generator_stops_nothing_but_wrong_responses() {
         let watch = Watch::new(&experiment, &plan, trial.directory());
         write_late(&mut trial, 0..50, 0, lag);
         watch.check(5 * SECOND).unwrap();
-        assert_eq!(watch.stop().is_some(), stops, "{that}, sent {lag} ns late");
+        assert_eq!(watch.stop_reason().is_some(), stops, "{that}, sent {lag} ns late");
     }
 }
 
@@ -136,8 +136,8 @@ fn an_unhealthy_service_gets_no_fault() {
         let watch = Watch::new(&experiment, &plan, trial.directory());
         assert_eq!(watch.first_fault(), Some(SECOND));
         write(&mut trial, 0..10, u64::MAX);
-        watch.before_faults(SECOND).unwrap();
-        let stop = watch.stop();
+        watch.check_before_faults(SECOND).unwrap();
+        let stop = watch.stop_reason();
         assert_eq!(stop.map(|stop| stop.shown.as_str()), shown, "{that}");
         assert!(stop.is_none_or(Stop::is_before_faults));
     }

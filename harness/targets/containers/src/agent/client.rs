@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::protocol::{
     CONNECTION_WINDOW, Call, Failure, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode,
 };
-use crate::command::{content, last_lines};
+use crate::command::{last_lines, read_from_start};
 use crate::lock;
 
 const START_TIMEOUT: Duration = Duration::from_mins(1);
@@ -43,8 +43,7 @@ pub(crate) struct Agent {
     /// Where pods reach the API server.
     pub(crate) api_server: Option<IpAddr>,
     /// Why the agent cannot be reached any more; unset while the connection works.
-    #[deprecated = "lost_reason"]
-    pub(crate) lost: OnceLock<String>,
+    pub(crate) lost_reason: OnceLock<String>,
     pub(crate) round_trips: Mutex<RoundTrips>,
     sender: SendRequest<Bytes>,
     runtime: Handle,
@@ -104,7 +103,7 @@ impl Agent {
             let api_server_host: Option<String> = reply?;
             Ok::<_, Failure>(Arc::new(Self {
                 api_server: api_server_host.and_then(|api_server_host| api_server_host.parse().ok()),
-                lost: OnceLock::new(),
+                lost_reason: OnceLock::new(),
                 round_trips: Mutex::default(),
                 sender,
                 runtime: runtime.clone(),
@@ -115,7 +114,7 @@ impl Agent {
         let agent = started.map_err(|error| {
             format!(
                 "{error}; {}",
-                last_lines(&content(&stderr_file).unwrap_or_default())
+                last_lines(&read_from_start(&stderr_file).unwrap_or_default())
             )
         })?;
         runtime.spawn(Arc::clone(&agent).send_heartbeats());
@@ -123,7 +122,7 @@ impl Agent {
     }
 
     async fn send_heartbeats(self: Arc<Self>) {
-        while self.lost.get().is_none() {
+        while self.lost_reason.get().is_none() {
             let begun = Instant::now();
             if self.send::<Option<String>>(&Call::Ping).await.is_ok() {
                 let mut round_trips = lock(&self.round_trips);
@@ -148,7 +147,7 @@ impl Agent {
         };
         self.connection.abort();
         let why = self
-            .lost
+            .lost_reason
             .get_or_init(|| format!("the connection to the node agent broke: {why}"));
         Err(CallError::Failed(why.clone()))
     }
@@ -200,7 +199,7 @@ mod tests {
         let (sender, connection) = h2::client::handshake(client).await.unwrap();
         Agent {
             api_server: None,
-            lost: OnceLock::new(),
+            lost_reason: OnceLock::new(),
             round_trips: Mutex::default(),
             sender,
             runtime: Handle::current(),
@@ -217,6 +216,6 @@ mod tests {
         assert!(matches!(dialed, Ok(None)));
         let error = agent.call::<Option<String>>(&Call::Ping).unwrap_err();
         assert_eq!(error, "the node agent ended the call without a reply");
-        assert_eq!(agent.lost.get(), None);
+        assert_eq!(agent.lost_reason.get(), None);
     }
 }

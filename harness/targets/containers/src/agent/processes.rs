@@ -73,8 +73,7 @@ impl<'a> Container<'a> {
     }
 
     /// The id of its first process.
-    #[deprecated = "first_process_id"]
-    pub fn first(self) -> io::Result<u32> {
+    pub fn first_process_id(self) -> io::Result<u32> {
         Ok(processes_of(self.id).first().ok_or_else(no_process_error)?.id)
     }
 
@@ -115,15 +114,14 @@ impl<'a> Container<'a> {
     }
 
     /// Sends SIGTERM, SIGINT or SIGQUIT to the first process. Any other `name` kills all processes.
-    #[deprecated = "signal_by_name"]
-    pub(super) fn send(self, name: &str) -> io::Result<()> {
+    pub(super) fn signal_by_name(self, name: &str) -> io::Result<()> {
         let signal_kind = match name {
             "SIGTERM" => Signal::TERM,
             "SIGINT" => Signal::INT,
             "SIGQUIT" => Signal::QUIT,
             _ => return self.kill(),
         };
-        self.signal(self.first()?, signal_kind)
+        self.signal(self.first_process_id()?, signal_kind)
     }
 
     /// Signals each process until `is_done` holds for all, also for those that were forked meanwhile. Returns their number.
@@ -174,8 +172,7 @@ pub(super) struct Networks(Mutex<BTreeMap<String, u32>>);
 
 impl Networks {
     /// Whether `sandbox` lives, and all its processes use the agent's network.
-    #[deprecated = "uses_host_network"]
-    pub(super) fn is_on_machine(sandbox: &str) -> io::Result<bool> {
+    pub(super) fn uses_host_network(sandbox: &str) -> io::Result<bool> {
         let agent_namespace = std::fs::metadata("/proc/self/ns/net")?.ino();
         let networks: Vec<_> = processes_of(sandbox)
             .iter()

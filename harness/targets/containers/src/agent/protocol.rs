@@ -94,8 +94,7 @@ pub(crate) struct Tunnel(pub(super) SendStream<Bytes>, pub(super) RecvStream);
 
 impl Tunnel {
     /// Copies bytes between the tunnel and `socket` in both directions, and passes on a close or a reset.
-    #[deprecated = "relay"]
-    pub(crate) async fn join(self, mut socket: TcpStream) {
+    pub(crate) async fn relay(self, mut socket: TcpStream) {
         let Self(mut sender, mut receiver) = self;
         let (mut reader, mut writer) = socket.split();
         let socket_to_tunnel = async {

@@ -145,7 +145,7 @@ impl Server {
             ends_stream,
         )?;
         if let Some(socket) = socket {
-            Tunnel(sender, request.into_body()).join(socket).await;
+            Tunnel(sender, request.into_body()).relay(socket).await;
         }
         Ok(())
     }
@@ -162,7 +162,7 @@ impl Server {
 
         match self.networks.enter(sandbox, || open_if_local(to))? {
             Some(socket) => Ok(socket),
-            None if Networks::is_on_machine(sandbox)? => open_if_local(to),
+            None if Networks::uses_host_network(sandbox)? => open_if_local(to),
             None => Ok(None),
         }
     }
@@ -187,9 +187,9 @@ impl Server {
         Ok(match call {
             // A `Dial` never gets here, because `respond` handles it.
             Call::Ping | Call::Dial { .. } => json!(std::env::var("KUBERNETES_SERVICE_HOST").ok()),
-            Call::Signal { container, signal } => {
-                Container::new(&container).send(&signal).map(|()| Value::Null)?
-            }
+            Call::Signal { container, signal } => Container::new(&container)
+                .signal_by_name(&signal)
+                .map(|()| Value::Null)?,
             Call::Pause { id, container, limit } => {
                 // Registered first, so that the processes are resumed even if pausing fails halfway.
                 lock(&self.faults).insert(id, ActiveFault::Pause(container.clone()));

@@ -74,10 +74,10 @@ pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, (String, Str
 pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (String, String)> {
     let file = ComposeFile::read(path)?;
     let is_job = |name: &str| {
-        file.all("services")
+        file.entries_of("services")
             .any(|(_, other)| other["depends_on"][name]["condition"] == "service_completed_successfully")
     };
-    let services = file.all("services").filter_map(|(name, service)| {
+    let services = file.entries_of("services").filter_map(|(name, service)| {
         let replicas = service["scale"]
             .as_u64()
             .or(service["deploy"]["replicas"].as_u64())
@@ -126,22 +126,20 @@ impl ComposeFile {
     }
 
     /// The name and definition of each entry in a top-level section, such as `services`.
-    #[deprecated = "entries_of"]
-    pub(super) fn all(&self, section: &str) -> impl Iterator<Item = (&String, &Value)> + use<'_> {
+    pub(super) fn entries_of(&self, section: &str) -> impl Iterator<Item = (&String, &Value)> + use<'_> {
         entries(&self.0[section])
     }
 
     /// The service that has this `container_name`.
-    #[deprecated = "service_with_container_name"]
-    pub(super) fn service_named(&self, container: &str) -> Option<&String> {
-        let mut services = self.all("services");
+    pub(super) fn service_with_container_name(&self, container: &str) -> Option<&String> {
+        let mut services = self.entries_of("services");
         let (name, _) = services.find(|(_, service)| service["container_name"] == container)?;
         Some(name)
     }
 
     /// The service whose build produces `image`, if there is one.
     pub(super) fn builder_of(&self, image: &str) -> Option<&String> {
-        let builder = self.all("services").find(|(name, service)| {
+        let builder = self.entries_of("services").find(|(name, service)| {
             // Without `image`, Compose names the build `PROJECT-SERVICE`.
             let default_image = format!("{}-{name}", text(&self.0["name"]));
             let built = service["image"].as_str().unwrap_or(&default_image);
@@ -151,8 +149,7 @@ impl ComposeFile {
     }
 
     /// The file as Compose reads it.
-    #[deprecated = "to_escaped_json"]
-    pub(super) fn text(&self) -> String {
+    pub(super) fn to_escaped_json(&self) -> String {
         self.0.to_string().replace('$', "$$")
     }
 }

@@ -40,18 +40,21 @@ impl Neighbours {
 
     /// Refuses a file that conflicts with a running container over a name, a network or storage. Otherwise returns
     /// notices for the user.
-    #[deprecated = "check_conflicts"]
-    pub(super) fn admit(&self, file: &ComposeFile, survey: &Survey) -> Result<Vec<String>, TrialError> {
+    pub(super) fn check_conflicts(
+        &self,
+        file: &ComposeFile,
+        survey: &Survey,
+    ) -> Result<Vec<String>, TrialError> {
         let mut notices = Vec::new();
         for other in &self.0 {
-            for (name, service) in file.all("services") {
+            for (name, service) in file.entries_of("services") {
                 check_service(name, service, file, survey, other)?;
             }
             for (key, network) in file
-                .all("networks")
+                .entries_of("networks")
                 .filter(|(_, network)| network["external"] == true)
             {
-                let is_joined = survey.joined.contains(key);
+                let is_joined = survey.joined_networks.contains(key);
                 notices.extend(check_network(text(&network["name"]), is_joined, file, other)?);
             }
         }
@@ -170,7 +173,7 @@ fn check_network(
 /// The names that the file's services answer to.
 fn host_names(file: &ComposeFile) -> BTreeSet<String> {
     let mut names = Vec::new();
-    for (name, service) in file.all("services") {
+    for (name, service) in file.entries_of("services") {
         names.push(name.as_str());
         names.extend(service["hostname"].as_str());
         names.extend(service["container_name"].as_str());
@@ -185,7 +188,7 @@ fn host_names(file: &ComposeFile) -> BTreeSet<String> {
 
 /// Whether `host` occurs as a word in the environment, entry point or command of any service.
 pub(super) fn mentions(file: &ComposeFile, host: &str) -> bool {
-    file.all("services").any(|(_, service)| {
+    file.entries_of("services").any(|(_, service)| {
         let settings = json!([service["environment"], service["entrypoint"], service["command"]]).to_string();
         settings
             .split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c))
@@ -202,7 +205,7 @@ fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
             _ => written.push(storage.clone()),
         }
     }
-    for lender in inspect("container", survey.lenders.iter().map(String::as_str))? {
+    for lender in inspect("container", survey.volume_lenders.iter().map(String::as_str))? {
         written.extend(storage_of(&lender)?.into_iter().map(|(storage, _)| storage));
     }
     Ok(written)
@@ -213,7 +216,7 @@ fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
     let mut mounted = Vec::new();
     for mount in items(&container["Mounts"]) {
         let names = match text(&mount["Type"]) {
-            "bind" => vec![Storage::at(Path::new(text(&mount["Source"])))],
+            "bind" => vec![Storage::of_path(Path::new(text(&mount["Source"])))],
             "volume" => volume_and_backing(text(&mount["Name"]))?,
             _ => continue,
         };
@@ -258,7 +261,6 @@ pub(super) fn check_host_ports(
     Ok(())
 }
 
-#[deprecated = "is_internal_network"]
-pub(super) fn is_internal(network: &str) -> bool {
+pub(super) fn is_internal_network(network: &str) -> bool {
     inspect("network", [network]).is_ok_and(|found| found.iter().any(|network| network["Internal"] == true))
 }

@@ -77,7 +77,7 @@ impl Clients {
         }
         if let Some(url) = &self.url {
             let ports = || {
-                file.all("services")
+                file.entries_of("services")
                     .flat_map(|(_, service)| items(&service["ports"]))
             };
             let is_url_port = |port: &Value| published_number(port) == Some(url.port);
@@ -87,7 +87,7 @@ impl Clients {
                 return Some("`url` may lead to it".to_owned());
             }
         }
-        let mut services = file.all("services");
+        let mut services = file.entries_of("services");
         let (name, _) = services.find(|(_, service)| reaches_host(service) || names_host_address(service))?;
         Some(format!("`{name}` reaches this machine and may dial it"))
     }
@@ -114,7 +114,7 @@ pub(super) fn release(
     let original = ComposeFile(file.0.clone());
     let mut released = Released::default();
     let mut conflicts = Vec::new();
-    for (name, service) in original.all("services") {
+    for (name, service) in original.entries_of("services") {
         let mut kept = Vec::new();
         for port in items(&service["ports"]) {
             let entry = shared_entry(port);

@@ -28,16 +28,16 @@ pub(super) fn for_trial(
         copies,
     };
     let mut rewritten = file.0.clone();
-    for (name, service) in file.all("services") {
+    for (name, service) in file.entries_of("services") {
         rewritten["services"][name] = rewriter.rewrite_service(name, service);
     }
-    for (key, volume) in file.all("volumes") {
+    for (key, volume) in file.entries_of("volumes") {
         rewritten["volumes"][key] = rewriter.rewrite_volume(key, volume);
     }
 
     for (key, network) in file
-        .all("networks")
-        .filter(|(key, _)| !survey.joined.contains(*key))
+        .entries_of("networks")
+        .filter(|(key, _)| !survey.joined_networks.contains(*key))
     {
         let rewritten = &mut rewritten["networks"][key];
         if network["external"] == true {
@@ -156,7 +156,7 @@ impl Rewriter<'_> {
         let networks = service.get_mut("networks").and_then(Value::as_object_mut);
         for (key, attachment) in networks.into_iter().flatten() {
             // On a joined network, `neighbours` has checked only that the names in the file are free.
-            if has_explicit_name || !self.survey.joined.contains(key) {
+            if has_explicit_name || !self.survey.joined_networks.contains(key) {
                 push_unique(&mut attachment["aliases"], alias.clone());
             }
         }
@@ -170,7 +170,7 @@ impl Rewriter<'_> {
             let rest = text(reference).strip_prefix("container:")?;
             let container = rest.split(':').next()?;
             let mode_suffix = &rest[container.len()..];
-            let service_name = self.file.service_named(container)?;
+            let service_name = self.file.service_with_container_name(container)?;
             Some(format!("{service_name}{mode_suffix}"))
         };
         for key in ["network_mode", "pid", "ipc"] {
@@ -189,7 +189,7 @@ impl Rewriter<'_> {
         remove(service, "external_links");
         for link in links.iter().map(text) {
             let (container, alias) = link.split_once(':').unwrap_or((link, link));
-            match self.file.service_named(container) {
+            match self.file.service_with_container_name(container) {
                 Some(other) => push_unique(&mut service["links"], format!("{other}:{alias}")),
                 None => push_unique(&mut service["external_links"], link.to_owned()),
             }

@@ -35,8 +35,7 @@ pub(super) enum Need {
 
 impl Storage {
     /// Resolves the links in as much of `path` as exists.
-    #[deprecated = "of_path"]
-    pub(super) fn at(path: &Path) -> Self {
+    pub(super) fn of_path(path: &Path) -> Self {
         let resolved = path.ancestors().find_map(|ancestor| {
             let mut real = ancestor.canonicalize().ok()?;
             real.extend(path.strip_prefix(ancestor).ok()?);
@@ -49,7 +48,7 @@ impl Storage {
     pub(super) fn of_mount(mount: &Value, file: &ComposeFile) -> Option<Self> {
         let source = mount["source"].as_str()?;
         match text(&mount["type"]) {
-            "bind" => Some(Self::at(Path::new(source))),
+            "bind" => Some(Self::of_path(Path::new(source))),
             "volume" => Self::of_volume(source, &file.0["volumes"][source]),
             _ => None,
         }
@@ -68,7 +67,7 @@ impl Storage {
         // `o` holds the options of mount(8), such as `bind,ro`.
         let mut mount_flags = text(&options["o"]).split(',');
         if mount_flags.any(|flag| matches!(flag.trim(), "bind" | "rbind")) {
-            Some(Self::at(Path::new(text(&options["device"]))))
+            Some(Self::of_path(Path::new(text(&options["device"]))))
         } else if options["type"] == "tmpfs" || entries(options).all(|(name, _)| name == "size") {
             None
         } else {
@@ -95,13 +94,12 @@ impl Storage {
     pub(super) fn holds_data(&self) -> bool {
         match self {
             // A path holds data if a writable mount of it would have to be copied.
-            Self::Path(_) => self.need(true) == Need::Copy,
+            Self::Path(_) => self.isolation_need(true) == Need::Copy,
             Self::Volume(_) | Self::Remote { .. } => true,
         }
     }
 
-    #[deprecated = "isolation_need"]
-    pub(super) fn need(&self, is_written: bool) -> Need {
+    pub(super) fn isolation_need(&self, is_written: bool) -> Need {
         match self {
             // Mounting a missing path would make Docker create it on the host. Docker's socket is the exception:
             // it may exist only on the daemon's machine.

@@ -77,7 +77,7 @@ impl Subnet {
 /// Docker's networks, if the file has a subnet that could be one of theirs.
 pub(super) fn existing_networks(file: &ComposeFile) -> Result<Vec<Value>, String> {
     if file
-        .all("networks")
+        .entries_of("networks")
         .all(|(_, network)| network["ipam"]["config"].is_null())
     {
         return Ok(Vec::new());
@@ -95,7 +95,7 @@ pub(super) fn release(
     existing: &[Value],
 ) -> Result<Vec<String>, TrialError> {
     let mut fixed = Vec::new();
-    for (key, network) in file.all("networks") {
+    for (key, network) in file.entries_of("networks") {
         // External, macvlan and ipvlan networks belong to the user's own network, so their subnets are left alone.
         if network["external"] != true && !matches!(text(&network["driver"]), "macvlan" | "ipvlan") {
             let cidrs = items(&network["ipam"]["config"]).map(|pool| text(&pool["subnet"]));
@@ -118,7 +118,7 @@ pub(super) fn release(
         let holder = existing.iter().find(|network| {
             items(&network["IPAM"]["Config"]).any(|pool| subnet.overlaps_json(&pool["Subnet"]))
         });
-        let has_fixed_address = file.all("services").any(|(_, service)| {
+        let has_fixed_address = file.entries_of("services").any(|(_, service)| {
             ADDRESS_KEYS
                 .iter()
                 .any(|address| subnet.overlaps_json(&service["networks"][&key][address]))
@@ -199,7 +199,7 @@ fn check_renumbering(
 /// `configs`, and the small files that they mount.
 fn settings_without_addresses(file: &ComposeFile) -> Vec<(String, String)> {
     let mut settings = Vec::new();
-    for (name, service) in file.all("services") {
+    for (name, service) in file.entries_of("services") {
         let keys = entries(service).filter(|(key, _)| *key != "networks");
         settings.extend(keys.map(|(key, value)| (format!("`{key}` of `{name}`"), value.to_string())));
         let mounts = items(&service["volumes"]).filter(|mount| mount["type"] == "bind");
@@ -207,7 +207,7 @@ fn settings_without_addresses(file: &ComposeFile) -> Vec<(String, String)> {
             settings.extend(small_file(&path).map(|content| (path.display().to_string(), content)));
         }
     }
-    for (name, config) in file.all("configs") {
+    for (name, config) in file.entries_of("configs") {
         settings.extend(content_of(config).map(|content| (format!("`{name}` of `configs`"), content)));
     }
     settings

@@ -23,11 +23,9 @@ pub(super) struct Survey {
     /// The shared storage that a service can write to.
     pub(super) written: BTreeSet<Storage>,
     /// The user's containers whose volumes a service can write to through `volumes_from`.
-    #[deprecated = "volume_lenders"]
-    pub(super) lenders: Vec<String>,
+    pub(super) volume_lenders: Vec<String>,
     /// The keys of the external networks that the trial joins, with the user's consent.
-    #[deprecated = "joined_networks"]
-    pub(super) joined: BTreeSet<String>,
+    pub(super) joined_networks: BTreeSet<String>,
     /// Every resource that the trial reads, copies, shares or creates, as it is listed for the user.
     pub(super) touches: Vec<Touch>,
 }
@@ -43,17 +41,17 @@ impl Survey {
             refused: Vec::new(),
             survey: Self::default(),
         };
-        for (name, service) in file.all("services") {
+        for (name, service) in file.entries_of("services") {
             for mount in items(&service["volumes"]) {
                 surveyor.survey_mount(name, mount);
             }
             surveyor.survey_other_containers(name, service);
             surveyor.survey_host(name, service);
         }
-        for (key, network) in file.all("networks") {
+        for (key, network) in file.entries_of("networks") {
             surveyor.survey_network(key, network);
         }
-        for (_, entry) in file.all("secrets").chain(file.all("configs")) {
+        for (_, entry) in file.entries_of("secrets").chain(file.entries_of("configs")) {
             if let Some(path) = entry["file"].as_str() {
                 surveyor.record_touch(Access::Read, path, "a file of `secrets` or `configs`");
             }
@@ -94,7 +92,7 @@ impl Surveyor<'_> {
         let mut is_found = false;
         for entry in self.shared {
             let path = Path::new(".").join(self.folder).join(entry);
-            if entry == name || Storage::at(&path).to_string() == name {
+            if entry == name || Storage::of_path(&path).to_string() == name {
                 self.unused_consents.remove(entry);
                 is_found = true;
             }
@@ -128,7 +126,7 @@ impl Surveyor<'_> {
             return;
         }
 
-        match storage.need(is_written) {
+        match storage.isolation_need(is_written) {
             Need::Nothing => self.record_touch(Access::Read, &name, &usage),
             Need::Copy => {
                 self.record_touch(Access::Copy, &name, &format!("`{service}` mounts a copy"));
@@ -141,7 +139,7 @@ impl Surveyor<'_> {
     /// Accepts `name` if it is the `container_name` of a service, and returns whether it is. The trial has its own such
     /// container and needs no consent, but an entry in `shared` is no error, so it is marked as used.
     fn accept_own_container(&mut self, name: &str) -> bool {
-        let is_own = self.file.service_named(name).is_some();
+        let is_own = self.file.service_with_container_name(name).is_some();
         if is_own {
             self.unused_consents.retain(|entry| *entry != name);
         }
@@ -176,7 +174,7 @@ impl Surveyor<'_> {
                 self.record_touch(Access::Read, other, &usage);
             } else {
                 self.require_consent(other, usage);
-                self.survey.lenders.push(other.to_owned());
+                self.survey.volume_lenders.push(other.to_owned());
             }
         }
     }
@@ -186,16 +184,16 @@ impl Surveyor<'_> {
         for device in items(&service["devices"]) {
             // Older versions of Compose print `SOURCE:TARGET`.
             let source = device["source"].as_str().or(text(device).split(':').next());
-            let device = Storage::at(Path::new(source.unwrap_or_default()));
+            let device = Storage::of_path(Path::new(source.unwrap_or_default()));
             let usage = format!("a device of `{name}`");
             // Only a device that needs consent even for reading, such as a disk, must be in `shared`.
-            match device.need(false) {
+            match device.isolation_need(false) {
                 Need::Consent(_) => self.require_consent(&device.to_string(), usage),
                 _ => self.record_touch(Access::Share, &device.to_string(), &usage),
             }
         }
         if service["use_api_socket"] == true {
-            let socket = Storage::at(Path::new("/var/run/docker.sock"));
+            let socket = Storage::of_path(Path::new("/var/run/docker.sock"));
             self.require_consent(&socket.to_string(), format!("`use_api_socket` of `{name}`"));
         }
         if service["provider"].is_object() {
@@ -272,13 +270,13 @@ impl Surveyor<'_> {
         }
 
         let name = network["name"].as_str().unwrap_or(key);
-        let has_fixed_address = self.file.all("services").any(|(_, service)| {
+        let has_fixed_address = self.file.entries_of("services").any(|(_, service)| {
             let member = &service["networks"][key];
             member["ipv4_address"].is_string() || member["ipv6_address"].is_string()
         });
         if self.use_consent(name) || self.use_consent(key) {
             self.record_touch(Access::Share, name, "an external network, with all that is on it");
-            self.survey.joined.insert(key.to_owned());
+            self.survey.joined_networks.insert(key.to_owned());
         } else if has_fixed_address {
             self.require_consent(name, "an external network with fixed addresses".to_owned());
         } else {

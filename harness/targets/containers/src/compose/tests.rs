@@ -23,7 +23,7 @@ fn isolate(file: &Value, shared: &[&str], running: &[Value]) -> Result<Value, St
     let shared: Vec<_> = shared.iter().map(|entry| (*entry).to_owned()).collect();
     let survey = Survey::of(&file, &shared, Path::new(root)).map_err(|error| error.to_string())?;
     Neighbours(running.iter().map(placed).collect())
-        .admit(&file, &survey)
+        .check_conflicts(&file, &survey)
         .map_err(|error| error.to_string())?;
 
     let copies = survey.copied.iter().enumerate().map(|(index, original)| Copied {
@@ -32,7 +32,7 @@ fn isolate(file: &Value, shared: &[&str], running: &[Value]) -> Result<Value, St
         path: format!("/copy{index}").into(),
     });
     let own = rewrite::for_trial(&file, &survey, "own", &copies.collect::<Vec<_>>(), &|_| true);
-    Ok(serde_json::from_str(&own.text().replace(root, "@")).unwrap())
+    Ok(serde_json::from_str(&own.to_escaped_json().replace(root, "@")).unwrap())
 }
 
 fn bind(source: &str, read_only: bool) -> Value {

@@ -10,7 +10,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
-use crate::command::{content, last_lines};
+use crate::command::{last_lines, read_from_start};
 use crate::lock;
 
 /// What ends a fault on a container.
@@ -82,7 +82,9 @@ impl Guard {
         // `done` tells the script that Tally was not killed, so it skips its pause. `wait` then closes its input.
         match self.send_line("done").and_then(|()| lock(&self.child).wait()) {
             Ok(status) if status.success() => Ok(()),
-            Ok(_) => Err(last_lines(&content(&self.stderr_file).unwrap_or_default())),
+            Ok(_) => Err(last_lines(
+                &read_from_start(&self.stderr_file).unwrap_or_default(),
+            )),
             Err(error) => Err(error.to_string()),
         }
     }

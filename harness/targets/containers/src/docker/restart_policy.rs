@@ -57,19 +57,17 @@ impl RestartPolicy {
         })
     }
 
-    #[deprecated = "keep_down"]
-    pub(super) fn hold(&mut self, incarnation: &str) {
+    pub(super) fn keep_down(&mut self, incarnation: &str) {
         self.kept_down = Some(incarnation.to_owned());
     }
 
-    #[deprecated = "is_kept_down"]
-    pub(super) fn is_held(&self, incarnation: &str) -> bool {
+    pub(super) fn is_kept_down(&self, incarnation: &str) -> bool {
         self.kept_down.as_deref() == Some(incarnation)
     }
 
     /// Decides whether to restart, with exponential back-off. Repeated calls for one exit schedule only one restart.
     pub(super) fn after_exit(&mut self, incarnation: &str, code: i64, now: Instant) -> AfterExit {
-        if self.is_held(incarnation) {
+        if self.is_kept_down(incarnation) {
             return AfterExit::StaysDown;
         }
         if self.restarting.as_deref() == Some(incarnation) {
@@ -112,7 +110,7 @@ mod tests {
             always.after_exit("c", 1, now + STABLE_AFTER * 2),
             RestartAfter(FIRST_PAUSE)
         );
-        always.hold("d");
+        always.keep_down("d");
         assert_eq!(always.after_exit("d", 137, now), StaysDown);
     }
 

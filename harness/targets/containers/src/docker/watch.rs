@@ -50,8 +50,7 @@ pub(crate) struct Container {
     replica_number: u32,
     pub(super) is_paused: bool,
     /// Its first process, if that is visible from here and has a network of its own.
-    #[deprecated = "main_pid"]
-    pub(super) process: Option<u64>,
+    pub(super) main_pid: Option<u64>,
     pub(crate) instance: Instance,
 }
 
@@ -143,7 +142,7 @@ impl Watch {
         self.has_ended.store(true, Ordering::Release);
         for tracked in self.containers().iter_mut() {
             tracked.instance.addresses.clear();
-            tracked.instance.direct = None;
+            tracked.instance.direct_address = None;
         }
     }
 
@@ -160,10 +159,9 @@ impl Watch {
     }
 
     /// Keeps the restart policy from bringing this incarnation back.
-    #[deprecated = "keep_down"]
-    pub(super) fn hold(&self, instance: &Instance) {
+    pub(super) fn keep_down(&self, instance: &Instance) {
         if let Some(policy) = self.restart_policies().get_mut(&instance.container) {
-            policy.hold(&instance.incarnation);
+            policy.keep_down(&instance.incarnation);
         }
     }
 
@@ -206,14 +204,14 @@ impl Watch {
         let is_wanted = self
             .restart_policies()
             .get(&exited.container)
-            .is_some_and(|policy| !policy.is_held(&exited.incarnation));
+            .is_some_and(|policy| !policy.is_kept_down(&exited.incarnation));
         if !is_wanted || self.has_ended() {
             return;
         }
         if output(&mut docker(&["start", &exited.container])).is_err() {
             // Docker would not retry a failed start either. No event follows, so refresh here. If that fails because
             // Docker is lost, the event thread reports it.
-            self.hold(exited);
+            self.keep_down(exited);
             let _ = self.refresh();
         }
     }
@@ -260,7 +258,7 @@ fn parse_single_container(inspected: &Value) -> Option<Container> {
     Some(Container {
         service: String::new(),
         replica_number: 1,
-        process: None,
+        main_pid: None,
         is_paused: inspected["State"]["Paused"] == true,
         instance: Instance {
             name: inspected["Name"].as_str()?.trim_start_matches('/').to_owned(),
@@ -317,7 +315,7 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
             process = inspected["State"]["Pid"].as_u64();
         }
         if is_local && network_mode == "host" {
-            instance.direct = Some(Ipv4Addr::LOCALHOST.into());
+            instance.direct_address = Some(Ipv4Addr::LOCALHOST.into());
         }
         for network in inspected["NetworkSettings"]["Networks"]
             .as_object()
@@ -332,8 +330,8 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
                 "/sys/class/net/br-{:.12}",
                 network["NetworkID"].as_str().unwrap_or_default()
             );
-            if instance.direct.is_none() && Path::new(&bridge).exists() {
-                instance.direct = ipv4;
+            if instance.direct_address.is_none() && Path::new(&bridge).exists() {
+                instance.direct_address = ipv4;
             }
         }
     }
@@ -341,7 +339,7 @@ fn parse_project_container(inspected: &Value) -> Option<Container> {
         service: label("service")?.to_owned(),
         replica_number: label("container-number")?.parse().ok()?,
         is_paused,
-        process,
+        main_pid: process,
         instance,
     })
 }
@@ -431,12 +429,12 @@ mod tests {
     fn a_watch_that_has_ended_knows_no_address() {
         let watch = watch();
         let address = watch.containers()[0].instance.addresses[0];
-        watch.containers()[0].instance.direct = Some(address);
+        watch.containers()[0].instance.direct_address = Some(address);
 
         watch.end();
 
         let instance = watch.containers()[0].instance.clone();
-        assert_eq!((instance.endpoint(), instance.direct), (None, None));
+        assert_eq!((instance.endpoint(), instance.direct_address), (None, None));
         assert!(Arc::new(watch).refresh().is_err());
     }
 

@@ -92,7 +92,7 @@ impl Fault for ClusterFault<'_> {
             notes.awaits_start = true;
             if self.kind == PodFault::NodeKill {
                 notes.is_down = true;
-                notes.ended = Some(incarnation);
+                notes.ended_incarnation = Some(incarnation);
             }
         }
         if self.kind == PodFault::Rollout {

@@ -89,7 +89,7 @@ impl Fault for InterfaceFault<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        let pod = self.fleet.live(POD).filter(|pod| !pod.shares_network);
+        let pod = self.fleet.live_instance(POD).filter(|pod| !pod.shares_network);
         let pod = pod.ok_or("the pod has no network of its own any more")?;
         let agent = self.fleet.agent(&pod, &|| false)?;
         let id = self.fleet.next_id();
@@ -107,7 +107,7 @@ impl Fault for InterfaceFault<'_> {
                 pod.name
             )));
         }
-        self.injection.extend();
+        self.injection.restart_duration();
         self.tap = Some((agent, id));
         Ok(())
     }

@@ -30,8 +30,7 @@ pub(crate) struct Links {
     /// The declared ports.
     pub(crate) ports: Vec<u16>,
     /// The addresses of the pods that send the load, if any do.
-    #[deprecated = "load_addresses"]
-    pub(crate) clients: OnceLock<Vec<IpAddr>>,
+    pub(crate) load_addresses: OnceLock<Vec<IpAddr>>,
 }
 
 impl PeerNetwork for Links {
@@ -64,7 +63,7 @@ impl PeerNetwork for Links {
             deadline: Instant::now() + injection.duration + EXPIRY_MARGIN,
             // The clients come after the nodes and the API server.
             address_owners: self
-                .clients
+                .load_addresses
                 .get()
                 .into_iter()
                 .flatten()
@@ -105,7 +104,7 @@ impl PeerNetwork for Links {
     }
 
     fn has_clients(&self) -> bool {
-        self.clients.get().is_some()
+        self.load_addresses.get().is_some()
     }
 
     fn is_down(&self, node: &str) -> bool {

@@ -143,16 +143,16 @@ impl<'a> ContainerFault<'a> {
     fn disrupt(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
         let fleet = self.subject.fleet();
         match self.disruption {
-            Disruption::Kill => fleet.end(victim.node, &victim.before.clone(), || {
+            Disruption::Kill => fleet.end_instance(victim.node, &victim.before.clone(), || {
                 self.signal(victim, "SIGKILL")
             })?,
             Disruption::Stop(stop) => {
-                fleet.notes()[victim.node].stopping = Some(victim.before.incarnation.clone());
+                fleet.notes()[victim.node].stopping_incarnation = Some(victim.before.incarnation.clone());
                 let signal = victim.stop_signal(stop);
                 self.signal(victim, &signal)?;
             }
             Disruption::Delete | Disruption::Evict => {
-                fleet.end(victim.node, &victim.before, || {
+                fleet.end_instance(victim.node, &victim.before, || {
                     fleet
                         .engine
                         .delete(&victim.before, self.disruption == Disruption::Evict)
@@ -319,7 +319,7 @@ impl<'a> ContainerFault<'a> {
     fn release_when_due(&mut self) -> Result<(), FaultError> {
         // The time that the victims took to shut down does not count towards the fault's duration.
         if matches!(self.disruption, Disruption::Stop(_)) {
-            self.injection.extend();
+            self.injection.restart_duration();
         }
         if self.active.iter().any(|victim| victim.is_held_down) {
             self.injection.wait();
@@ -363,7 +363,8 @@ impl Fault for ContainerFault<'_> {
                 self.victims.push(node);
             }
         }
-        self.victims.truncate(selector.pick.of(selector.among.len()));
+        self.victims
+            .truncate(selector.pick.victim_count(selector.among.len()));
         if self.victims.is_empty() {
             return Err(FaultError(format!("`{}` was already down", selector.name())));
         }

@@ -32,7 +32,7 @@ impl Fault for MinReadyGuard<'_> {
         // The lock is held until the victims are claimed, so that two faults cannot count on the same nodes.
         let mut notes = self.fleet.notes();
         let ready = (0..notes.len())
-            .filter(|node| instances[*node].state == State::Healthy && notes[*node].claims == 0);
+            .filter(|node| instances[*node].state == State::Healthy && notes[*node].disabling_faults == 0);
         let still_ready = if self.is_rolling {
             ready.count().saturating_sub(1)
         } else {
@@ -45,7 +45,7 @@ impl Fault for MinReadyGuard<'_> {
             )));
         }
         for node in &victims {
-            notes[*node].claims += 1;
+            notes[*node].disabling_faults += 1;
         }
         self.claimed = victims;
         Ok(target)
@@ -74,7 +74,7 @@ impl Fault for MinReadyGuard<'_> {
     fn clean_up(&mut self) -> Result<(), FaultError> {
         let cleaned = self.fault.clean_up();
         for node in self.claimed.drain(..) {
-            self.fleet.notes()[node].claims -= 1;
+            self.fleet.notes()[node].disabling_faults -= 1;
         }
         cleaned
     }

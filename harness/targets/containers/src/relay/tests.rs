@@ -64,7 +64,7 @@ impl Node {
             incarnation: "first".to_owned(),
             machine: Some(String::new()),
             addresses: vec![Ipv4Addr::LOCALHOST.into()],
-            direct: Some(Ipv4Addr::LOCALHOST.into()),
+            direct_address: Some(Ipv4Addr::LOCALHOST.into()),
             state: State::Healthy,
             ..Instance::default()
         };
@@ -132,12 +132,12 @@ fn a_blow_closes_the_relay_until_the_next_start() {
     let instance = fleet.engine.instance(0);
 
     assert_eq!(
-        fleet.end(0, &instance, || Err::<(), _>(node.is_dialled())),
+        fleet.end_instance(0, &instance, || Err::<(), _>(node.is_dialled())),
         Err(false)
     );
     assert!(node.is_dialled(), "the blow has failed");
 
-    fleet.end(0, &instance, || Ok::<_, ()>(())).unwrap();
+    fleet.end_instance(0, &instance, || Ok::<_, ()>(())).unwrap();
     assert!(!node.is_dialled());
 
     lock(&node.reported).instance.incarnation = "second".to_owned();
@@ -150,7 +150,7 @@ fn a_paused_node_is_dialled_but_not_a_stopped_one_without_a_process() {
     node.relay.fleet.notes()[0].is_down = true;
     assert!(node.is_dialled());
 
-    node.relay.fleet.notes()[0].stopping = Some("first".to_owned());
+    node.relay.fleet.notes()[0].stopping_incarnation = Some("first".to_owned());
     assert!(!node.is_dialled());
 }
 
@@ -160,14 +160,14 @@ fn a_lost_watch_closes_the_relay_and_is_not_blamed_on_the_service() {
     lock(&node.reported).lost = Some("the watch broke".to_owned());
 
     assert!(!node.is_dialled());
-    assert_eq!(node.relay.fleet.live(0), None);
+    assert_eq!(node.relay.fleet.live_instance(0), None);
     assert_eq!(node.relay.fleet.access_error.get().unwrap(), "the watch broke");
 }
 
 #[test]
 fn an_agent_that_does_not_start_is_not_blamed_on_the_service() {
     let node = Node::new();
-    lock(&node.reported).instance.direct = None;
+    lock(&node.reported).instance.direct_address = None;
 
     assert!(!node.is_dialled());
     assert!(node.relay.fleet.access_error.get().unwrap().contains("no image"));

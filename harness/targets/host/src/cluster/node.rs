@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tally_cluster::{CommandOutput, Member, Nodes};
 use tally_config::{Experiment, Service};
-use tally_load::scope::{self, scope_of, word};
+use tally_load::scope::{self, of_program, render_word};
 use tally_network::Namespace;
 use tally_programs::{Phases, Program, Sandbox, User, run_once};
 use tally_request::Scope;
@@ -48,7 +48,7 @@ impl Node {
         data: &Path,
     ) -> Result<(Self, Member), TrialError> {
         let name = &spec.name;
-        let mut scope = scope_of(name, scope, data)?;
+        let mut scope = of_program(name, scope, data)?;
         routes.redirect(name, &mut scope.ports);
         let place = |what: &str| format!("{what} of `{}`", spec.group());
         let folder = spec
@@ -58,7 +58,7 @@ impl Node {
 
         // `any_environment` is set when an experiment is only validated. The user need not exist then.
         let user = match spec.user.as_deref() {
-            Some(user) if !scope.any_environment => User::if_root(user),
+            Some(user) if !scope.allows_unset_environment => User::if_root(user),
             _ => Ok(None),
         };
         let user = user.map_err(|error| {
@@ -71,23 +71,23 @@ impl Node {
         let environment = spec
             .environment
             .iter()
-            .map(|(name, value)| Ok((name.clone(), word(value, &scope, &place("the command"))?)));
+            .map(|(name, value)| Ok((name.clone(), render_word(value, &scope, &place("the command"))?)));
         let mut program = Program {
             name: name.clone(),
             data: scope.folder.as_ref().map(PathBuf::from),
             breakable_disk: disks::may_be_hit(experiment, name),
             power: Default::default(),
-            command: scope::words(&spec.command, &scope, &place("the command"))?,
+            command: scope::render_words(&spec.command, &scope, &place("the command"))?,
             environment: environment.collect::<Result<_, TrialError>>()?,
             folder: (!folder.as_os_str().is_empty()).then_some(folder),
             port: scope::port(&scope, name),
             sandbox: Sandbox {
                 user,
                 namespace: routes.namespace(name).map(Namespace::id),
-                names: routes.names(name),
+                names: routes.host_names(name),
             },
         };
-        tally_load::driver::host(&mut program)?;
+        tally_load::driver::wrap_in_host(&mut program)?;
 
         let is_target = service.targets().iter().any(|target| target.name == *name);
         let load_port = if is_target {
@@ -100,11 +100,13 @@ impl Node {
         let init = spec
             .init
             .iter()
-            .map(|words| scope::words(words, &scope, &place("`init`")));
-        let files = spec
-            .files
-            .iter()
-            .map(|file| Ok((file.path.clone(), word(&file.text, &scope, &place("`files`"))?)));
+            .map(|words| scope::render_words(words, &scope, &place("`init`")));
+        let files = spec.files.iter().map(|file| {
+            Ok((
+                file.path.clone(),
+                render_word(&file.text, &scope, &place("`files`"))?,
+            ))
+        });
         let node = Self {
             spec: spec.clone(),
             is_target,
@@ -140,7 +142,7 @@ impl Node {
                 .sandbox
                 .user
                 .as_ref()
-                .map_or(Ok(()), |user| user.own(path))
+                .map_or(Ok(()), |user| user.take_ownership(path))
         };
         chown(data)?;
 

@@ -71,7 +71,7 @@ impl<'a> LinkFault<'a> {
     fn links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
         self.affected_routes
             .iter()
-            .map(|(index, _)| (*index, &self.service.routes.all[*index]))
+            .map(|(index, _)| (*index, &self.service.routes.links[*index]))
     }
 
     /// The links on which it affected a connection.
@@ -242,10 +242,10 @@ impl Fault for LinkFault<'_> {
         let among = &self.injection.selector.among[..];
         let mut victims: Vec<&String> = among.iter().collect();
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
-        victims.truncate(self.injection.selector.pick.of(among.len()));
+        victims.truncate(self.injection.selector.pick.victim_count(among.len()));
         let is_victim = |name: &str| victims.iter().any(|victim| *victim == name);
 
-        let links = self.service.routes.all.iter().enumerate();
+        let links = self.service.routes.links.iter().enumerate();
         let links = links.filter(|(_, link)| self.network.links.has_port(&link.port.name));
         let affected_routes = links.filter_map(|(index, link)| {
             Some((index, self.network.direction_on(&link.from, &link.to, is_victim)?))
@@ -258,7 +258,7 @@ impl Fault for LinkFault<'_> {
         let mut client_links = Vec::new();
         // If the load comes from within the peers' network, its links are broken there instead of in the proxy.
         if peers.is_some_and(PeerNetwork::has_clients) {
-            let links = &self.service.routes.all;
+            let links = &self.service.routes.links;
             client_links.extend(
                 self.affected_routes
                     .drain(..)
@@ -332,7 +332,7 @@ impl Fault for LinkFault<'_> {
         let mut links = BTreeSet::new();
         // Clients are not cut off by the loss of a port that the load does not use.
         let relayed = self.affected_routes.iter().filter_map(|&(index, direction)| {
-            let link = &self.service.routes.all[index];
+            let link = &self.service.routes.links[index];
             let is_unused_by_load = link.from == LOAD && !link.can_redirect;
             (!is_unused_by_load).then(|| (recorded_name(&link.from), link.to.as_str(), direction))
         });
@@ -431,7 +431,11 @@ impl Fault for LinkFault<'_> {
         }
 
         let at = self.injection.cx.now();
-        let longest_hold_ns = self.injected.iter().map(|fault| fault.counts().longest).max();
+        let longest_hold_ns = self
+            .injected
+            .iter()
+            .map(|fault| fault.counts().longest_delay_ns)
+            .max();
         let hold_clause = longest_hold_ns
             .filter(|longest| *longest > 0)
             .map_or_else(String::new, |nanos| {

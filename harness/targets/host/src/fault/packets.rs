@@ -42,7 +42,9 @@ impl<'a> PacketFault<'a> {
     ) -> Option<Self> {
         let mut rules = Vec::new();
         let names = service.nodes().map(|node| node.name.as_str());
-        let mut names: Vec<&str> = names.chain(service.outsiders().iter().copied()).collect();
+        let mut names: Vec<&str> = names
+            .chain(service.external_endpoints().iter().copied())
+            .collect();
         // An entry of the fault's `ports` is the name of a declared port, or else a number that applies to every server.
         let is_declared = |name: &str| {
             service
@@ -65,7 +67,7 @@ impl<'a> PacketFault<'a> {
                 .flat_map(|node| &node.ports)
                 .filter(|port| fault.links.ports.contains(&port.name));
             let ports: Vec<u16> = named_ports
-                .filter_map(|port| switched::number(port, scope))
+                .filter_map(|port| switched::listening_port(port, scope))
                 .chain(numeric_ports.clone())
                 .collect();
             // The fault is limited to ports that this server does not have.

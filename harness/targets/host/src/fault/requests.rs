@@ -49,7 +49,7 @@ pub trait ActiveHttpFault {
 
 impl HttpLinks for ProxiedRoutes {
     fn links(&self) -> &[Link] {
-        &self.all
+        &self.links
     }
 
     fn inject(

@@ -73,7 +73,7 @@ impl<'a> NodeKill<'a> {
 
     /// Removes the outage note. A stale note is harmless: it only causes a running node to be started.
     fn remove_note(&self) {
-        if let Err(problem) = self.cluster.forget(&self.undo()) {
+        if let Err(problem) = self.cluster.remove_undo(&self.undo()) {
             tracing::warn!(%problem, "the note of an outage is left");
         }
     }
@@ -136,7 +136,7 @@ fn choose_node(
         ready_before: state.ready().count(),
         node,
     };
-    state.hit.extend(loss.pods.keys().cloned());
+    state.victim_uids.extend(loss.pods.keys().cloned());
     Ok(loss)
 }
 
@@ -160,7 +160,7 @@ impl Fault for NodeKill<'_> {
             Some(uids) => Some(uids),
         };
         let min_ready = self.cluster.workload.min_ready;
-        let (nodes, seed) = (&self.cluster.nodes, self.injection.seed);
+        let (nodes, seed) = (&self.cluster.killable_machines, self.injection.seed);
         self.loss = self
             .cluster
             .view
@@ -170,7 +170,7 @@ impl Fault for NodeKill<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         let node = &self.loss.node;
-        self.cluster.remember(self.undo())?;
+        self.cluster.save_undo(self.undo())?;
         self.injection.begin();
         match Outage::begin(node, self.injection.duration) {
             Ok(outage) => self.outage = Some(outage),
@@ -184,7 +184,7 @@ impl Fault for NodeKill<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let outage = self.outage.as_mut().ok_or("it was not begun")?;
-        outage.gone()?;
+        outage.wait_until_killed()?;
         let Loss { node, pods, .. } = &self.loss;
         Ok(self.injection.effect(format!(
             "node {node} does not run, and had {} ready pod(s)",
@@ -219,7 +219,7 @@ impl Fault for NodeKill<'_> {
         self.end_outage()?;
         let pods = &self.loss.pods;
         let view = &self.cluster.view;
-        view.with(|state| state.hit.retain(|uid| !pods.contains_key(uid)));
+        view.with(|state| state.victim_uids.retain(|uid| !pods.contains_key(uid)));
         Ok(())
     }
 }

@@ -89,7 +89,7 @@ pub(crate) fn choose_victim(
         )));
     }
     let victim = candidates[(seed % candidates.len() as u64) as usize].clone();
-    state.hit.insert(victim.uid.clone());
+    state.victim_uids.insert(victim.uid.clone());
     Ok(victim)
 }
 
@@ -167,7 +167,9 @@ impl Fault for PodLoss<'_> {
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         // The pod is gone, or its removal was refused and it still takes requests.
-        self.cluster.view.with(|state| state.hit.remove(&self.victim.uid));
+        self.cluster
+            .view
+            .with(|state| state.victim_uids.remove(&self.victim.uid));
         Ok(())
     }
 }

@@ -111,7 +111,7 @@ mod tests {
     fn a_rollout_ends_with_the_last_old_pod() {
         let now = |pods: &[(&str, bool)]| {
             let mut now = WorkloadState::default();
-            (now.size, now.listed) = (Some([2, 0, 0]), true);
+            (now.size, now.are_pods_listed) = (Some([2, 0, 0]), true);
             for (name, ready) in pods {
                 let pod = PodState {
                     name: (*name).into(),

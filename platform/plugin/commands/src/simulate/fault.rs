@@ -54,7 +54,7 @@ impl Fault {
         });
         let record = FaultRecord {
             role: MemberSelector::logged_role(&spec.selector),
-            ..injection.record()
+            ..injection.planned_record()
         };
         Self {
             spec,

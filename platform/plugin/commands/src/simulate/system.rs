@@ -41,7 +41,7 @@ impl Simulated<'_> {
         };
         let functions = Functions::of(trial.experiment).map_err(TrialError::Refused)?;
         let oracle = functions.oracle(trial)?;
-        let writer = trial.record()?;
+        let writer = trial.create_record()?;
         if oracle.has_calls() {
             writer.oracle(&oracle)?;
         }

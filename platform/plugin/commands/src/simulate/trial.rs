@@ -200,7 +200,7 @@ impl SimulatedRunner<'_> {
     /// Whether the load and the faults have ended, and missing answers have been awaited as on any other target.
     fn is_over(&mut self, now: u64, deadline: &mut Option<DrainDeadline>) -> bool {
         let plan = self.setup.plan;
-        let stopped = self.setup.watch.stop().map(|stop| stop.at);
+        let stopped = self.setup.watch.stop_reason().map(|stop| stop.at);
         if (self.setup.interrupted)() {
             return true;
         }
@@ -227,7 +227,7 @@ impl SimulatedRunner<'_> {
     /// Stops the trial if an expectation demands it: no further requests or faults, and current faults end.
     fn stop_if_demanded(&mut self, now: u64) -> tally_history::Result<()> {
         let watch = self.setup.watch;
-        if watch.stop().is_some() {
+        if watch.stop_reason().is_some() {
             return Ok(());
         }
         let no_fault_started = self.faults.iter().all(Fault::is_waiting);
@@ -240,7 +240,7 @@ impl SimulatedRunner<'_> {
             self.writer.flush()?;
         }
         if is_first_fault_due {
-            watch.before_faults(now)?;
+            watch.check_before_faults(now)?;
         }
         if is_check_due {
             let ended = self.faults.iter().filter_map(Fault::finished);
@@ -248,7 +248,7 @@ impl SimulatedRunner<'_> {
             watch.check(now)?;
             self.next_check = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
         }
-        if watch.stop().is_some() {
+        if watch.stop_reason().is_some() {
             self.world.stop_requests();
             self.faults.retain(|fault| !fault.is_waiting());
         }

@@ -139,7 +139,7 @@ fn read_shape(
             table.no_effect(names, &context, &help, diagnostics);
         } else if !table.has(names[0]) {
             let help = format!("add `{} = {example}`", names[0]);
-            table.lacks(format!("`{}` is missing {context}", names[0]), help, diagnostics);
+            table.report_incomplete(format!("`{}` is missing {context}", names[0]), help, diagnostics);
         }
     }
 

@@ -134,7 +134,7 @@ impl FaultAction for Corrupt {
     }
 
     fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        on.of_plugin(self, injection)
+        on.build_plugin_fault(self, injection)
     }
 
     fn details(&self) -> String {

@@ -61,7 +61,7 @@ pub(super) fn of_function(
     let keys = &table.keys;
     check(keys, table, keys.kind_or(keys) == WorkKind::Delay, diagnostics);
     if !table.has("mean") {
-        table.lacks(
+        table.report_incomplete(
             format!("`mean` is missing in `functions.{name}`"),
             "add `mean = \"20ms\"`: the mean service time",
             diagnostics,
@@ -89,7 +89,7 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
         let Some(overrides) = overrides else { continue };
         check(keys, overrides, kind == WorkKind::Delay, diagnostics);
         if all.mean.is_none() && !overrides.has("mean") {
-            overrides.lacks(
+            overrides.report_incomplete(
                 format!("`mean` is missing in `work.{operation}`"),
                 "add `mean = \"20ms\"` here or in `work`",
                 diagnostics,
@@ -98,7 +98,7 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
     }
     check(all, table, any_delays, diagnostics);
     if !table.has("mean") && tables.iter().all(|overrides| overrides.is_none()) {
-        table.lacks(
+        table.report_incomplete(
             "`mean` is missing in `work`",
             "add `mean = \"20ms\"`: the mean service time",
             diagnostics,

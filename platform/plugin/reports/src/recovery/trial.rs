@@ -102,7 +102,7 @@ impl Trial {
             .map(window)
             .collect();
 
-        let is_valid = report.validity().counts();
+        let is_valid = report.validity().is_valid();
         // Without replicas, the wrong answers of a lying worker are expected, so the trial is judged on everything else.
         let exit_code = if protocol != Protocol::None || !only_lies_got_through(report, &windows) {
             run.report.exit_code

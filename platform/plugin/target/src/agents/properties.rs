@@ -212,7 +212,7 @@ proptest! {
         // Reports of one agent stay in order; the interleaving of agents is random.
         let mut pipes: Vec<Vec<(u64, Event)>> = vec![Vec::new(); agent_count as usize];
         for (n, (priority, events)) in reported.into_iter().enumerate() {
-            let pipe = &mut pipes[Share::holder(n as u64, agent_count) as usize];
+            let pipe = &mut pipes[Share::part_of_request(n as u64, agent_count) as usize];
             pipe.extend(events.into_iter().map(|event| (priority, event)));
         }
         let mut interleaved = Vec::new();

@@ -269,7 +269,7 @@ impl Fault for ClusterFault<'_> {
                 let node = self.node.as_ref().ok_or("it was not set up")?;
                 self.outage
                     .insert(Outage::begin(node, self.injection.duration)?)
-                    .gone()
+                    .wait_until_killed()
             }
         }
     }

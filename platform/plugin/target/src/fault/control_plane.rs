@@ -122,7 +122,7 @@ impl Fault for ControlPlaneFault<'_> {
             .operator
             .inject_disk_or_clock(kind, self.fault, duration);
         self.pid = pid.map_err(FaultError::of)?;
-        self.injection.extend();
+        self.injection.restart_duration();
         Ok(())
     }
 

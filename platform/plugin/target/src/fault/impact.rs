@@ -48,7 +48,7 @@ impl Impact {
     /// Completes the records. The platform has recovered once it is repaired and, like any service, healthy.
     pub fn explain(&self, records: &mut [FaultRecord], observations: &[Observation]) {
         explain(records, observations, &self.answered);
-        self.timeline.explain_repairs(records);
+        self.timeline.record_recoveries_with_repairs(records);
     }
 }
 

@@ -213,7 +213,7 @@ impl Fault for LocalFault<'_> {
         {
             return Err(error);
         }
-        self.injection.extend();
+        self.injection.restart_duration();
         self.is_injected = true;
         Ok(())
     }

@@ -82,7 +82,7 @@ impl Selection {
         let count = match injection.selector.pick {
             Pick::One => 1,
             Pick::Minority => usize::from(platform.faulty()).max(1).min(max_sets),
-            Pick::Majority => Pick::Majority.of(platform.replicas.into()),
+            Pick::Majority => Pick::Majority.victim_count(platform.replicas.into()),
             Pick::All => max_sets * usize::from(platform.replicas).max(1),
         };
         let members = MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?;

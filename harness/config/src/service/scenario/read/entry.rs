@@ -142,7 +142,7 @@ impl Builder<'_> {
             };
             entry.no_effect(unused, &format!("in `{part}`"), "remove it", self.diagnostics);
         }
-        entry.only_with(&["parallel"], "steps", self.diagnostics);
+        entry.refuse_without(&["parallel"], "steps", self.diagnostics);
 
         self.inherited.name = keys.name.clone().or_else(|| outer.name.clone());
         let before = self.guarantees();
@@ -256,7 +256,7 @@ impl Builder<'_> {
         let keys = &entry.keys;
         let before = self.guarantees();
         let start = self.requests.len();
-        entry.not_both(
+        entry.refuse_together(
             ["each", "repeat"],
             "a loop has `each` or `repeat`, not both",
             "nest one in the `steps` of the other",
@@ -274,7 +274,8 @@ impl Builder<'_> {
             .as_ref()
             .is_some_and(|(_, list)| list.names().next().is_none());
         // `each` has one variable. A list without placeholders is known now, so its length is checked too.
-        if keys.each.len() > 1 || is_literal_list && !matches!(block.listed(), Some(1..=MAX_PASSES)) {
+        if keys.each.len() > 1 || is_literal_list && !matches!(block.each_value_count(), Some(1..=MAX_PASSES))
+        {
             let help =
                 r#"write `each.page = "1..5"`, `each.size = ["S", "M"]` or `each.item = "{{ items }}"`"#;
             self.diagnostics
@@ -335,7 +336,7 @@ impl Builder<'_> {
         // These loops may make no pass at all, so nothing that the body does is certain.
         if entry.has("while")
             || matches!(block.repeat, Some(Repeat::Times(0, _)))
-            || block.each.is_some() && block.listed().is_none()
+            || block.each.is_some() && block.each_value_count().is_none()
         {
             self.rewind(&before);
         }
@@ -361,7 +362,7 @@ impl Builder<'_> {
 
     /// The `steps` or the `one_of` of an entry.
     fn read_group(&mut self, entry: &Entry) -> Flow {
-        entry.not_both(
+        entry.refuse_together(
             ["steps", "one_of"],
             "a step has `steps` or `one_of`, not both",
             "nest one in the other",
@@ -428,7 +429,7 @@ impl Builder<'_> {
             return Vec::new();
         }
         if node.elements().is_empty() {
-            entry.lacks(
+            entry.report_incomplete(
                 format!("`{key}` is empty"),
                 "add `{ request = \"GET /\" }`",
                 self.diagnostics,

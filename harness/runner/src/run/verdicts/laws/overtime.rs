@@ -31,7 +31,7 @@ impl Case {
         let until = overdue_from + LONGEST_PROOF_TIME / MILLISECOND;
         let has_open_load = |timeline: &Timeline, now: u64| {
             let overdue = now.saturating_sub(overdue_from) * MILLISECOND;
-            !timeline.open_loads(faults, overdue).is_empty()
+            !timeline.undecided_loads(faults, overdue).is_empty()
         };
         let nodes = u64::from(self.nodes);
         let senders = match self.arrivals {

@@ -177,7 +177,7 @@ impl Case {
             timeline.add(Line::Request(record));
         }
         let overtime = self.overtime(&records, &faults, deadline, &mut timeline);
-        timeline.explain(&mut faults);
+        timeline.record_recoveries(&mut faults);
 
         let root = tempfile::tempdir_in("/dev/shm")
             .or_else(|_| tempfile::tempdir())

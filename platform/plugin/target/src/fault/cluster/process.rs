@@ -15,7 +15,7 @@ pub(super) fn container(pod: &PodSummary) -> Container<'_> {
 
 /// The id of the pod's only process.
 pub(super) fn process(pod: &PodSummary) -> Result<u32, FaultError> {
-    container(pod).first().map_err(|_| {
+    container(pod).first_process_id().map_err(|_| {
         FaultError(format!(
             "the process of {} is not on this host, so it cannot be signalled",
             pod.name
