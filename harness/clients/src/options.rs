@@ -76,7 +76,7 @@ pub enum Loop {
     Closed {
         /// At least 1.
         users: u32,
-        /// Whether a user whose response has a [ticket](Options::ticket) goes on waiting, until [`crate::Control::on_result`].
+        /// Whether a user whose response has a [ticket](Options::extract_ticket) goes on waiting, until [`crate::Control::on_result`].
         wait_for_result: bool,
     },
 }

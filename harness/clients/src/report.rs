@@ -37,7 +37,7 @@ pub struct Report {
     /// First attempts that had to open a connection; their service time includes that.
     pub cold: u64,
     /// Requests that waited because every connection was busy, or because whoever checks responses was far behind. Lag follows,
-    /// unless they [queue](crate::Options::queues).
+    /// unless they [queue](crate::Options::connection_wait_is_latency).
     pub starved: u64,
     /// Requests, retries and redirects that waited for the rate limit.
     #[serde(default)]

@@ -32,7 +32,7 @@ impl Slowdown {
     /// The slowdown towards the program (`upstream`) or from it; none if that direction is not affected.
     pub(crate) fn of(slow: &Slow, direction: Direction, upstream: bool) -> Option<Self> {
         // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip.
-        // A round trip of 100 ms ± 20 ms becomes 40 ms upstream and 60 ms ± 20 ms downstream.
+        // A round trip of 100 ms +/- 20 ms becomes 40 ms upstream and 60 ms +/- 20 ms downstream.
         let half_of_shortest_trip = slow.delay.saturating_sub(slow.jitter) / 2;
         let (delay, jitter) = match direction {
             Direction::Both if upstream => (half_of_shortest_trip, Duration::ZERO),

@@ -18,7 +18,7 @@ impl Page {
         self.text += &format!("# HELP tally_live_{name} {help}\n# TYPE tally_live_{name} {kind}\n");
     }
 
-    /// Adds a line such as `tally_live_latency_seconds_sum{trial="1",…} 0.5`, where `suffix` is `_sum`.
+    /// Adds a line such as `tally_live_latency_seconds_sum{trial="1",...} 0.5`, where `suffix` is `_sum`.
     fn sample(&mut self, suffix: &str, labels: &str, value: impl Display) {
         self.text += &format!(
             "tally_live_{}{suffix}{{{}{labels}}} {value}\n",
