@@ -72,7 +72,7 @@ pub enum ReplicaCommand {
         /// CPU time.
         duration: Duration,
     },
-    /// `direct`: run a function, then send [`ReplicaEvent::Called`].
+    /// Run a function, then send [`ReplicaEvent::Called`]. Only with `protocol = direct`.
     Call(Job),
     /// Record an observation.
     Observe(Observation),

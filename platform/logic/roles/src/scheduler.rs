@@ -100,24 +100,32 @@ pub struct Scheduler {
     /// The depths that other roles were last told.
     published_depths: ByLayer<Depth>,
     /// How many tasks in the last receive of each layer were no longer needed.
+    #[deprecated = "stale_task_counts"]
     stale: ByLayer<usize>,
     recovery: Recovery,
     suspects: suspects::Suspects,
     silence: silence::Silence,
     votes: std::collections::BTreeMap<SetId, votes::SetVotes>,
     /// The sends that their queue has not confirmed yet, by token.
+    #[deprecated = "unconfirmed_sends"]
     sending: std::collections::BTreeMap<u64, PendingSend>,
     /// Whether a receive is outstanding, by the index of the queue.
+    #[deprecated = "is_receiving"]
     receiving: [bool; QueueName::ALL.len()],
+    /// When to repeat failed sends and receives, and to dispatch the tasks that had to wait.
     retry_at: Option<Instant>,
+    #[deprecated = "failed_sends"]
     retries: Vec<PendingSend>,
     next_token: u64,
     next_poll: Instant,
     /// When the leases of the held messages are next extended.
+    #[deprecated = "next_lease_renewal"]
     next_lease: Instant,
     load: LoadReport,
+    #[deprecated = "next_load_report"]
     next_report: Instant,
     /// The token of the write that is storing a load report.
+    #[deprecated = "load_report_token"]
     reporting: Option<u64>,
 }
 
@@ -172,6 +180,7 @@ impl Scheduler {
         self.tasks.in_flight_at(set)
     }
 
+    /// Whether sets have no worker, so that the scheduler asks the replicas itself and counts their votes.
     const fn is_direct(&self) -> bool {
         !self.config.protocol.has_worker()
     }
@@ -180,7 +189,7 @@ impl Scheduler {
         self.config.dispatch == Dispatch::Report
     }
 
-    /// The report's mode: polls periodically for ready tasks.
+    /// Advances every request, dispatches and receives. Runs periodically with `dispatch = report`.
     fn poll(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.next_poll = now + self.config.timing.report_poll;
         if self.recovery.is_paused(now) {
@@ -194,6 +203,7 @@ impl Scheduler {
     }
 
     /// Receives from every queue, including the layers.
+    #[deprecated = "poll_queues"]
     fn poll_ready(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.receive_all(out);
         if self.config.queues_tasks() {
@@ -220,6 +230,7 @@ impl Machine for Scheduler {
                 // Only workers accuse others.
                 Packet::Suspect(_) if self.is_direct() => {}
                 Packet::Done(done) => self.on_task_done(now, from, *done, out),
+                // The members of a retired set are being stopped, which looks like a fault to its worker.
                 Packet::Suspect(_) if from.set().is_some_and(|set| self.sets.is_retired(set)) => {}
                 Packet::Suspect(fault) => self.raise_fault(&fault, now, out),
                 Packet::Busy(task) => self.on_worker_busy(now, from, task, out),
@@ -262,9 +273,9 @@ impl Machine for Scheduler {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        let at = |at, reason| Some(Deadline { at, reason });
-        let mut earliest = at(self.next_lease, "extend leases");
-        earliest = Deadline::earlier(earliest, at(self.next_report, "report the load"));
+        let due_at = |at, reason| Some(Deadline { at, reason });
+        let mut earliest = due_at(self.next_lease, "extend leases");
+        earliest = Deadline::earlier(earliest, due_at(self.next_report, "report the load"));
         earliest = Deadline::earlier(
             earliest,
             self.retry_at.map(|at| Deadline {
@@ -275,7 +286,7 @@ impl Machine for Scheduler {
         earliest = Deadline::earlier(earliest, self.tasks.deadline());
         earliest = Deadline::earlier(earliest, self.recovery.deadline());
         if self.uses_report_dispatch() {
-            earliest = Deadline::earlier(earliest, at(self.next_poll, "the report's poll"));
+            earliest = Deadline::earlier(earliest, due_at(self.next_poll, "the report's poll"));
         }
         earliest
     }
@@ -341,7 +352,8 @@ impl Scheduler {
         }
         for &layer in &self.layers {
             let depth = self.tasks.depth(layer);
-            if std::mem::replace(&mut self.published_depths[layer], depth) != depth {
+            if self.published_depths[layer] != depth {
+                self.published_depths[layer] = depth;
                 out.push(Command::Depth { layer, depth });
             }
         }
@@ -352,6 +364,7 @@ impl Scheduler {
         out.push(Command::Enqueued { layer, count });
     }
 
+    #[deprecated = "begin_load_reports"]
     fn begin_reports(&mut self, now: Instant) {
         self.load = LoadReport::begin(now);
         self.next_report = now + self.config.scaling.interval;
@@ -364,7 +377,8 @@ impl Scheduler {
         if done.job.runs_module() {
             self.call_durations
                 .record(turns::Lane::of(&done.job), done.worked);
-            // Policies count slots, and a few calls fill a member however many slots it has.
+            // Scaling policies measure work in slot time. `CALLS_PER_MODULE` calls fill a member, so each one counts
+            // for that share of all its slots.
             worked = worked.saturating_mul(self.config.slots) / CALLS_PER_MODULE as u32;
         }
 
@@ -411,10 +425,10 @@ fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     bytes
         .iter()
-        .flat_map(|b| {
+        .flat_map(|byte| {
             [
-                DIGITS[(b >> 4) as usize] as char,
-                DIGITS[(b & 15) as usize] as char,
+                DIGITS[(byte >> 4) as usize] as char,
+                DIGITS[(byte & 0x0f) as usize] as char,
             ]
         })
         .collect()

@@ -45,7 +45,7 @@ pub struct WorkerRole {
     incarnation: u32,
     /// The consensus client that proposes results to the replicas; none with the protocols `none` and `direct`.
     client: Option<Box<dyn Client>>,
-    /// Only in a replica of `direct`.
+    /// Signs the results of a replica with `protocol = direct`; none otherwise.
     voter: Option<Voter>,
     /// Tasks that wait for a slot or for the CPU, and when they arrived.
     waiting: VecDeque<(Instant, TaskMessage, service::Service)>,
@@ -75,9 +75,15 @@ struct Running {
     waited: Duration,
     started: Instant,
     /// When the delay ends; none while the task uses the CPU.
-    until: Option<Instant>,
+    delay_ends: Option<Instant>,
     /// The delay that follows the use of the CPU.
     delay: Duration,
+}
+
+impl Running {
+    const fn is_spinning(&self) -> bool {
+        self.delay_ends.is_none()
+    }
 }
 
 #[derive(Debug)]
@@ -207,11 +213,11 @@ impl WorkerRole {
         self.tasks_in_flight.len()
     }
 
-    fn assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
+    fn on_assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
         let id = task.job.task;
         if let Some(done) = self.recent_results.get(&id).filter(|done| done.job == task.job) {
             let done = done.clone();
-            out.extend(self.report_done(done));
+            out.extend(self.result_packet(done));
             return;
         }
         if self.tasks_in_flight.contains(&id) {
@@ -241,14 +247,14 @@ impl WorkerRole {
     /// Starts waiting tasks while a slot is free and no task uses the CPU.
     fn start_waiting_tasks(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
         while self.running.len() < self.config.slots as usize
-            && self.running.iter().all(|running| running.until.is_some())
+            && self.running.iter().all(|running| !running.is_spinning())
         {
             let Some((arrived, task, service)) = self.waiting.pop_front() else {
                 return;
             };
 
             self.announce(&task, out);
-            let until = if service.spin.is_zero() {
+            let delay_ends = if service.spin.is_zero() {
                 Some(now + service.delay)
             } else {
                 out.push(WorkerCommand::Spin {
@@ -261,15 +267,17 @@ impl WorkerRole {
                 task,
                 waited: now.since(arrived),
                 started: now,
-                until,
+                delay_ends,
                 delay: service.delay,
             });
         }
     }
 
     /// Tells the replicas that a task begins, so that they work on it at the same time.
+    #[deprecated = "announce_to_replicas"]
     fn announce(&self, task: &TaskMessage, out: &mut Vec<WorkerCommand>) {
         let NodeId::Worker(set) = self.node else { return };
+        // The replicas need no head start on a task that takes them no time.
         if !task.job.runs_module() && replica_service(&self.config, &task.job, task.work_key).is_none() {
             return;
         }
@@ -285,7 +293,7 @@ impl WorkerRole {
     /// The driver has used the CPU for as long as a task asked.
     fn on_spin_done(&mut self, now: Instant, task: TaskId, out: &mut Vec<WorkerCommand>) {
         let mut slots = self.running.iter();
-        let Some(slot) = slots.position(|running| running.until.is_none() && running.task.job.task == task)
+        let Some(slot) = slots.position(|running| running.is_spinning() && running.task.job.task == task)
         else {
             return;
         };
@@ -293,7 +301,7 @@ impl WorkerRole {
         if running.delay.is_zero() {
             self.finish_slot(now, slot, out);
         } else {
-            running.until = Some(now + running.delay);
+            running.delay_ends = Some(now + running.delay);
         }
         self.start_waiting_tasks(now, out);
     }
@@ -302,11 +310,12 @@ impl WorkerRole {
     fn due_slot(&self, now: Instant) -> Option<usize> {
         self.running
             .iter()
-            .position(|running| running.until.is_some_and(|until| until <= now))
+            .position(|running| running.delay_ends.is_some_and(|delay_ends| delay_ends <= now))
     }
 
     /// The service time of the task in a slot has passed.
     fn finish_slot(&mut self, now: Instant, slot: usize, out: &mut Vec<WorkerCommand>) {
+        // A planted bug, to test the checks: the task gets the result of the first slot.
         let mut result = None;
         if mutant::is(Mutant::WrongSlot) {
             result = Some(Arc::new(compute(&self.running[0].task.job)));
@@ -322,6 +331,7 @@ impl WorkerRole {
 
     /// Computes a task, unless `result` already has its outcome. Then proposes it to the replicas or, without a
     /// consensus client, completes it.
+    #[deprecated = "compute_and_submit"]
     fn compute(
         &mut self,
         now: Instant,
@@ -367,7 +377,7 @@ impl WorkerRole {
 
     /// The packet that tells the scheduler a result. A voter signs only here, so that a task that is repeated in a new
     /// epoch is not computed again.
-    fn report_done(&mut self, mut done: Box<TaskDone>) -> Option<WorkerCommand> {
+    fn result_packet(&mut self, mut done: Box<TaskDone>) -> Option<WorkerCommand> {
         if let Some(voter) = &mut self.voter {
             let vote = if self.corrupt {
                 voter.vote_wrongly(&done.job, &done.outcome)?
@@ -379,6 +389,7 @@ impl WorkerRole {
             done.votes = 1;
             done.members = self.config.replicas;
         } else if self.corrupt {
+            // An arbitrary wrong value.
             done.outcome = Outcome::Value("-1/7".into());
         }
         Some(to_control(Packet::Done(done)))
@@ -399,12 +410,14 @@ impl WorkerRole {
                 self.recent_results.remove(&old);
             }
         }
-        out.extend(self.report_done(done));
+        out.extend(self.result_packet(done));
     }
 
     fn configure(&mut self, now: Instant, record: &SetRecord, out: &mut Vec<WorkerCommand>) {
-        if let Some(Err(error)) = self.voter.as_mut().map(|voter| voter.configure(record)) {
-            out.push(self.observe(now, Step::CertificateRefused, None, Some(error.to_string())));
+        if let Some(voter) = &mut self.voter
+            && let Err(error) = voter.configure(record)
+        {
+            out.push(self.observation(now, Step::CertificateRefused, None, Some(error.to_string())));
         }
         let Some(client) = &mut self.client else {
             return;
@@ -419,7 +432,7 @@ impl WorkerRole {
         }
         self.handle_client_events(now, events, out);
         if let Err(error) = result {
-            out.push(self.observe(now, Step::CertificateRefused, None, Some(error.to_string())));
+            out.push(self.observation(now, Step::CertificateRefused, None, Some(error.to_string())));
         }
     }
 
@@ -481,13 +494,13 @@ impl WorkerRole {
                     out.push(to_control(Packet::Led(Led { epoch, leader })));
                 }
                 ClientEvent::Refused(error) => {
-                    out.push(self.observe(now, Step::CertificateRefused, None, Some(error.to_string())));
+                    out.push(self.observation(now, Step::CertificateRefused, None, Some(error.to_string())));
                 }
                 ClientEvent::Degraded { voting, .. } => {
-                    out.push(self.observe(now, Step::DegradedCertificate, Some(voting), None));
+                    out.push(self.observation(now, Step::DegradedCertificate, Some(voting), None));
                 }
                 ClientEvent::Full { members } => {
-                    out.push(self.observe(now, Step::FullCertificate, Some(members), None));
+                    out.push(self.observation(now, Step::FullCertificate, Some(members), None));
                 }
             }
         }
@@ -508,7 +521,7 @@ impl WorkerRole {
             own_outcome.text(),
             certified.text()
         );
-        out.push(self.observe(now, Step::CertificateRefused, None, Some(note.clone())));
+        out.push(self.observation(now, Step::CertificateRefused, None, Some(note.clone())));
 
         if !self.reported_own_fault {
             self.reported_own_fault = true;
@@ -522,7 +535,13 @@ impl WorkerRole {
         }
     }
 
-    fn observe(&self, now: Instant, step: Step, value: Option<u8>, note: Option<String>) -> WorkerCommand {
+    fn observation(
+        &self,
+        now: Instant,
+        step: Step,
+        value: Option<u8>,
+        note: Option<String>,
+    ) -> WorkerCommand {
         let mut observation = Observation::new(now, step).with_node(self.node);
         if let Some(set) = self.node.set() {
             observation = observation.with_set(set);
@@ -558,7 +577,7 @@ impl Machine for WorkerRole {
             }
             WorkerEvent::Packet { from, packet } => match (from, packet) {
                 (NodeId::Control, Packet::Configure(record)) => self.configure(now, &record, out),
-                (NodeId::Control, Packet::Assign(task)) => self.assign(now, task, out),
+                (NodeId::Control, Packet::Assign(task)) => self.on_assign(now, task, out),
                 (from, Packet::Set(message)) => {
                     let mut events = Vec::new();
                     if let Some(client) = &mut self.client {
@@ -585,7 +604,7 @@ impl Machine for WorkerRole {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        let service = self.running.iter().filter_map(|running| running.until).min();
+        let service = self.running.iter().filter_map(|running| running.delay_ends).min();
         let service = service.map(|at| Deadline {
             at,
             reason: "a service time ends",

@@ -45,7 +45,8 @@ impl Cluster {
         (pod, Some(index))
     }
 
-    /// Marks a pod as running; false if it has ended.
+    /// Marks a pod as running; false unless it was starting.
+    #[deprecated = "mark_running"]
     pub fn run(&mut self, index: PodIndex) -> bool {
         let Some(pod) = self.all.get_mut(index.0 as usize) else {
             return false;
@@ -60,6 +61,7 @@ impl Cluster {
     }
 
     /// Ends a pod; false if it had ended before.
+    #[deprecated = "mark_gone"]
     pub fn end(&mut self, index: PodIndex) -> bool {
         let Some(pod) = self.all.get_mut(index.0 as usize) else {
             return false;
@@ -80,6 +82,7 @@ impl Cluster {
     }
 
     /// The live pod with this name.
+    #[deprecated = "index_of"]
     pub fn named(&self, name: &str) -> Option<PodIndex> {
         self.alive.get(name).copied()
     }
@@ -92,6 +95,7 @@ impl Cluster {
     }
 
     /// The first report of a new watch: every pod that is not gone.
+    #[deprecated = "begin_watch"]
     pub fn list(&mut self) -> Vec<Pod> {
         self.changed.clear();
         self.alive().map(|(_, pod)| pod.clone()).collect()
@@ -110,6 +114,7 @@ fn address_of(index: PodIndex) -> String {
 
 impl PodIndex {
     /// The pod behind an address of this cluster.
+    #[deprecated = "from_address"]
     pub fn at(address: &str) -> Option<Self> {
         address.strip_prefix("pod:")?.parse().ok().map(Self)
     }

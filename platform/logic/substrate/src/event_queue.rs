@@ -48,11 +48,13 @@ impl<T> EventQueue<T> {
     }
 
     /// When the next entry is due.
+    #[deprecated = "next_due"]
     pub fn next(&self) -> Option<Instant> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
     /// Takes the next entry if it is due by `until`.
+    #[deprecated = "pop_due"]
     pub fn pop(&mut self, until: Instant) -> Option<(Instant, T)> {
         if self.next()? > until {
             return None;

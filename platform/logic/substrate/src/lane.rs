@@ -12,6 +12,7 @@ use crate::{MessageId, message::State};
 pub(crate) struct Lane {
     pub(crate) policy: Policy,
     /// Queues whose dead letters come here.
+    #[deprecated = "dead_letter_sources"]
     pub(crate) sources: BTreeSet<QueueId>,
     /// The receivable messages, by their position in the queue.
     pub(crate) visible: BTreeSet<(u64, MessageId)>,
@@ -61,15 +62,15 @@ impl Lane {
 
     /// When the next lease or delay ends.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let firsts = [&self.leased, &self.delayed].map(|set| set.first().map(|&(until, _)| until));
-        firsts.into_iter().flatten().min()
+        let earliest_ends = [&self.leased, &self.delayed].map(|set| set.first().map(|&(until, _)| until));
+        earliest_ends.into_iter().flatten().min()
     }
 
     /// Every message.
     pub(crate) fn ids(&self) -> impl Iterator<Item = MessageId> + '_ {
         let visible = self.visible.iter().map(|&(_, id)| id);
-        let timed = self.leased.iter().chain(&self.delayed).map(|&(_, id)| id);
-        visible.chain(timed)
+        let invisible = self.leased.iter().chain(&self.delayed).map(|&(_, id)| id);
+        visible.chain(invisible)
     }
 
     /// How many messages there are.

@@ -22,7 +22,7 @@ pub struct LinkConditions {
     pub duplicate: u32,
     /// Probability that it is held back for `hold`, in millionths: later ones overtake it.
     pub reorder: u32,
-    /// See `reorder`.
+    /// The extra delay of a message that is held back.
     pub hold: Duration,
 }
 
@@ -51,26 +51,26 @@ impl LinkConditions {
 
         let mut happens =
             |millionths: u32| millionths > 0 && draw() % u64::from(PER_MILLION) < u64::from(millionths);
-        let lost = happens(self.drop);
-        let twice = happens(self.duplicate);
-        let held = happens(self.reorder);
-        if lost {
+        let is_lost = happens(self.drop);
+        let is_duplicated = happens(self.duplicate);
+        let is_held = happens(self.reorder);
+        if is_lost {
             return Transit::Lost;
         }
 
-        let first = self.sample_delay(held, draw);
-        if twice {
+        let first = self.sample_delay(is_held, draw);
+        if is_duplicated {
             Transit::Twice(first, self.sample_delay(false, draw))
         } else {
             Transit::Arrives(first)
         }
     }
 
-    fn sample_delay(&self, held: bool, draw: &mut dyn FnMut() -> u64) -> Duration {
+    fn sample_delay(&self, is_held: bool, draw: &mut dyn FnMut() -> u64) -> Duration {
         let jitter = self.jitter.as_nanos() as u64;
-        let drawn = if jitter == 0 { 0 } else { draw() % jitter };
-        let hold = if held { self.hold } else { Duration::ZERO };
-        self.delay + Duration::from_nanos(drawn) + hold
+        let jitter_nanos = if jitter == 0 { 0 } else { draw() % jitter };
+        let hold = if is_held { self.hold } else { Duration::ZERO };
+        self.delay + Duration::from_nanos(jitter_nanos) + hold
     }
 }
 

@@ -112,6 +112,7 @@ impl NodeNetworkFaults {
 
     /// For a message that the node receives (`inward`) or sends, returns the delay of each copy; empty if the message is lost.
     /// `draw` returns uniformly random 64-bit values.
+    #[deprecated = "delays_of_copies"]
     pub fn pass(
         &mut self,
         inward: bool,
@@ -121,7 +122,7 @@ impl NodeNetworkFaults {
     ) -> Vec<Duration> {
         let mut copy_delays = vec![Duration::ZERO];
         for fault in &mut self.faults {
-            copy_delays = fault.pass(inward, peer, now, copy_delays, draw);
+            copy_delays = fault.apply(inward, peer, now, copy_delays, draw);
         }
         copy_delays
     }
@@ -134,7 +135,8 @@ impl NodeNetworkFaults {
 }
 
 impl FaultState {
-    fn pass(
+    /// Takes the delays that earlier faults gave the copies of a message, and returns them as this fault changes them.
+    fn apply(
         &mut self,
         inward: bool,
         peer: NodeId,
@@ -164,6 +166,7 @@ impl FaultState {
                         }
                     }
                 }
+                // Keep the order: no copy arrives before the previous one on its connection.
                 if conditions.reorder == 0 {
                     let last_arrival = self.last_arrival.entry((peer, inward)).or_default();
                     for delay in &mut delays {

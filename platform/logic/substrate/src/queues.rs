@@ -24,6 +24,7 @@ pub struct Queues {
     /// Changes with each restart, which makes earlier receipts stale.
     generation: u64,
     next_message: u64,
+    /// The position of the next message that becomes visible, which puts it at the back of its queue.
     next_position: u64,
     next_receipt: u64,
     messages: BTreeMap<MessageId, Message>,
@@ -96,6 +97,7 @@ impl Queues {
     }
 
     /// Where the dead letters of a queue go.
+    #[deprecated = "redrive_target"]
     pub fn redrive_of(&self, queue: impl Into<QueueId>) -> Option<QueueId> {
         Some(self.lanes.get(&queue.into())?.policy.redrive?.to)
     }
@@ -160,11 +162,12 @@ impl Queues {
     }
 
     fn reinsert(&mut self, id: MessageId, placement: Placement, body: Body) {
+        // The position 0 is a placeholder until `make_visible` assigns one.
         self.store_message(id, placement, body, State::Visible(0));
-        self.release(id);
+        self.make_visible(id);
     }
 
-    /// Which message a delivery is of, if its body is kept elsewhere.
+    /// The id of a delivered message, if its body is not in memory and the caller has to load it.
     pub fn evicted_id(&self, delivery: &Delivery) -> Option<MessageId> {
         let id = ReceiptParts::read(&delivery.receipt)?.message;
         matches!(self.messages.get(&id)?.body, Body::External(_)).then_some(id)
@@ -230,7 +233,7 @@ impl Queues {
             };
             // It may have been received too often before the queue had a dead-letter queue.
             if self.is_dead_letter(id) {
-                self.release(id);
+                self.make_visible(id);
                 continue;
             }
             bytes += self.messages.get(&id).map_or(0, |message| message.body.len());
@@ -284,6 +287,7 @@ impl Queues {
     }
 
     /// The depth of a queue as of the last other call; it does not expire leases.
+    #[deprecated = "last_known_depth"]
     pub fn peek(&self, queue: impl Into<QueueId>) -> Depth {
         let counts = self
             .lanes
@@ -348,11 +352,13 @@ impl Queues {
     }
 
     /// Bytes of the bodies that are held in memory.
+    #[deprecated = "resident_bytes"]
     pub const fn held_bytes(&self) -> usize {
         self.resident_bytes
     }
 
     /// The queues that have messages.
+    #[deprecated = "non_empty_queues"]
     pub fn occupied(&self) -> Vec<QueueId> {
         let occupied = self.lanes.iter().filter(|(_, lane)| lane.ids().next().is_some());
         occupied.map(|(&queue, _)| queue).collect()
@@ -403,7 +409,7 @@ impl Queues {
 
     fn expire_queue(&mut self, now: Instant, queue: QueueId) {
         while let Some(id) = self.lanes.get_mut(&queue).and_then(|lane| lane.pop_due(now)) {
-            self.release(id);
+            self.make_visible(id);
         }
     }
 
@@ -450,7 +456,7 @@ impl Queues {
     }
 
     /// Makes a message visible again, or moves it to the dead-letter queue.
-    fn release(&mut self, id: MessageId) {
+    fn make_visible(&mut self, id: MessageId) {
         let position = self.next_position;
         self.next_position += 1;
         let dead_letter = self.dead_letter_queue(id);
@@ -475,10 +481,10 @@ impl Queues {
     fn resolve_receipt(&self, queue: QueueId, receipt: &Receipt) -> Option<(MessageId, State)> {
         let parts = ReceiptParts::read(receipt)?;
         let message = self.messages.get(&parts.message)?;
-        let current = parts.generation == self.generation
+        let is_current = parts.generation == self.generation
             && message.receipt == Some(parts.serial)
             && message.placement.queue == queue;
-        current.then_some((parts.message, message.state))
+        is_current.then_some((parts.message, message.state))
     }
 
     fn delete_one(&mut self, queue: QueueId, receipt: &Receipt) -> bool {
@@ -497,7 +503,7 @@ impl Queues {
         let lane = self.lanes.entry(queue).or_default();
         lane.remove(id, old);
         if lease.is_zero() {
-            self.release(id);
+            self.make_visible(id);
             return true;
         }
         let new = State::Leased(now + lease);

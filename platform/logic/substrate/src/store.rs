@@ -68,14 +68,14 @@ impl Store {
             .collect()
     }
 
-    /// Writes if `when` holds.
-    pub fn put(&mut self, key: &str, value: String, when: Precondition) -> Put {
+    /// Writes if `precondition` holds.
+    pub fn put(&mut self, key: &str, value: String, precondition: Precondition) -> Put {
         let entry = self.entries.entry(Key::of(key));
         let version = match &entry {
             Entry::Occupied(current) => Some(current.get().version),
             Entry::Vacant(_) => None,
         };
-        if !holds(when, version) {
+        if !holds(precondition, version) {
             return Put::Refused(match entry {
                 Entry::Occupied(current) => Some(current.get().clone()),
                 Entry::Vacant(_) => None,
@@ -88,15 +88,15 @@ impl Store {
         Put::Written(version)
     }
 
-    /// Deletes if `when` holds; returns whether it held. `Absent` never deletes.
-    pub fn delete(&mut self, key: &str, when: Precondition) -> bool {
+    /// Deletes if `precondition` holds; returns whether it held. `Absent` never deletes.
+    pub fn delete(&mut self, key: &str, precondition: Precondition) -> bool {
         let version = self.entries.get(&Key::of(key)).map(|current| current.version);
-        if may_delete(when, version) {
+        if may_delete(precondition, version) {
             self.revision += 1;
             self.entries.remove(&Key::of(key));
             notify(&mut self.watchers, key, None);
         }
-        holds(when, version)
+        holds(precondition, version)
     }
 
     /// Grows with every write and delete; the version of the newest write is at most this.
@@ -123,8 +123,9 @@ impl Store {
         id
     }
 
-    /// The changes since the last call, the newest value of each key. The first call returns all existing keys, if any.
+    /// The changes since the last call, the newest value of each key. The first call returns all existing keys, even if none.
     /// `None` if nothing changed, or if the watch was ended.
+    #[deprecated = "take_changes"]
     pub fn changes(&mut self, watch: WatchId) -> Option<Vec<Change>> {
         let watcher = self.watchers.get_mut(&watch)?;
         if watcher.has_reported_initial_keys && watcher.pending.is_empty() {

@@ -32,7 +32,7 @@ const HPA: ClusterRequirement = ClusterRequirement {
     description: "a live HorizontalPodAutoscaler",
     alternative: "or compare with `hpa`, its model",
 };
-const HPA_IS_PLAIN: &str = "the pods of a live HorizontalPodAutoscaler have no replicas";
+const HPA_UNREPLICATED_REASON: &str = "the pods of a live HorizontalPodAutoscaler have no replicas";
 const PLAIN_PODS: (&str, &str) = ("platform.protocol", "none");
 /// Plain pods that a live autoscaler scales. The platform's own policy is only recorded.
 const DEPLOYMENT_CHANGES: &[(&str, &str)] = &[PLAIN_PODS, ("platform.scaler", "fixed-1")];
@@ -42,13 +42,13 @@ const BASELINES: [Baseline; 4] = [
         name: "hpa-cpu",
         changes: DEPLOYMENT_CHANGES,
         cluster: Some(HPA),
-        unreplicated_reason: Some(HPA_IS_PLAIN),
+        unreplicated_reason: Some(HPA_UNREPLICATED_REASON),
     },
     Baseline {
         name: "hpa-queue",
         changes: DEPLOYMENT_CHANGES,
         cluster: Some(HPA),
-        unreplicated_reason: Some(HPA_IS_PLAIN),
+        unreplicated_reason: Some(HPA_UNREPLICATED_REASON),
     },
     Baseline {
         name: "kubelet",
@@ -81,7 +81,8 @@ pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, ArmError> {
             help,
         ));
     }
-    let (mut changes, mut is_simulated) = (Vec::new(), false);
+    let mut changes = Vec::new();
+    let mut is_simulated = false;
     for part in label.split('+').map(str::trim) {
         if let Some(baseline) = baseline(part) {
             baseline.check_target(target)?;
@@ -136,6 +137,7 @@ fn unreplicated_reason(arm: &Arm) -> Option<&'static str> {
 }
 
 /// Whether a live HorizontalPodAutoscaler scales it.
+#[deprecated = "uses_live_hpa"]
 pub(crate) fn is_live(arm: &Arm) -> bool {
     let mut baselines = arm.label.split('+').map(str::trim).filter_map(baseline);
     baselines.any(|baseline| baseline.cluster == Some(HPA))
@@ -167,9 +169,9 @@ impl Baseline {
 /// Adds the file's own settings, named after their scaler, unless they are among the arms.
 pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, experiment: &Experiment) -> Vec<Arm> {
     let scaler = serde_json::to_value(experiment.platform().scaler).unwrap_or_default();
-    let own = Arm::unchanged(tally_platform_reports::scaler_name(&scaler));
-    if arms.iter().all(|arm| arm.label != own.label) {
-        arms.push(own);
+    let experiment_arm = Arm::unchanged(tally_platform_reports::scaler_name(&scaler));
+    if arms.iter().all(|arm| arm.label != experiment_arm.label) {
+        arms.push(experiment_arm);
     }
     arms
 }

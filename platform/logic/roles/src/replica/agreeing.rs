@@ -18,18 +18,18 @@ use crate::packet::Packet;
 use crate::worker::replica_service;
 
 /// Batches held back at once: more than a worker has slots, so that repetitions do not crowd out new ones.
-const MAX_HELD: usize = 16;
+const MAX_HELD_MESSAGES: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct AgreeingReplica {
     config: PlatformConfig,
     node: NodeId,
-    inner: Box<dyn Replica>,
+    protocol: Box<dyn Replica>,
     /// The messages that wait for the service times of their jobs, in the order in which they are due.
     held: VecDeque<HeldMessage>,
     computed: Computed,
-    /// The view that was observed last.
-    view: Option<(Epoch, u32)>,
+    /// The epoch, and the number of the view in it.
+    last_observed_view: Option<(Epoch, u32)>,
     /// Buffer for the protocol's messages, kept to reuse its memory.
     outgoing: Vec<Outgoing>,
 }
@@ -47,15 +47,15 @@ impl AgreeingReplica {
             computed: Computed::new(identity.config.slots),
             config: identity.config.clone(),
             node: identity.node,
-            inner: tally_consensus::replica(identity)?,
+            protocol: tally_consensus::replica(identity)?,
             held: VecDeque::new(),
-            view: None,
+            last_observed_view: None,
             outgoing: Vec::new(),
         })
     }
 
     pub(super) fn effort(&self) -> SignatureCounts {
-        self.inner.effort()
+        self.protocol.effort()
     }
 
     /// Begins a task that the worker has begun, ahead of the message that proposes it.
@@ -64,6 +64,7 @@ impl AgreeingReplica {
             return;
         };
 
+        // Start the service time now, so that the later proposal waits only for the rest of it.
         self.computed
             .ready_at(now, std::iter::once((&task.job, service.total())));
         if !service.spin.is_zero() {
@@ -77,9 +78,9 @@ impl AgreeingReplica {
     /// Delivers a message to the protocol once the service times of its jobs have passed. A message with jobs is
     /// dropped if a copy is already held back, or if the buffer is full.
     fn on_message(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
-        let repeated = self.held.iter().any(|held| held.message == message);
+        let is_already_held = self.held.iter().any(|held| held.message == message);
         let until = match items_to_compute(&message) {
-            Some(_) if repeated || self.held.len() >= MAX_HELD => return,
+            Some(_) if is_already_held || self.held.len() >= MAX_HELD_MESSAGES => return,
             Some(items) => {
                 let config = &self.config;
                 let jobs = items.filter_map(|item| {
@@ -100,7 +101,7 @@ impl AgreeingReplica {
     }
 
     fn deliver(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
-        self.inner.handle(now, from, message, &mut self.outgoing);
+        self.protocol.handle(now, from, message, &mut self.outgoing);
         self.flush_outgoing(out);
     }
 
@@ -114,11 +115,11 @@ impl AgreeingReplica {
 
     /// Reports every view that the replica enters, once.
     fn observe_view(&mut self, now: Instant, out: &mut Vec<ReplicaCommand>) {
-        let entered = self.inner.entered();
-        if entered.is_none() || entered == self.view {
+        let entered = self.protocol.entered();
+        if entered.is_none() || entered == self.last_observed_view {
             return;
         }
-        self.view = entered;
+        self.last_observed_view = entered;
         if let Some((epoch, view)) = entered {
             let observation = Observation::new(now, Step::ViewEntered)
                 .with_node(self.node)
@@ -136,9 +137,12 @@ fn items_to_compute(message: &Message) -> Option<impl Iterator<Item = &Item>> {
         Body::PrePrepare(pre_prepare) => vec![&pre_prepare.propose.items],
         Body::Pbft(body) => match &**body {
             pbft::Body::Request(request) => vec![&request.items],
-            pbft::Body::PrePrepare(pre_prepare) => {
-                pre_prepare.batch.requests.iter().map(|r| &r.items[..]).collect()
-            }
+            pbft::Body::PrePrepare(pre_prepare) => pre_prepare
+                .batch
+                .requests
+                .iter()
+                .map(|request| &request.items[..])
+                .collect(),
             _ => return None,
         },
         Body::Commit(_) | Body::Reply(_) | Body::NoQuorum(_) | Body::Health(_) => return None,
@@ -154,10 +158,10 @@ impl Machine for AgreeingReplica {
         let (from, packet) = match event {
             ReplicaEvent::Packet { from, packet } => (from, packet),
             ReplicaEvent::Called { .. } => return,
-            ReplicaEvent::Corrupt(corrupt) => return self.inner.corrupt(corrupt),
+            ReplicaEvent::Corrupt(corrupt) => return self.protocol.corrupt(corrupt),
             ReplicaEvent::SpinDone { .. } => return,
             ReplicaEvent::PeerLost { node } => {
-                self.inner.peer_lost(now, node, &mut self.outgoing);
+                self.protocol.peer_lost(now, node, &mut self.outgoing);
                 self.flush_outgoing(out);
                 self.observe_view(now, out);
                 return;
@@ -166,7 +170,7 @@ impl Machine for AgreeingReplica {
 
         match packet {
             Packet::Configure(record) if from == NodeId::Control => {
-                if let Err(error) = self.inner.configure(now, &record, &mut self.outgoing) {
+                if let Err(error) = self.protocol.configure(now, &record, &mut self.outgoing) {
                     out.push(ReplicaCommand::Observe(
                         Observation::new(now, Step::CertificateRefused)
                             .with_node(self.node)
@@ -175,6 +179,7 @@ impl Machine for AgreeingReplica {
                 }
                 self.flush_outgoing(out);
             }
+            // Only the worker of this replica's own set may announce a task.
             Packet::Assign(task) if self.node.set().map(NodeId::Worker) == Some(from) => {
                 self.begin_task(now, &task, out);
             }
@@ -196,7 +201,7 @@ impl Machine for AgreeingReplica {
                 self.deliver(now, from, message, out);
             }
         }
-        self.inner.wake(now, &mut self.outgoing);
+        self.protocol.wake(now, &mut self.outgoing);
         self.flush_outgoing(out);
         self.observe_view(now, out);
     }
@@ -206,6 +211,6 @@ impl Machine for AgreeingReplica {
             at: held.until,
             reason: "a service time ends",
         });
-        Deadline::earlier(held, self.inner.deadline())
+        Deadline::earlier(held, self.protocol.deadline())
     }
 }

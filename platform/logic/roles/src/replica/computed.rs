@@ -15,8 +15,8 @@ const MAX_REMEMBERED_JOBS: usize = 1024;
 /// The time at which each recent job is done.
 #[derive(Debug)]
 pub(super) struct Computed {
-    ready: BTreeMap<Job, Instant>,
-    /// Oldest first.
+    done_at: BTreeMap<Job, Instant>,
+    /// The keys of `done_at`, oldest first.
     order: VecDeque<Job>,
     /// When each slot is free again.
     busy_until: Vec<Instant>,
@@ -25,38 +25,39 @@ pub(super) struct Computed {
 impl Computed {
     pub(super) fn new(slots: u32) -> Self {
         Self {
-            ready: BTreeMap::new(),
+            done_at: BTreeMap::new(),
             order: VecDeque::new(),
             busy_until: vec![Instant::ZERO; slots as usize],
         }
     }
 
-    /// When all `jobs` are done; a new one occupies the next free slot for its service time.
+    /// Returns when all `jobs` are done; a new one occupies the next free slot for its service time.
+    #[deprecated = "schedule_all"]
     pub(super) fn ready_at<'a>(
         &mut self,
         now: Instant,
         jobs: impl Iterator<Item = (&'a Job, Duration)>,
     ) -> Instant {
-        jobs.map(|(job, service)| self.ready(now, job, service))
+        jobs.map(|(job, service)| self.schedule(now, job, service))
             .max()
             .unwrap_or(now)
     }
 
-    fn ready(&mut self, now: Instant, job: &Job, service: Duration) -> Instant {
-        if let Some(&ready) = self.ready.get(job) {
-            return ready;
+    fn schedule(&mut self, now: Instant, job: &Job, service: Duration) -> Instant {
+        if let Some(&done) = self.done_at.get(job) {
+            return done;
         }
-        let Some(slot) = self.busy_until.iter_mut().min() else {
+        let Some(slot_free_at) = self.busy_until.iter_mut().min() else {
             return now;
         };
-        let done = now.max(*slot) + service;
-        *slot = done;
+        let done = now.max(*slot_free_at) + service;
+        *slot_free_at = done;
 
-        self.ready.insert(job.clone(), done);
+        self.done_at.insert(job.clone(), done);
         self.order.push_back(job.clone());
         while self.order.len() > MAX_REMEMBERED_JOBS {
             if let Some(oldest) = self.order.pop_front() {
-                self.ready.remove(&oldest);
+                self.done_at.remove(&oldest);
             }
         }
         done

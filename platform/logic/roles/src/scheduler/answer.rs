@@ -18,7 +18,7 @@ pub(super) struct Answer {
     full: String,
     /// The shortened form, sent instead of the full one.
     short: Option<String>,
-    /// Whether the full one has logs, which go first if it is refused.
+    /// Whether the full one has logs, which are dropped first if it is refused.
     has_logs: bool,
 }
 
@@ -41,6 +41,7 @@ impl Answer {
 
     /// Handles a permanent refusal by the queue: drops the logs first, and then shortens the answer. Returns true if
     /// there is now a smaller form to send at once, and false if the send should be retried later.
+    #[deprecated = "shrink_after_refusal"]
     pub(super) fn refused(&mut self) -> bool {
         if std::mem::take(&mut self.has_logs)
             && let Some(full) = without_logs(&self.full)
@@ -49,9 +50,12 @@ impl Answer {
             return true;
         }
 
-        self.short = match self.short {
-            None if self.full.len() > ALWAYS_ACCEPTED_BYTES => shortened_answer(&self.full),
-            None | Some(_) => None,
+        // If a small or already shortened answer is refused, size is not the cause, so the retry sends the full one.
+        let may_be_too_large = self.short.is_none() && self.full.len() > ALWAYS_ACCEPTED_BYTES;
+        self.short = if may_be_too_large {
+            shortened_answer(&self.full)
+        } else {
+            None
         };
         self.short.is_some()
     }
@@ -60,6 +64,7 @@ impl Answer {
 fn without_logs(body: &str) -> Option<String> {
     let mut answer: AnswerMessage = serde_json::from_str(body).ok()?;
     answer.output.as_mut()?.logs.clear();
+    // Omit an output that held nothing but logs.
     answer
         .output
         .take_if(|output| **output == AnswerOutput::default());
@@ -69,11 +74,11 @@ fn without_logs(body: &str) -> Option<String> {
 /// The same answer in a shorter form; none if nothing can be left out.
 fn shortened_answer(body: &str) -> Option<String> {
     let mut answer: AnswerMessage = serde_json::from_str(body).ok()?;
-    let tasks = answer.tasks.len();
+    let task_count = answer.tasks.len();
     match answer.outcome.value() {
         Ok(_) => {
             answer.detail = Some(format!(
-                "the answer is {} bytes with the certificates of its {tasks} tasks, more than the queue of answers takes; \
+                "the answer is {} bytes with the certificates of its {task_count} tasks, more than the queue of answers takes; \
                  send the expression in parts, or with shorter numbers",
                 body.len()
             ));
@@ -82,16 +87,16 @@ fn shortened_answer(body: &str) -> Option<String> {
             answer.output = None;
         }
         Err(failure) => {
-            let failed_task = answer
+            let failed_index = answer
                 .tasks
                 .iter()
                 .position(|task| task.outcome.value() == Err(failure));
-            let failed_task = failed_task.map(|index| answer.tasks.swap_remove(index));
+            let failed_task = failed_index.map(|index| answer.tasks.swap_remove(index));
             answer.tasks = failed_task.into_iter().collect();
         }
     }
 
-    (answer.tasks.len() < tasks).then(|| to_json(&answer))
+    (answer.tasks.len() < task_count).then(|| to_json(&answer))
 }
 
 fn to_json(answer: &AnswerMessage) -> String {

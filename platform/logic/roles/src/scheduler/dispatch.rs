@@ -53,11 +53,12 @@ impl Scheduler {
                     packet: Packet::Assign(waiting.message.clone()),
                 });
             }
-            let service = self.timeout_extension(&waiting.message);
+            let extension = self.timeout_extension(&waiting.message);
             let timeout = self.config.timing_of(layer).task_timeout;
-            self.tasks.assign(waiting, placement, now, timeout, service);
+            self.tasks.assign(waiting, placement, now, timeout, extension);
         }
 
+        // No event marks the end of a quarantine, so a timer has to try again.
         if self.tasks.waiting(layer) > 0 && self.sets.any_quarantined(now, layer) {
             self.retry_later(now);
         }
@@ -122,17 +123,18 @@ impl Scheduler {
     }
 
     /// Takes a verified answer as the outcome of its task.
+    #[deprecated = "accept_result"]
     pub(super) fn accept(&mut self, now: Instant, set: SetId, done: TaskDone, out: &mut Vec<Command>) {
         let task = done.job.task;
         self.silence.responded(set);
         self.sets.responded(set);
 
         // A late answer, after the task went elsewhere, is as good as any other certified one.
-        let Some(assignment) = self.tasks.complete(task) else {
+        let Some(answered) = self.tasks.complete(task) else {
             return;
         };
-        self.count_answered_task(now, &done, &assignment);
-        assignment
+        self.count_answered_task(now, &done, &answered);
+        answered
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
         if self.sets.first_answer(set) {
@@ -146,8 +148,8 @@ impl Scheduler {
             outcome: done.outcome,
             set,
             certificate: done.certificate.map(|bytes| hex(&bytes)),
-            ready: assignment.ready,
-            dispatched: assignment.dispatched,
+            ready: answered.ready,
+            dispatched: answered.dispatched,
             done: now,
         };
         self.requests.fold(task, certified, done.output);
@@ -180,6 +182,7 @@ impl Scheduler {
     }
 
     /// Tells the fleet, once, that a draining set has no tasks left and can be deleted.
+    #[deprecated = "report_if_drained"]
     pub(super) fn report_drained(&mut self, set: SetId, out: &mut Vec<Command>) {
         if self.tasks.in_flight_at(set) == 0 && self.sets.take_drained(set) {
             let token = self.new_token();
@@ -209,7 +212,9 @@ impl Scheduler {
         }
     }
 
+    #[deprecated = "on_peer_lost"]
     pub(super) fn peer_lost(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
+        // With `protocol = direct` a set keeps its tasks while a quorum of its replicas is still connected.
         self.sets.set_reachable(node, false);
         if let Some(set) = self
             .set_served_by(node)
@@ -222,6 +227,7 @@ impl Scheduler {
         }
     }
 
+    #[deprecated = "on_peer_up"]
     pub(super) fn peer_up(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
         if let Some(record) = node.set().and_then(|set| self.sets.record(set)) {
             out.push(Command::Send {

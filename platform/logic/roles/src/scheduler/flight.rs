@@ -67,7 +67,7 @@ pub(super) struct TaskTracker {
     in_flight: BTreeMap<TaskId, Assignment>,
     in_flight_by_layer: ByLayer<u64>,
     loads: BTreeMap<SetId, SetLoad>,
-    expiry: BTreeSet<(Instant, TaskId)>,
+    by_expiry: BTreeSet<(Instant, TaskId)>,
 }
 
 impl TaskTracker {
@@ -84,6 +84,7 @@ impl TaskTracker {
         }
     }
 
+    #[deprecated = "waiting_count"]
     pub(super) fn waiting(&self, layer: Layer) -> usize {
         self.turns[layer].len()
     }
@@ -138,10 +139,13 @@ impl TaskTracker {
         let mut expires = now + timeout;
         if !service.is_zero() {
             let same_set = self.in_flight.values().filter(|assignment| assignment.set == set);
-            expires = same_set.fold(expires, |latest, assignment| latest.max(assignment.expires)) + service;
+            let latest_expiry = same_set
+                .map(|assignment| assignment.expires)
+                .fold(expires, Ord::max);
+            expires = latest_expiry + service;
         }
 
-        self.expiry.insert((expires, task));
+        self.by_expiry.insert((expires, task));
         self.loads.entry(set).or_default().add(&waiting.lane, cost);
         self.in_flight_by_layer[waiting.layer] += 1;
         self.in_flight.insert(
@@ -156,9 +160,9 @@ impl TaskTracker {
         );
     }
 
-    fn remove(&mut self, task: TaskId) -> Option<Assignment> {
+    fn take_assignment(&mut self, task: TaskId) -> Option<Assignment> {
         let assignment = self.in_flight.remove(&task)?;
-        self.expiry.remove(&(assignment.expires, task));
+        self.by_expiry.remove(&(assignment.expires, task));
         self.in_flight_by_layer[assignment.waiting.layer] -= 1;
         if let Some(load) = self.loads.get_mut(&assignment.set) {
             load.remove(&assignment.waiting.lane, assignment.cost);
@@ -187,13 +191,14 @@ impl TaskTracker {
 
     /// Removes an answered task, whether it is waiting or in flight.
     pub(super) fn complete(&mut self, task: TaskId) -> Option<AnsweredTask> {
-        if let Some(assignment) = self.remove(task) {
+        if let Some(assignment) = self.take_assignment(task) {
             return Some(AnsweredTask {
                 receipts: assignment.waiting.receipts,
                 ready: assignment.waiting.message.ready,
                 dispatched: assignment.dispatched,
             });
         }
+        // A late answer to a task that was requeued. The time of its dispatch is no longer known.
         self.take_waiting(task).map(|waiting| AnsweredTask {
             receipts: waiting.receipts,
             ready: waiting.message.ready,
@@ -201,7 +206,7 @@ impl TaskTracker {
         })
     }
 
-    /// Puts a task that is in flight at `set` back to the head of its lane.
+    /// Puts a task that is in flight at `set` back to the head of its lane. Returns false if it is not at that set.
     pub(super) fn requeue(&mut self, task: TaskId, set: SetId) -> bool {
         if self
             .in_flight
@@ -210,7 +215,7 @@ impl TaskTracker {
         {
             return false;
         }
-        if let Some(Assignment { mut waiting, .. }) = self.remove(task) {
+        if let Some(Assignment { mut waiting, .. }) = self.take_assignment(task) {
             if mutant::is(Mutant::WrongPool) {
                 waiting.layer = waiting.message.job.operation.into();
             }
@@ -228,6 +233,7 @@ impl TaskTracker {
             .filter(|(_, assignment)| assignment.set == set)
             .map(|(task, _)| *task)
             .collect();
+        // Each goes to the head of its lane, so the reverse order leaves them sorted.
         for task in tasks.iter().rev() {
             self.requeue(*task, set);
         }
@@ -236,7 +242,7 @@ impl TaskTracker {
 
     /// Tasks that have expired at their set.
     pub(super) fn expired(&self, now: Instant) -> Vec<(TaskId, SetId)> {
-        self.expiry
+        self.by_expiry
             .iter()
             .take_while(|(at, _)| *at <= now)
             .filter_map(|(_, task)| self.in_flight.get(task).map(|assignment| (*task, assignment.set)))
@@ -244,13 +250,14 @@ impl TaskTracker {
     }
 
     pub(super) fn deadline(&self) -> Option<Deadline> {
-        self.expiry.first().map(|(at, _)| Deadline {
+        self.by_expiry.first().map(|(at, _)| Deadline {
             at: *at,
             reason: "a dispatched task is late",
         })
     }
 
     /// Returns the receipts in a layer's queue whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    #[deprecated = "renew_leases"]
     pub(super) fn renew(
         &mut self,
         layer: Layer,

@@ -39,7 +39,8 @@ impl Scheduler {
         }
     }
 
-    /// Receives from the dead-letter queue, if suspected requests can be tested.
+    /// Receives from the dead-letter queue, if there is room for more suspected requests.
+    #[deprecated = "receive_dead_letters"]
     pub(super) fn receive_dead(&mut self, out: &mut Vec<Command>) {
         let room = self.suspects.room();
         if room > 0 {
@@ -47,7 +48,7 @@ impl Scheduler {
         }
     }
 
-    /// Empties a layer's queue that this scheduler does not use. A stored platform may have left tasks there.
+    /// Empties a layer's queue that this scheduler does not use. An earlier run on the same data may have left tasks there.
     fn receive_leftovers(&mut self, layer: Layer, out: &mut Vec<Command>) {
         if !self.config.queues_tasks() {
             self.receive(QueueName::Layer(layer), RECEIVE_LIMIT, out);
@@ -64,8 +65,8 @@ impl Scheduler {
             .room(now, layer, &self.tasks)
             .saturating_sub(self.tasks.waiting(layer));
         if room > 0 {
-            // Each restart leaves stale copies of tasks in the layer. They need no room, and would take a minute to discard two
-            // at a time.
+            // Each restart leaves stale copies of tasks in the layer. They need no room, so ask for as many extra
+            // messages as were stale last time. Discarding only `room` of them per poll would be slow.
             let limit = room + self.stale[layer];
             self.receive(QueueName::Layer(layer), limit.min(RECEIVE_LIMIT), out);
         }
@@ -73,9 +74,9 @@ impl Scheduler {
 
     pub(super) fn receive(&mut self, queue: QueueName, limit: usize, out: &mut Vec<Command>) {
         let is_short_poll = self.uses_report_dispatch() && matches!(queue, QueueName::Layer(_));
-        let outstanding = &mut self.receiving[queue.index()];
-        if !*outstanding {
-            *outstanding = true;
+        let is_outstanding = &mut self.receiving[queue.index()];
+        if !*is_outstanding {
+            *is_outstanding = true;
             let wait = if is_short_poll { Duration::ZERO } else { LONG_WAIT };
             out.push(Command::Port(PortCommand::Receive { queue, limit, wait }));
         }
@@ -128,9 +129,9 @@ impl Scheduler {
             // It names no request, so no client can be answered. It is left to the dead-letter queue.
             return;
         };
-        let lease = now + self.config.timing.visibility;
+        let lease_end = now + self.config.timing.visibility;
         let held = Held {
-            inbound: Receipts::of(delivery.receipt.clone(), lease),
+            inbound: Receipts::of(delivery.receipt.clone(), lease_end),
             dead: Receipts::default(),
         };
         match self.requests.admit(message, held) {
@@ -158,7 +159,7 @@ impl Scheduler {
         }
     }
 
-    /// Ends the requests that have outlived a module, because they would wait for ever.
+    /// Fails the requests that call a version whose module is no longer stored, because they would wait for ever.
     pub(super) fn on_module_gone(&mut self, now: Instant, version: Version, out: &mut Vec<Command>) {
         let detail = format!("version {version} was replaced or removed, and its retention is over");
         for id in self.requests.calling(version) {
@@ -187,12 +188,15 @@ impl Scheduler {
 
     /// Sends ready tasks to the queues of their operations.
     fn enqueue(&mut self, tasks: Vec<TaskMessage>, out: &mut Vec<Command>) {
-        let mut layers = BTreeMap::<Layer, Vec<String>>::new();
+        let mut bodies_by_layer = BTreeMap::<Layer, Vec<String>>::new();
         for task in tasks {
             let body = serde_json::to_string(&task).unwrap_or_default();
-            layers.entry(task.job.operation.into()).or_default().push(body);
+            bodies_by_layer
+                .entry(task.job.operation.into())
+                .or_default()
+                .push(body);
         }
-        for (layer, bodies) in layers {
+        for (layer, bodies) in bodies_by_layer {
             self.send(PendingSend::Tasks(layer, bodies), out);
         }
     }
@@ -211,11 +215,11 @@ impl Scheduler {
             return;
         }
 
-        let lease = now + self.config.timing.visibility;
+        let lease_end = now + self.config.timing.visibility;
         self.tasks.admit(Waiting::new(
             message,
             layer,
-            Receipts::of(delivery.receipt, lease),
+            Receipts::of(delivery.receipt, lease_end),
         ));
     }
 }

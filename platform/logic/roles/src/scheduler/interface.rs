@@ -24,7 +24,7 @@ pub enum Event {
     PeerLost(NodeId),
     /// A member asked for a module that is no longer stored.
     ModuleGone(Version),
-    /// TriggerParsing was called; answered by [`Command::Triggered`].
+    /// A `TriggerParsing` call asks for an immediate poll of the queues; answered by [`Command::Triggered`].
     Trigger {
         /// Names the call.
         call: u64,

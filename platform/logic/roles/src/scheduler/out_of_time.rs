@@ -12,8 +12,8 @@ use crate::packet::TaskDone;
 impl Scheduler {
     /// Handles a member's report that it stopped a call at the time limit.
     ///
-    /// A report that is too early is ignored, and the task expires as usual. A late one counts: where members share few
-    /// cores, the task has gone to another set before any has used up its CPU time.
+    /// A report that is too early is ignored, and the task expires as usual. A report from a set that no longer has
+    /// the task counts: if members share few cores, the task is always rerouted before a call has used up its CPU time.
     pub(super) fn on_call_out_of_time(
         &mut self,
         now: Instant,
@@ -28,18 +28,21 @@ impl Scheduler {
         let ready = self.tasks.ready_since(&done.job);
         let is_plausible =
             done.job.runs_module() && ready.is_some_and(|ready| now.since(ready) >= MAX_CALL_TIME);
-        // In `direct` one replica's word is not enough: f+1 must report the timeout, so that one of them is correct.
-        if !is_plausible || (self.is_direct() && !self.has_quorum_out_of_time(set, from, task)) {
+        if !is_plausible {
             return;
         }
-        let Some(assignment) = self.tasks.complete(task) else {
+        // In `direct` one replica's word is not enough: f+1 must report the timeout, so that one of them is correct.
+        if self.is_direct() && !self.has_quorum_out_of_time(set, from, task) {
+            return;
+        }
+        let Some(answered) = self.tasks.complete(task) else {
             return;
         };
 
         self.silence.responded(set);
         self.sets.responded(set);
-        self.count_answered_task(now, done, &assignment);
-        assignment
+        self.count_answered_task(now, done, &answered);
+        answered
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
         self.requests.end_out_of_time(done);

@@ -28,16 +28,17 @@ impl Receipts {
     }
 
     /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    #[deprecated = "renew_leases"]
     pub(super) fn renew(
         &mut self,
         expiring_by: Instant,
         new_lease_end: Instant,
     ) -> impl Iterator<Item = Receipt> {
-        let due = self
+        let expiring = self
             .0
             .iter_mut()
             .filter(move |(_, lease_end)| *lease_end <= expiring_by);
-        due.map(move |(receipt, lease_end)| {
+        expiring.map(move |(receipt, lease_end)| {
             *lease_end = new_lease_end;
             receipt.clone()
         })

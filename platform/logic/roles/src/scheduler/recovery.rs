@@ -28,11 +28,11 @@ pub struct Repair {
     pub noticed: Instant,
 }
 
-/// Repairs being stored, and the report's pause.
+/// The repair requests being stored, and the pause that follows a fault with `dispatch = report`.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     /// By the token of each write in flight: the receipt of the fault event to delete once the write is durable.
-    storing: BTreeMap<u64, Receipt>,
+    pending_repair_writes: BTreeMap<u64, Receipt>,
     paused_until: Option<Instant>,
 }
 
@@ -42,12 +42,13 @@ impl Recovery {
     }
 
     /// Ends the pause if its time is over; returns whether it did.
+    #[deprecated = "resume_if_due"]
     pub(super) fn resume(&mut self, now: Instant) -> bool {
-        let over = self.paused_until.is_some_and(|until| until <= now);
-        if over {
+        let is_over = self.paused_until.is_some_and(|until| until <= now);
+        if is_over {
             self.paused_until = None;
         }
-        over
+        is_over
     }
 
     pub(super) fn deadline(&self) -> Option<Deadline> {
@@ -82,7 +83,9 @@ impl Scheduler {
             noticed: event.noticed,
         };
         let token = self.new_token();
-        self.recovery.storing.insert(token, delivery.receipt);
+        self.recovery
+            .pending_repair_writes
+            .insert(token, delivery.receipt);
         out.push(Command::Observe(
             Observation::new(now, Step::ReplacementRequested)
                 .with_node(event.node)
@@ -98,9 +101,16 @@ impl Scheduler {
 
     /// The repair request is durable, so its fault event can be deleted. If it is not, the event comes again after its
     /// lease.
-    pub(super) fn repair_stored(&mut self, _now: Instant, token: u64, ok: bool, out: &mut Vec<Command>) {
-        if let Some(receipt) = self.recovery.storing.remove(&token)
-            && ok
+    #[deprecated = "on_repair_written"]
+    pub(super) fn repair_stored(
+        &mut self,
+        _now: Instant,
+        token: u64,
+        is_stored: bool,
+        out: &mut Vec<Command>,
+    ) {
+        if let Some(receipt) = self.recovery.pending_repair_writes.remove(&token)
+            && is_stored
         {
             out.push(delete(QueueName::Faults, receipt));
         }
@@ -129,10 +139,12 @@ impl Scheduler {
         }
     }
 
+    /// Sends a dead letter back to the queue that it came from.
     fn redrive(&mut self, queue: QueueName, delivery: Delivery, out: &mut Vec<Command>) {
         self.send(PendingSend::Redriven(queue, delivery.body, delivery.receipt), out);
     }
 
+    /// Sends an event to the fault queue, from which `on_fault` later receives it.
     pub(super) fn raise_fault(&mut self, event: &FaultEvent, now: Instant, out: &mut Vec<Command>) {
         let body = serde_json::to_string(event).unwrap_or_default();
         out.push(Command::Observe(

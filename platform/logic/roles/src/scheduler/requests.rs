@@ -33,13 +33,14 @@ struct Request {
     bytes: usize,
     /// The indices of the tasks that were handed out and have no result yet.
     open_tasks: BTreeSet<u16>,
-    /// Boxed, because a node of the map has room for eleven and most requests have few.
+    /// Boxed, because a `BTreeMap` allocates room for eleven values at once, and most requests have fewer tasks.
     certified_tasks: BTreeMap<u16, Box<CertifiedTask>>,
     /// An outcome that does not come from its tasks, and its explanation: for example, the text does not parse.
     forced_outcome: Option<(Outcome, String)>,
+    /// What its calls produced besides their results, such as logs and an HTTP response.
     output: Option<Box<AnswerOutput>>,
     /// Its answer has been built, but is not durable yet.
-    answered: bool,
+    is_answered: bool,
 }
 
 /// Messages to delete once the answer is durable.
@@ -77,14 +78,14 @@ pub(super) enum Progress {
 #[derive(Debug)]
 pub(super) struct Requests {
     dispatch: Dispatch,
-    table: BTreeMap<RequestId, Request>,
+    pending: BTreeMap<RequestId, Request>,
     /// Total number of tasks of all requests.
-    tasks: usize,
+    task_count: usize,
     /// Total size of all requests.
     bytes: usize,
     /// Total size of the requests whose answer is built but not durable yet.
     unsent_bytes: usize,
-    /// Finished requests with their time of acceptance, because a key that is reused after its retention gives the same id to
+    /// Finished requests with their time of acceptance, because an idempotency key reused after its retention gives the same id to
     /// another request.
     finished: BTreeMap<RequestId, Instant>,
     finished_order: VecDeque<RequestId>,
@@ -94,8 +95,8 @@ impl Requests {
     pub(super) const fn new(dispatch: Dispatch) -> Self {
         Self {
             dispatch,
-            table: BTreeMap::new(),
-            tasks: 0,
+            pending: BTreeMap::new(),
+            task_count: 0,
             bytes: 0,
             unsent_bytes: 0,
             finished: BTreeMap::new(),
@@ -104,16 +105,16 @@ impl Requests {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.table.len()
+        self.pending.len()
     }
 
     /// How many more requests there is room for, whatever their size.
     pub(super) fn room(&self) -> usize {
-        let tasks = TASKS_MAX.saturating_sub(self.tasks) / TASKS_PER_REQUEST_MAX;
+        let tasks = TASKS_MAX.saturating_sub(self.task_count) / TASKS_PER_REQUEST_MAX;
         let bytes = BYTES_MAX.saturating_sub(self.bytes) / BYTES_PER_REQUEST_MAX;
         tasks
             .min(bytes)
-            .min(REQUESTS_MAX.saturating_sub(self.table.len()))
+            .min(REQUESTS_MAX.saturating_sub(self.pending.len()))
     }
 
     /// See [`UNSENT_BYTES_MAX`].
@@ -122,12 +123,13 @@ impl Requests {
     }
 
     pub(super) fn ids(&self) -> Vec<RequestId> {
-        self.table.keys().copied().collect()
+        self.pending.keys().copied().collect()
     }
 
     /// The requests that are pinned to this version.
+    #[deprecated = "pinned_to"]
     pub(super) fn calling(&self, version: Version) -> Vec<RequestId> {
-        let messages = self.table.values().map(|request| &request.message);
+        let messages = self.pending.values().map(|request| &request.message);
         messages
             .filter(|message| message.functions.values().any(|pinned| *pinned == version))
             .map(|message| message.id)
@@ -136,47 +138,53 @@ impl Requests {
 
     pub(super) fn admit(&mut self, message: RequestMessage, held: Held) -> Admitted {
         let id = message.id;
-        let finished = self.finished.get(&id);
-        if finished.is_some_and(|accepted| message.accepted <= *accepted) {
+        if self.is_finished(&message) {
             return Admitted::Finished;
         }
-        if let Some(request) = self.table.get_mut(&id) {
+        if let Some(request) = self.pending.get_mut(&id) {
             request.held.inbound.add(held.inbound);
             request.held.dead.add(held.dead);
             return Admitted::Duplicate;
         }
         let request = Request::new(message, held, self.dispatch);
-        self.tasks += request.tasks();
+        self.task_count += request.task_count();
         self.bytes += request.bytes;
-        self.table.insert(id, request);
+        self.pending.insert(id, request);
         Admitted::New(id)
+    }
+
+    /// Whether the request of a message is finished. A message that was accepted later is a new request with the same id.
+    fn is_finished(&self, message: &RequestMessage) -> bool {
+        self.finished
+            .get(&message.id)
+            .is_some_and(|accepted| message.accepted <= *accepted)
     }
 
     /// Whether the request of a message is pending or answered.
     pub(super) fn knows(&self, message: &RequestMessage) -> bool {
-        let finished = self.finished.get(&message.id);
-        self.table.contains_key(&message.id) || finished.is_some_and(|accepted| message.accepted <= *accepted)
+        self.pending.contains_key(&message.id) || self.is_finished(message)
     }
 
     /// True if the task's answer would still be of use.
     pub(super) fn needs(&self, task: TaskId) -> bool {
-        self.table
+        self.pending
             .get(&task.request)
-            .is_some_and(|request| !request.answered && request.open_tasks.contains(&task.index))
+            .is_some_and(|request| !request.is_answered && request.open_tasks.contains(&task.index))
     }
 
     /// Returns the answer of a request if it is decided, or else the tasks that have become ready since the last call.
+    #[deprecated = "advance"]
     pub(super) fn progress(&mut self, now: Instant, id: RequestId) -> Progress {
-        let Some(request) = self.table.get_mut(&id) else {
+        let Some(request) = self.pending.get_mut(&id) else {
             return Progress::Waiting;
         };
-        if request.answered {
+        if request.is_answered {
             return Progress::Waiting;
         }
         if let Some((outcome, detail)) = request.outcome() {
-            request.answered = true;
+            request.is_answered = true;
             self.unsent_bytes += request.bytes;
-            return Progress::Answered(request.answer(now, outcome, detail));
+            return Progress::Answered(request.take_answer(now, outcome, detail));
         }
 
         let Some(frontier) = &mut request.frontier else {
@@ -185,7 +193,7 @@ impl Requests {
         let mut tasks = Vec::new();
         for ready in frontier.ready() {
             request.open_tasks.insert(ready.index);
-            // An HTTP request has one task, and takes the place of its arguments.
+            // An HTTP request has a single task, a call. The request as JSON replaces the call's arguments in `right`.
             let right = match request.message.http.take() {
                 Some(http) => serde_json::to_string(&http).unwrap_or_default(),
                 None => ready.right,
@@ -214,16 +222,17 @@ impl Requests {
     }
 
     /// Records the result of a task in its request, which may make further tasks ready.
+    #[deprecated = "fold_result"]
     pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask, output: Option<Arc<CallOutput>>) {
         let Some(request) = self
-            .table
+            .pending
             .get_mut(&task.request)
-            .filter(|request| !request.answered)
+            .filter(|request| !request.is_answered)
         else {
             return;
         };
         request.open_tasks.remove(&task.index);
-        let bytes = bytes_of(&certified) + output.as_deref().map_or(0, CallOutput::bytes);
+        let bytes = result_bytes(&certified) + output.as_deref().map_or(0, CallOutput::bytes);
         if let Some(CallOutput { response, log }) = output.map(Arc::unwrap_or_clone) {
             request.add_log(&certified.job, log);
             if certified.job.is_http() && matches!(certified.outcome, Outcome::Text(_)) {
@@ -239,15 +248,16 @@ impl Requests {
     }
 
     pub(super) fn is_complete(&self, id: RequestId) -> bool {
-        self.table
+        self.pending
             .get(&id)
             .is_some_and(|request| request.outcome().is_some())
     }
 
     /// Forces an outcome on a request, whatever its tasks give; false if the request is unknown or answered.
+    #[deprecated = "force_outcome"]
     pub(super) fn end(&mut self, id: RequestId, outcome: Outcome, detail: &str) -> bool {
-        match self.table.get_mut(&id) {
-            Some(request) if !request.answered => {
+        match self.pending.get_mut(&id) {
+            Some(request) if !request.is_answered => {
                 request.forced_outcome = Some((outcome, detail.to_owned()));
                 true
             }
@@ -264,7 +274,7 @@ impl Requests {
             MAX_CALL_TIME.as_secs()
         );
         if self.end(id, Outcome::Error(Failure::Deadline), &detail)
-            && let Some(request) = self.table.get_mut(&id)
+            && let Some(request) = self.pending.get_mut(&id)
         {
             request.output.get_or_insert_default().out_of_time = Some(name.to_owned());
             if let Some(output) = &done.output {
@@ -275,10 +285,10 @@ impl Requests {
 
     /// Forgets a request whose answer is durable; returns the messages to delete.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Held> {
-        let request = self.table.remove(&id)?;
-        self.tasks -= request.tasks();
+        let request = self.pending.remove(&id)?;
+        self.task_count -= request.task_count();
         self.bytes -= request.bytes;
-        if request.answered {
+        if request.is_answered {
             self.unsent_bytes -= request.bytes;
         }
         if self.finished.insert(id, request.message.accepted).is_none() {
@@ -294,6 +304,7 @@ impl Requests {
 
     /// Returns the receipts whose lease ends by `expiring_by`, of the inbound and of the dead-letter queue, and records
     /// `new_lease_end` for them.
+    #[deprecated = "renew_leases"]
     pub(super) fn renew(
         &mut self,
         expiring_by: Instant,
@@ -301,7 +312,7 @@ impl Requests {
     ) -> (Vec<Receipt>, Vec<Receipt>) {
         let mut inbound = Vec::new();
         let mut dead = Vec::new();
-        for request in self.table.values_mut() {
+        for request in self.pending.values_mut() {
             inbound.extend(request.held.inbound.renew(expiring_by, new_lease_end));
             dead.extend(request.held.dead.renew(expiring_by, new_lease_end));
         }
@@ -310,7 +321,7 @@ impl Requests {
 }
 
 /// The variable size of a finished task.
-fn bytes_of(task: &CertifiedTask) -> usize {
+fn result_bytes(task: &CertifiedTask) -> usize {
     let certificate = task.certificate.as_ref().map_or(0, String::len);
     let output = task.outcome.function_output().len();
     task.job.left.len() + task.job.right.len() + certificate + output
@@ -332,7 +343,7 @@ impl Request {
             certified_tasks: BTreeMap::new(),
             forced_outcome: None,
             output: None,
-            answered: false,
+            is_answered: false,
         };
 
         match tally_expression::parse_with_calls(&request.message.expression) {
@@ -346,7 +357,10 @@ impl Request {
                 request.frontier = Some(Frontier::new(dag));
             }
             Err(error) => {
-                let detail = error.diagnostics.first().map(|d| d.message.clone());
+                let detail = error
+                    .diagnostics
+                    .first()
+                    .map(|diagnostic| diagnostic.message.clone());
                 request.forced_outcome = Some((Outcome::Error(error.failure), detail.unwrap_or_default()));
             }
         }
@@ -369,7 +383,7 @@ impl Request {
         }
     }
 
-    fn tasks(&self) -> usize {
+    fn task_count(&self) -> usize {
         self.frontier
             .as_ref()
             .map_or(0, |frontier| frontier.dag().tasks.len())
@@ -382,6 +396,7 @@ impl Request {
         }
 
         let outcome = self.frontier.as_ref()?.answer()?;
+        // If a failed call caused the outcome, that call's message explains it.
         let detail = self
             .certified_tasks
             .values()
@@ -394,7 +409,7 @@ impl Request {
         Some((outcome, detail))
     }
 
-    fn answer(&mut self, now: Instant, outcome: Outcome, detail: Option<String>) -> AnswerMessage {
+    fn take_answer(&mut self, now: Instant, outcome: Outcome, detail: Option<String>) -> AnswerMessage {
         AnswerMessage {
             id: self.message.id,
             outcome,

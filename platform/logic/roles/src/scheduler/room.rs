@@ -20,7 +20,7 @@ const SLOW_CALL: Duration = Duration::from_millis(25);
 /// The most expected time that one function's calls may add up to at a set: enough for as many slow calls as run at
 /// once, and one more that waits.
 const MAX_WORK_PER_FUNCTION: Duration = SLOW_CALL.saturating_mul(CALLS_PER_MODULE as u32 + 1);
-/// Calls at a set, however brief: enough that they share batches.
+/// The most calls at a set, however brief. It is high enough for calls to share consensus batches.
 const MAX_CALLS: usize = 32;
 /// Functions whose durations are remembered. One that was forgotten counts as slow until its next call ends.
 const MAX_MEASURED_FUNCTIONS: usize = 4_096;
@@ -44,6 +44,7 @@ impl CallDurations {
     /// The estimate rises at once and falls slowly, because a slow call that is taken for brief holds up others.
     pub(super) fn record(&mut self, function: Lane, worked: Duration) {
         if self.0.len() >= MAX_MEASURED_FUNCTIONS && !self.0.contains_key(&function) {
+            // Any entry will do, since a forgotten function is measured again.
             self.0.pop_first();
         }
         let expected = self.0.entry(function).or_default();
@@ -82,7 +83,7 @@ impl SetLoad {
         }
         match cost {
             Cost::Negligible => true,
-            // Functions differ so much in duration that a task which waited at a full set could wait for minutes.
+            // No extra task with synthetic functions: their durations differ so much that it could wait for minutes.
             Cost::Slot if !config.functions.is_empty() => self.slot_tasks < config.slots as usize,
             // One task more than there are slots, so that a freed slot is refilled at once.
             Cost::Slot => self.slot_tasks <= config.slots as usize,
@@ -94,11 +95,11 @@ impl SetLoad {
     /// to a brief call, because a member lets brief calls overtake slow ones.
     fn has_room_for_call(&self, function: &Lane, expected: Duration) -> bool {
         let of_function = self.calls.iter().filter(|(lane, _)| lane == function);
-        let work: Duration = of_function.map(|(_, duration)| *duration).sum();
+        let function_work: Duration = of_function.map(|(_, duration)| *duration).sum();
         let slow_calls = self.calls.iter().filter(|(_, duration)| *duration >= SLOW_CALL);
 
         self.calls.len() < MAX_CALLS
-            && work + expected <= MAX_WORK_PER_FUNCTION
+            && function_work + expected <= MAX_WORK_PER_FUNCTION
             && (expected < SLOW_CALL || slow_calls.count() <= CALLS_PER_MEMBER)
     }
 

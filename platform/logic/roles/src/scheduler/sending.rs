@@ -6,14 +6,14 @@ use super::answer::Answer;
 use super::{Command, PORT_RETRY_DELAY, Scheduler, delete};
 use crate::port::{PortCommand, PortError};
 
-/// Answers still to be made durable, and sends still to be confirmed, by token.
+/// A send that its queue has not confirmed yet.
 #[derive(Debug)]
 pub(super) enum PendingSend {
     /// Tasks on a layer; lost ones are sent again.
     Tasks(Layer, Vec<String>),
     /// The answer of a request.
     Answer(RequestId, Answer),
-    /// A fault raised by a worker.
+    /// A fault event, as JSON.
     Fault(String),
     /// A message that is sent to its queue once more, and its copy in the dead-letter queue, which is deleted after that.
     Redriven(QueueName, String, Receipt),
@@ -25,15 +25,15 @@ impl Scheduler {
         self.next_token
     }
 
-    pub(super) fn send(&mut self, sending: PendingSend, out: &mut Vec<Command>) {
+    pub(super) fn send(&mut self, pending: PendingSend, out: &mut Vec<Command>) {
         let token = self.new_token();
-        let (queue, bodies) = match &sending {
+        let (queue, bodies) = match &pending {
             PendingSend::Tasks(layer, bodies) => (QueueName::Layer(*layer), bodies.clone()),
             PendingSend::Answer(_, answer) => (QueueName::Outbound, vec![answer.body().to_owned()]),
             PendingSend::Redriven(queue, body, _) => (*queue, vec![body.clone()]),
             PendingSend::Fault(body) => (QueueName::Faults, vec![body.clone()]),
         };
-        self.sending.insert(token, sending);
+        self.sending.insert(token, pending);
         out.push(Command::Port(PortCommand::Send { token, queue, bodies }));
     }
 
@@ -44,24 +44,25 @@ impl Scheduler {
         result: Result<(), PortError>,
         out: &mut Vec<Command>,
     ) {
-        let Some(mut sending) = self.sending.remove(&token) else {
+        let Some(mut pending) = self.sending.remove(&token) else {
             return;
         };
         if let Err(error) = result {
-            if let PendingSend::Answer(_, answer) = &mut sending
+            if let PendingSend::Answer(_, answer) = &mut pending
                 && !error.transient
                 && answer.refused()
             {
-                self.send(sending, out);
+                self.send(pending, out);
                 return;
             }
-            self.retries.push(sending);
+            self.retries.push(pending);
             self.retry_later(now);
             return;
         }
 
-        match sending {
+        match pending {
             PendingSend::Answer(id, _) => {
+                // Finishing a request frees memory, for which calls, suspected requests and new requests may be waiting.
                 let were_calls_held = !self.requests.has_room_for_responses();
                 self.delete_messages(id, out);
                 if were_calls_held {
@@ -78,7 +79,8 @@ impl Scheduler {
         }
     }
 
-    /// Deletes the messages of a request whose answer is durable.
+    /// Forgets a request whose answer is durable, and deletes its messages.
+    #[deprecated = "finish_request"]
     pub(super) fn delete_messages(&mut self, id: RequestId, out: &mut Vec<Command>) {
         if let Some(held) = self.requests.finish(id) {
             held.inbound.delete(QueueName::Inbound, out);
@@ -95,8 +97,8 @@ impl Scheduler {
 
     pub(super) fn retry(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.retry_at = None;
-        for sending in std::mem::take(&mut self.retries) {
-            self.send(sending, out);
+        for pending in std::mem::take(&mut self.retries) {
+            self.send(pending, out);
         }
         self.begin_next_test(out);
         self.dispatch_all(now, out);

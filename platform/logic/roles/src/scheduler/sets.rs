@@ -48,9 +48,10 @@ impl Set {
 
     /// True while its worker is blamed for a wrong answer: it gets no tasks until it is replaced or the blame expires.
     fn is_quarantined(&self, now: Instant) -> bool {
-        let current = self.record.worker.as_ref().map(|worker| worker.incarnation);
-        self.blamed
-            .is_some_and(|(blamed, at)| current == Some(blamed) && now.since(at) < RERAISE_INTERVAL)
+        let current_incarnation = self.record.worker.as_ref().map(|worker| worker.incarnation);
+        self.blamed.is_some_and(|(blamed, at)| {
+            current_incarnation == Some(blamed) && now.since(at) < RERAISE_INTERVAL
+        })
     }
 }
 
@@ -59,7 +60,7 @@ impl Set {
 pub(super) struct Sets {
     config: PlatformConfig,
     verifier: Verifier,
-    table: BTreeMap<SetId, Set>,
+    by_id: BTreeMap<SetId, Set>,
 }
 
 impl Sets {
@@ -67,18 +68,18 @@ impl Sets {
         Self {
             config: config.clone(),
             verifier: Verifier::new(cluster, config.clone()),
-            table: BTreeMap::new(),
+            by_id: BTreeMap::new(),
         }
     }
 
     pub(super) fn record(&self, set: SetId) -> Option<&SetRecord> {
-        self.table.get(&set).map(|set| &set.record)
+        self.by_id.get(&set).map(|set| &set.record)
     }
 
     /// The sets that take tasks. One that let a task expire takes none while another responds.
     fn available(&self, now: Instant, layer: Layer) -> impl Iterator<Item = &Set> {
         let ready = self
-            .table
+            .by_id
             .range(SetId::all_of(layer))
             .map(|(_, set)| set)
             .filter(move |set| set.record.state == SetState::Ready && set.is_reachable(&self.config))
@@ -90,7 +91,7 @@ impl Sets {
 
     /// Whether tasks of a layer may have to wait for a worker that was blamed, until it is replaced or trusted again.
     pub(super) fn any_quarantined(&self, now: Instant, layer: Layer) -> bool {
-        let mut sets = self.table.range(SetId::all_of(layer));
+        let mut sets = self.by_id.range(SetId::all_of(layer));
         sets.any(|(_, set)| set.is_quarantined(now))
     }
 
@@ -117,15 +118,11 @@ impl Sets {
                 let load = tasks.load_of(set.record.id);
                 load.is_none_or(|load| load.has_room(&self.config, lane, cost))
             })
-            .map(|set| {
-                (
-                    !set.lost_replicas.is_empty(),
-                    tasks.in_flight_at(set.record.id),
-                    set.record.id,
-                )
+            .min_by_key(|set| {
+                let has_lost_replica = !set.lost_replicas.is_empty();
+                (has_lost_replica, tasks.in_flight_at(set.record.id), set.record.id)
             })
-            .min()
-            .map(|(.., set)| set)
+            .map(|set| set.record.id)
     }
 
     /// Verifies the certificate of an answer; the error describes the defect.
@@ -148,10 +145,10 @@ impl Sets {
         self.verifier.verify_vote(id, &done.job, &done.outcome, bytes)
     }
 
-    /// The incarnation of the worker to blame for a wrong answer. Each is blamed once, and again if it was not replaced, because
-    /// the fault event may have been lost.
+    /// Quarantines a set for a wrong answer, and returns its worker's incarnation; none if it is already quarantined.
+    /// A worker that outlasts its quarantine can be blamed again, because the fault event may have been lost.
     pub(super) fn blame(&mut self, now: Instant, id: SetId) -> Option<u32> {
-        let set = self.table.get_mut(&id)?;
+        let set = self.by_id.get_mut(&id)?;
         let incarnation = set.record.worker.as_ref()?.incarnation;
         if set.is_quarantined(now) {
             return None;
@@ -160,27 +157,29 @@ impl Sets {
         Some(incarnation)
     }
 
-    /// True the first time a set answers.
+    /// Notes that a set has answered. Returns true the first time.
+    #[deprecated = "mark_answered"]
     pub(super) fn first_answer(&mut self, id: SetId) -> bool {
-        self.table
+        self.by_id
             .get_mut(&id)
             .is_some_and(|set| !std::mem::replace(&mut set.has_answered, true))
     }
 
-    /// True once, when a draining set is first found empty.
+    /// Marks a set without tasks as drained, if it is draining. Returns true if this call marked it.
+    #[deprecated = "mark_drained"]
     pub(super) fn take_drained(&mut self, id: SetId) -> bool {
-        self.table.get_mut(&id).is_some_and(|set| {
+        self.by_id.get_mut(&id).is_some_and(|set| {
             set.record.state == SetState::Draining && !std::mem::replace(&mut set.is_reported_drained, true)
         })
     }
 
     /// Whether a set has finished its last task, so that its members are being stopped.
     pub(super) fn is_retired(&self, id: SetId) -> bool {
-        self.table.get(&id).is_none_or(|set| set.is_reported_drained)
+        self.by_id.get(&id).is_none_or(|set| set.is_reported_drained)
     }
 
     pub(super) fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
-        let Some(set) = node.set().and_then(|id| self.table.get_mut(&id)) else {
+        let Some(set) = node.set().and_then(|id| self.by_id.get_mut(&id)) else {
             return;
         };
 
@@ -196,21 +195,22 @@ impl Sets {
     }
 
     pub(super) fn is_reachable(&self, id: SetId) -> bool {
-        self.table
+        self.by_id
             .get(&id)
             .is_some_and(|set| set.is_reachable(&self.config))
     }
 
     /// Avoids a set at which a task has expired.
     pub(super) fn avoid(&mut self, now: Instant, id: SetId) {
-        if let Some(set) = self.table.get_mut(&id) {
+        if let Some(set) = self.by_id.get_mut(&id) {
             set.avoided_until = now + self.config.timing_of(id.layer).task_timeout * AVOIDED_TIMEOUTS;
         }
     }
 
     /// Stops avoiding a set that has answered.
+    #[deprecated = "stop_avoiding"]
     pub(super) fn responded(&mut self, id: SetId) {
-        if let Some(set) = self.table.get_mut(&id) {
+        if let Some(set) = self.by_id.get_mut(&id) {
             set.avoided_until = Instant::ZERO;
         }
     }
@@ -219,7 +219,8 @@ impl Sets {
     fn update(&mut self, record: SetRecord) -> Update {
         // If the record has no usable keys, all certificates of the set are refused, which is reported.
         let _ignored = self.verifier.learn(&record);
-        let set = self.table.entry(record.id).or_insert_with(|| Set {
+        // A new set starts without members, so that the comparison below finds all of them new.
+        let set = self.by_id.entry(record.id).or_insert_with(|| Set {
             record: SetRecord {
                 worker: None,
                 replicas: Vec::new(),
@@ -238,7 +239,7 @@ impl Sets {
             set.has_answered = false;
             set.avoided_until = Instant::ZERO;
         }
-        for node in update.moved.iter().map(|(node, _)| node).chain(&update.gone) {
+        for node in update.new_routes.iter().map(|(node, _)| node).chain(&update.gone) {
             set.connected.remove(node);
         }
 
@@ -248,7 +249,7 @@ impl Sets {
 
     fn remove(&mut self, id: SetId) -> Vec<NodeId> {
         self.verifier.forget(id);
-        self.table.remove(&id).map_or(Vec::new(), |set| {
+        self.by_id.remove(&id).map_or(Vec::new(), |set| {
             set.record.members().map(|member| member.node).collect()
         })
     }
@@ -259,7 +260,7 @@ impl Sets {
 struct Update {
     gone: Vec<NodeId>,
     /// The members that are new, replaced or at another address, each with its address.
-    moved: Vec<(NodeId, String)>,
+    new_routes: Vec<(NodeId, String)>,
     worker_changed: bool,
     epoch_changed: bool,
 }
@@ -271,18 +272,18 @@ impl Update {
             .map(|member| (member.node, (member.incarnation, member.address.as_str())))
             .collect();
         let after: BTreeSet<NodeId> = new.members().map(|member| member.node).collect();
-        let moved: Vec<(NodeId, String)> = new
+        let new_routes: Vec<(NodeId, String)> = new
             .members()
             .filter(|member| before.get(&member.node) != Some(&(member.incarnation, member.address.as_str())))
             .map(|member| (member.node, member.address.clone()))
             .collect();
         let worker = NodeId::Worker(new.id);
-        let worker_changed =
-            moved.iter().any(|(node, _)| *node == worker) || (old.worker.is_some() && new.worker.is_none());
+        let worker_changed = new_routes.iter().any(|(node, _)| *node == worker)
+            || (old.worker.is_some() && new.worker.is_none());
         let gone = before.into_keys().filter(|node| !after.contains(node)).collect();
         Self {
             gone,
-            moved,
+            new_routes,
             worker_changed,
             epoch_changed: old.epoch != new.epoch,
         }
@@ -290,6 +291,7 @@ impl Update {
 }
 
 impl Scheduler {
+    #[deprecated = "on_sets_changed"]
     pub(super) fn sets_changed(&mut self, now: Instant, changes: Vec<Change>, out: &mut Vec<Command>) {
         for change in changes {
             let Some(name) = change.key.strip_prefix("sets/") else {
@@ -298,26 +300,26 @@ impl Scheduler {
             match change.value {
                 Some(value) => {
                     if let Ok(record) = serde_json::from_str::<SetRecord>(&value.value) {
-                        self.set_changed(now, record, out);
+                        self.on_set_changed(now, record, out);
                     }
                 }
                 None => {
                     if let Ok(id) = name.parse() {
-                        self.set_gone(now, id, out);
+                        self.on_set_gone(now, id, out);
                     }
                 }
             }
         }
     }
 
-    fn set_changed(&mut self, now: Instant, record: SetRecord, out: &mut Vec<Command>) {
+    fn on_set_changed(&mut self, now: Instant, record: SetRecord, out: &mut Vec<Command>) {
         let id = record.id;
         let update = self.sets.update(record.clone());
 
         for node in update.gone {
             out.push(Command::Route { node, address: None });
         }
-        for (node, address) in update.moved {
+        for (node, address) in update.new_routes {
             out.push(Command::Route {
                 node,
                 address: Some(address),
@@ -364,7 +366,7 @@ impl Scheduler {
         }
     }
 
-    fn set_gone(&mut self, now: Instant, id: SetId, out: &mut Vec<Command>) {
+    fn on_set_gone(&mut self, now: Instant, id: SetId, out: &mut Vec<Command>) {
         for node in self.sets.remove(id) {
             out.push(Command::Route { node, address: None });
         }

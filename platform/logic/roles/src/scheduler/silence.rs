@@ -23,13 +23,14 @@ pub(super) struct Silence {
 
 impl Silence {
     /// Resets the silence of a set that answered or is gone.
+    #[deprecated = "reset"]
     pub(super) fn responded(&mut self, set: SetId) {
         self.since.remove(&set);
     }
 }
 
 impl Scheduler {
-    /// A task expired at `set`, one timeout after it was assigned.
+    /// Handles a task that expired at `set`. Its timeout has already passed, and counts as the first silent one.
     pub(super) fn on_task_timeout(&mut self, now: Instant, set: SetId, out: &mut Vec<Command>) {
         self.rebuild_if_silent(now, set, MAX_SILENT_TIMEOUTS - 1, out);
     }
@@ -48,9 +49,9 @@ impl Scheduler {
 
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
-        let timeout = self.config.timing_of(set.layer).task_timeout * timeouts
+        let allowed_silence = self.config.timing_of(set.layer).task_timeout * timeouts
             + longest_service(&self.config, set.layer);
-        if now.since(since) < timeout {
+        if now.since(since) < allowed_silence {
             return;
         }
         self.silence.responded(set);

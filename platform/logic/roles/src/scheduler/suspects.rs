@@ -34,7 +34,7 @@ struct Suspect {
     receipts: Receipts,
     /// Test runs that did not end, including the next one.
     attempts: u32,
-    /// The store failed while this number was written, so the write may have succeeded.
+    /// The store failed while `attempts` was written, so the write may have succeeded.
     write_indeterminate: bool,
 }
 
@@ -59,21 +59,23 @@ impl Suspects {
             .is_some_and(|(recording, _)| *recording == token)
     }
 
-    fn all(&mut self) -> impl Iterator<Item = &mut Suspect> {
+    fn all_mut(&mut self) -> impl Iterator<Item = &mut Suspect> {
         let recording = self.recording.as_mut().map(|(_, suspect)| suspect);
         recording.into_iter().chain(&mut self.waiting)
     }
 
     /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    #[deprecated = "renew_leases"]
     pub(super) fn renew(&mut self, expiring_by: Instant, new_lease_end: Instant) -> Vec<Receipt> {
-        self.all()
+        self.all_mut()
             .flat_map(|suspect| suspect.receipts.renew(expiring_by, new_lease_end))
             .collect()
     }
 }
 
 impl Scheduler {
-    /// A request was received too often. If it is pending or answered, its message can be ignored.
+    /// A request was received too often. If it is pending or answered, it needs no test run.
+    #[deprecated = "on_dead_request"]
     pub(super) fn suspect(
         &mut self,
         now: Instant,
@@ -89,7 +91,7 @@ impl Scheduler {
 
         let existing = self
             .suspects
-            .all()
+            .all_mut()
             .find(|suspect| suspect.message.id == message.id);
         match existing {
             Some(suspect) => suspect.receipts.add(receipts),
@@ -103,7 +105,7 @@ impl Scheduler {
         self.begin_next_test(out);
     }
 
-    /// Accepts a request whose message is in the dead-letter queue.
+    /// Accepts a request whose message is in the dead-letter queue. Returns its id if it is new.
     fn admit_dead_letter(
         &mut self,
         message: RequestMessage,
@@ -123,6 +125,7 @@ impl Scheduler {
     }
 
     /// Begins the next test run if there is room for the request's tasks.
+    #[deprecated = "begin_next_test_run"]
     pub(super) fn begin_next_test(&mut self, out: &mut Vec<Command>) {
         let was_full = self.suspects.room() == 0;
         if self.suspects.recording.is_none()
@@ -169,12 +172,14 @@ impl Scheduler {
 
         match result {
             Ok(Put::Written(_)) => {
+                // The test is whether this returns. If it crashes the process, the record stays and counts the crash.
                 dry_run(self.config.dispatch, now, &suspect.message);
                 self.delete_test_run_record(suspect.message.id, out);
                 if let Some(id) = self.admit_dead_letter(suspect.message, suspect.receipts, out) {
                     self.advance_request(now, id, out);
                 }
             }
+            // A record exists, so earlier test runs began and never ended.
             Ok(Put::Refused(Some(earlier))) => {
                 let crashes = earlier.value.parse().unwrap_or(0_u32);
                 if crashes < self.config.limits.receives.max(1) {
@@ -184,6 +189,7 @@ impl Scheduler {
                 }
                 self.give_up(now, suspect, crashes, out);
             }
+            // The record was deleted in the meantime, so the count starts again.
             Ok(Put::Refused(None)) => {
                 suspect.attempts = 1;
                 self.record_test_run(suspect, Precondition::Absent, out);

@@ -32,7 +32,7 @@ impl Lane {
 pub(super) struct Turns {
     lanes: BTreeMap<Lane, VecDeque<TaskId>>,
     /// The keys of `lanes`; the one that has waited longest for its turn is first.
-    order: VecDeque<Lane>,
+    turn_order: VecDeque<Lane>,
     len: usize,
 }
 
@@ -45,26 +45,26 @@ impl Turns {
     /// Adds a new task at the end of its lane.
     pub(super) fn push_back(&mut self, lane: Lane, task: TaskId) {
         self.len += 1;
-        self.open(lane).push_back(task);
+        self.get_or_create_lane(lane).push_back(task);
     }
 
     /// Puts a task that was taken back at the head of its lane.
     pub(super) fn push_front(&mut self, lane: Lane, task: TaskId) {
         self.len += 1;
-        self.open(lane).push_front(task);
+        self.get_or_create_lane(lane).push_front(task);
     }
 
     /// The tasks of a lane. A lane that had none is created, and gets the last turn.
-    fn open(&mut self, lane: Lane) -> &mut VecDeque<TaskId> {
+    fn get_or_create_lane(&mut self, lane: Lane) -> &mut VecDeque<TaskId> {
         self.lanes.entry(lane).or_insert_with_key(|lane| {
-            self.order.push_back(lane.clone());
+            self.turn_order.push_back(lane.clone());
             VecDeque::new()
         })
     }
 
     /// The first task of each lane, in the order of their turns.
     pub(super) fn heads(&self) -> impl Iterator<Item = (&Lane, TaskId)> {
-        self.order
+        self.turn_order
             .iter()
             .filter_map(|lane| Some((lane, *self.lanes.get(lane)?.front()?)))
     }
@@ -80,11 +80,11 @@ impl Turns {
         tasks.remove(position);
         self.len -= 1;
 
-        self.order.retain(|other| other != lane);
+        self.turn_order.retain(|other| other != lane);
         if tasks.is_empty() {
             self.lanes.remove(lane);
         } else {
-            self.order.push_back(lane.clone());
+            self.turn_order.push_back(lane.clone());
         }
     }
 }

@@ -24,13 +24,14 @@ const PAST_ROUNDS: usize = 64;
 const LARGE_OPERAND_BYTES: usize = 32 << 10;
 /// How many quorums in a row a replica must miss to count as silent. A healthy one can miss two: one result is lost,
 /// and the next arrives after its quorum.
-const MISSED_QUORUMS: u32 = 3;
+const MISSED_QUORUMS_UNTIL_SILENT: u32 = 3;
 
 /// The recent tasks of one set, and how its replicas took part.
 #[derive(Debug, Default)]
 pub(super) struct SetVotes {
     /// Oldest first.
     rounds: VecDeque<Round>,
+    /// The replicas that were missing from a quorum and have sent no result since.
     absent: BTreeMap<NodeId, Absence>,
     /// The incarnation that was last reported, and when.
     reported: BTreeMap<NodeId, (u32, Instant)>,
@@ -39,6 +40,7 @@ pub(super) struct SetVotes {
 #[derive(Debug)]
 struct Round {
     job: Job,
+    /// The signed results so far.
     poll: Poll,
     /// The replicas that had no room for the task.
     busy: BTreeSet<NodeId>,
@@ -53,12 +55,12 @@ struct Absence {
 }
 
 impl SetVotes {
-    fn round(&mut self, task: TaskId) -> Option<&mut Round> {
+    fn round_mut(&mut self, task: TaskId) -> Option<&mut Round> {
         self.rounds.iter_mut().rev().find(|round| round.job.task == task)
     }
 
     /// Begins a round. The votes of an unfinished one for the same job still count.
-    fn open(&mut self, job: &Job, capacity: usize) {
+    fn begin_round(&mut self, job: &Job, capacity: usize) {
         let earlier = self.rounds.iter().position(|round| round.job.task == job.task);
         let poll = earlier
             .and_then(|index| self.rounds.remove(index))
@@ -85,7 +87,10 @@ impl SetVotes {
 impl Scheduler {
     pub(super) fn ask_replicas(&mut self, set: SetId, task: &TaskMessage, out: &mut Vec<Command>) {
         let capacity = self.config.limits.in_flight + PAST_ROUNDS;
-        self.votes.entry(set).or_default().open(&task.job, capacity);
+        self.votes
+            .entry(set)
+            .or_default()
+            .begin_round(&task.job, capacity);
 
         out.extend((0..self.config.replicas).map(|index| Command::Send {
             to: NodeId::Replica(set, index),
@@ -94,6 +99,7 @@ impl Scheduler {
     }
 
     /// Repeats the open tasks to a replica that has just connected or entered an epoch: votes of two epochs make no quorum.
+    #[deprecated = "resend_tasks"]
     pub(super) fn ask_again(&mut self, node: NodeId, out: &mut Vec<Command>) {
         let Some(set) = node.set() else { return };
         let Some(votes) = self.votes.get_mut(&set) else {
@@ -114,11 +120,11 @@ impl Scheduler {
         let Some(votes) = self.votes.get_mut(&set) else {
             return;
         };
-        let round = votes.round(done.job.task);
+        let round = votes.round_mut(done.job.task);
         if round.as_ref().is_some_and(|round| round.job != done.job) {
             return;
         }
-        // A result that can change nothing is not worth a verification.
+        // If the round is forgotten or already has this outcome, skip the verification. The replica did respond.
         let Some(round) = round.filter(|round| round.poll.decided() != Some(&done.outcome)) else {
             votes.absent.remove(&from);
             return;
@@ -170,8 +176,9 @@ impl Scheduler {
 
     /// Notes that a replica stopped a call at its time limit. True once f+1 replicas have, so that one of them is
     /// correct.
+    #[deprecated = "add_timeout_vote"]
     pub(super) fn has_quorum_out_of_time(&mut self, set: SetId, from: NodeId, task: TaskId) -> bool {
-        let Some(round) = self.votes.get_mut(&set).and_then(|votes| votes.round(task)) else {
+        let Some(round) = self.votes.get_mut(&set).and_then(|votes| votes.round_mut(task)) else {
             return false;
         };
         round.out_of_time.insert(from);
@@ -187,10 +194,11 @@ impl Scheduler {
         out: &mut Vec<Command>,
     ) {
         let votes = from.set().and_then(|set| self.votes.get_mut(&set));
-        let Some(round) = votes.and_then(|votes| votes.round(task)) else {
+        let Some(round) = votes.and_then(|votes| votes.round_mut(task)) else {
             return;
         };
 
+        // With n - f replicas busy only f are left, one short of a quorum. `==` takes the task back only once.
         if round.busy.insert(from)
             && round.busy.len() == usize::from(self.config.replicas - self.config.faulty())
         {
@@ -215,7 +223,7 @@ impl Scheduler {
                 missed_quorums: 0,
             });
             absence.missed_quorums = absence.missed_quorums.saturating_add(1);
-            if absence.missed_quorums >= MISSED_QUORUMS && now.since(absence.since) >= timeout {
+            if absence.missed_quorums >= MISSED_QUORUMS_UNTIL_SILENT && now.since(absence.since) >= timeout {
                 self.report_replica(now, node, MissedMessage::DirectResult.reason(), out);
             }
         }
@@ -232,10 +240,9 @@ impl Scheduler {
         let incarnation = member.incarnation;
 
         let reported = &mut self.votes.entry(record.id).or_default().reported;
-        if reported
-            .get(&node)
-            .is_some_and(|(last, at)| *last == incarnation && now.since(*at) < RERAISE_INTERVAL)
-        {
+        if reported.get(&node).is_some_and(|(last_incarnation, at)| {
+            *last_incarnation == incarnation && now.since(*at) < RERAISE_INTERVAL
+        }) {
             return;
         }
         reported.insert(node, (incarnation, now));

@@ -34,7 +34,8 @@ impl WorkerRole {
         self.calls.insert(task.job.task, (now, task));
     }
 
-    /// Proposes a call that ran to its end, reports one that was stopped, and gives any other back to the scheduler.
+    /// Proposes a call that ran to its end, or reports one that exceeded its time limit. A call that could not be run
+    /// here goes back to the scheduler.
     pub(super) fn on_called(
         &mut self,
         now: Instant,

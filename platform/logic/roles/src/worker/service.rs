@@ -25,6 +25,7 @@ impl Service {
     fn add(&mut self, work: Work, time: Duration) {
         let spin = match work.kind {
             WorkKind::Spin => time,
+            // `processor` is the percentage of the time that uses the CPU.
             WorkKind::Delay => time * u32::from(work.processor.min(100)) / 100,
         };
         self.spin = self.spin.saturating_add(spin);
@@ -61,7 +62,9 @@ pub(crate) fn service(config: &PlatformConfig, job: &Job, work_key: u64) -> Opti
 
 /// The service time of a job at a worker's replicas; none unless `work.replicas` is set.
 pub(crate) fn replica_service(config: &PlatformConfig, job: &Job, work_key: u64) -> Option<Service> {
-    config.work_of_job(job).filter(|work| work.replicas)?;
+    if !config.work_of_job(job)?.replicas {
+        return None;
+    }
     service(config, job, work_key)
 }
 
@@ -73,6 +76,7 @@ pub fn service_time(config: &PlatformConfig, job: &Job, work_key: u64) -> Option
 /// The service time of one operation.
 fn draw_service_time(config: &PlatformConfig, work: Work, work_key: u64, index: u16) -> Duration {
     let mean = match config.scaling.drift {
+        // A bit of the work key marks the requests to which the drift, a change of the mean, applies.
         Some(drift) if work_key & Drift::BIT != 0 => work.mean.mul_f64(drift.factor),
         _ => work.mean,
     };
@@ -118,13 +122,13 @@ fn uniform_pair(seed: u64, work_key: u64, index: u16) -> (f64, f64) {
     hasher.update(&work_key.to_be_bytes());
     hasher.update(&index.to_be_bytes());
     let bytes = hasher.finalize();
-    let word = |at: usize| {
+    let uniform_at = |at: usize| {
         let mut word = [0; 8];
         word.copy_from_slice(&bytes.as_bytes()[at..at + 8]);
         // The top 53 bits are as many as an `f64` holds exactly.
         (u64::from_be_bytes(word) >> 11) as f64 / (1_u64 << 53) as f64
     };
-    (word(0), word(8))
+    (uniform_at(0), uniform_at(8))
 }
 
 #[cfg(test)]

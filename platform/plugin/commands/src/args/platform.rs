@@ -35,12 +35,17 @@ pub(crate) struct ClusterArgs {
 impl ClusterArgs {
     /// These flags as they would be typed.
     pub(crate) fn flags(&self) -> Vec<String> {
-        let context = self.context.clone().map(|name| ["--context".to_owned(), name]);
-        let gateway = self
-            .gateway
-            .map(|address| ["--gateway".to_owned(), address.to_string()]);
-        let any = self.any_context.then(|| "--any-context".to_owned());
-        context.into_iter().chain(gateway).flatten().chain(any).collect()
+        let mut flags = Vec::new();
+        if let Some(context) = &self.context {
+            flags.extend(["--context".to_owned(), context.clone()]);
+        }
+        if let Some(gateway) = self.gateway {
+            flags.extend(["--gateway".to_owned(), gateway.to_string()]);
+        }
+        if self.any_context {
+            flags.push("--any-context".to_owned());
+        }
+        flags
     }
 }
 
@@ -174,7 +179,7 @@ pub(crate) struct Verify {
 #[derive(Debug, Args)]
 pub(crate) struct Deploy {
     /// The name by which expressions and URLs call it.
-    #[arg(value_parser = function_name)]
+    #[arg(value_parser = parse_function_name)]
     pub(crate) name: String,
     /// A WebAssembly module for WASI preview 1.
     pub(crate) module: PathBuf,
@@ -191,18 +196,18 @@ pub(crate) struct Deploy {
 #[derive(Debug, Args)]
 pub(crate) struct Functions {
     /// Remove this function. Requests that were accepted before still run.
-    #[arg(long, value_name = "NAME", value_parser = function_name)]
+    #[arg(long, value_name = "NAME", value_parser = parse_function_name)]
     pub(crate) remove: Option<String>,
     /// Go back to the previous version of this function, with its variables. A second time undoes that.
-    #[arg(long, value_name = "NAME", value_parser = function_name, conflicts_with = "remove")]
+    #[arg(long, value_name = "NAME", value_parser = parse_function_name, conflicts_with = "remove")]
     pub(crate) rollback: Option<String>,
     /// Print the recent standard error of this function.
-    #[arg(long, value_name = "NAME", value_parser = function_name, conflicts_with_all = ["remove", "rollback"])]
+    #[arg(long, value_name = "NAME", value_parser = parse_function_name, conflicts_with_all = ["remove", "rollback"])]
     pub(crate) log: Option<String>,
     #[command(flatten)]
     pub(crate) platform: GatewayArgs,
 }
 
-fn function_name(name: &str) -> Result<String, &'static str> {
+fn parse_function_name(name: &str) -> Result<String, &'static str> {
     is_name(name).then(|| name.to_owned()).ok_or(NAME_RULE)
 }

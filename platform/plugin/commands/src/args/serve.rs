@@ -45,12 +45,15 @@ pub(crate) struct QueueArgs {
 
 /// Resolves `HOST:PORT`, where the host may be a name. Prefers IPv4 if the host has both, since clients always try it.
 pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
-    let found: Vec<SocketAddr> = match text.to_socket_addrs() {
-        Ok(found) => found.collect(),
+    let resolved: Vec<SocketAddr> = match text.to_socket_addrs() {
+        Ok(resolved) => resolved.collect(),
         Err(error) => return Err(format!("write HOST:PORT, such as localhost:9324: {error}")),
     };
-    let first = found.iter().find(|address| address.is_ipv4()).or(found.first());
-    first
+    let preferred = resolved
+        .iter()
+        .find(|address| address.is_ipv4())
+        .or(resolved.first());
+    preferred
         .copied()
         .ok_or_else(|| "no address has this name".to_owned())
 }

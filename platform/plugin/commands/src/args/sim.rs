@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 
-/// What a swarm chooses from. Changing a list changes what every seed gives.
+/// The default protocols of a swarm, which draws a random platform for each seed. Changing the list
+/// changes what every seed gives.
 const PROTOCOLS: &str = "none,pbft,vote,collect";
 
 /// A number of threads.
-fn jobs(text: &str) -> Result<usize, String> {
+fn parse_jobs(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|jobs| *jobs > 0);
     number.ok_or_else(|| "a number from 1 on is wanted".to_owned())
 }
@@ -62,7 +63,7 @@ pub(crate) struct Sim {
     #[arg(long, value_delimiter = ',', default_value = PROTOCOLS)]
     pub(crate) protocols: Vec<String>,
     /// Threads of a swarm or a comparison [default: all cores].
-    #[arg(long, value_parser = jobs)]
+    #[arg(long, value_parser = parse_jobs)]
     pub(crate) jobs: Option<usize>,
     /// Shrink the schedule of a failing seed to a minimal one.
     #[arg(long)]

@@ -7,15 +7,15 @@ use clap::ArgMatches;
 use tally_commands::unused_flags::{Rule, is_given, rule};
 
 const CLUSTER_FLAGS: &[&str] = &["context", "gateway", "any_context"];
-const NO_CLUSTER: &str = "it is about a cluster: add --target kind or kube, or leave it out";
-const GATEWAY_UNUSED: &str = "the gateway is not asked here: leave it out";
+const NO_CLUSTER_HINT: &str = "it is about a cluster: add --target kind or kube, or leave it out";
+const GATEWAY_UNUSED_HINT: &str = "the gateway is not asked here: leave it out";
 
 pub(crate) const RULES: &[Rule] = &[
     rule(
         "run",
         CLUSTER_FLAGS,
         |matches| !is_on_cluster(matches),
-        NO_CLUSTER,
+        NO_CLUSTER_HINT,
     ),
     rule(
         "run",
@@ -27,20 +27,25 @@ pub(crate) const RULES: &[Rule] = &[
         "evaluate",
         CLUSTER_FLAGS,
         |matches| !is_on_cluster(matches),
-        NO_CLUSTER,
+        NO_CLUSTER_HINT,
     ),
-    rule("up", CLUSTER_FLAGS, |matches| !is_on_cluster(matches), NO_CLUSTER),
+    rule(
+        "up",
+        CLUSTER_FLAGS,
+        |matches| !is_on_cluster(matches),
+        NO_CLUSTER_HINT,
+    ),
     rule(
         "down",
         CLUSTER_FLAGS,
         |matches| !is_on_cluster(matches),
-        NO_CLUSTER,
+        NO_CLUSTER_HINT,
     ),
     rule(
         "status",
         CLUSTER_FLAGS,
         |matches| !is_on_cluster(matches),
-        NO_CLUSTER,
+        NO_CLUSTER_HINT,
     ),
     rule(
         "down",
@@ -48,8 +53,8 @@ pub(crate) const RULES: &[Rule] = &[
         is_on_cluster,
         "only a local platform can continue with its data",
     ),
-    rule("down", &["gateway"], is_on_cluster, GATEWAY_UNUSED),
-    rule("status", &["gateway"], is_on_cluster, GATEWAY_UNUSED),
+    rule("down", &["gateway"], is_on_cluster, GATEWAY_UNUSED_HINT),
+    rule("status", &["gateway"], is_on_cluster, GATEWAY_UNUSED_HINT),
     rule(
         "up",
         &["no_build"],
