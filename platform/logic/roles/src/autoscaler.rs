@@ -3,8 +3,8 @@
 //! A *layer* is a pool of sets for one kind of task. Its *depth* is the number of its tasks that wait or are being
 //! computed.
 //!
-//! The autoscaler reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks, as the report
-//! requires. The decision is written to `scale/<layer>`, which the fleet carries out. A restarted autoscaler
+//! The autoscaler reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks.
+//! The decision is written to `scale/<layer>`, which the fleet carries out. A restarted autoscaler
 //! continues with the number it finds there.
 
 mod layer;
@@ -88,20 +88,20 @@ impl fmt::Debug for ExternalScalers {
 #[derive(Debug)]
 pub struct Autoscaler {
     rules: Rules,
-    interval: Duration,
-    started: bool,
+    tick_interval: Duration,
+    has_opened_watches: bool,
     next_tick: Instant,
     /// The layers that are being scaled.
-    layers: Vec<LayerScaler>,
+    active_scalers: Vec<LayerScaler>,
     /// The layers that have had no task yet, and about which nothing is decided or recorded.
-    dormant: Vec<LayerScaler>,
+    dormant_scalers: Vec<LayerScaler>,
     /// The state of each set; none until the store has been read.
-    sets: Option<BTreeMap<SetId, SetState>>,
-    report: Option<LoadReport>,
+    set_states: Option<BTreeMap<SetId, SetState>>,
+    last_load_report: Option<LoadReport>,
     /// The decisions of an earlier process, once they have been read.
     inherited_targets: Option<BTreeMap<Layer, u32>>,
     /// True once both the sets and the inherited targets have been read.
-    deciding: bool,
+    is_deciding: bool,
     last_token: Token,
 }
 
@@ -123,34 +123,35 @@ impl Autoscaler {
             config.bounds.max = 64;
         }
 
-        let mut layers = Vec::new();
-        let mut dormant = Vec::new();
+        let mut active_scalers = Vec::new();
+        let mut dormant_scalers = Vec::new();
         for layer in config.layers() {
             let layer_config = config.of_layer(layer);
             if config.on_demand_layers().contains(&layer) {
-                dormant.push(new_scaler(&layer_config, layer, &[], external_scalers));
+                dormant_scalers.push(new_scaler(&layer_config, layer, &[], external_scalers));
             } else {
-                layers.push(new_scaler(&layer_config, layer, shadows, external_scalers));
+                active_scalers.push(new_scaler(&layer_config, layer, shadows, external_scalers));
             }
         }
 
         Self {
             rules: config.scaling_rules(),
-            interval: config.timing.scale_tick.max(Duration::from_millis(1)),
-            started: false,
+            tick_interval: config.timing.scale_tick.max(Duration::from_millis(1)),
+            has_opened_watches: false,
             next_tick: Instant::ZERO,
-            layers,
-            dormant,
-            sets: None,
-            report: None,
+            active_scalers,
+            dormant_scalers,
+            set_states: None,
+            last_load_report: None,
             inherited_targets: None,
-            deciding: false,
+            is_deciding: false,
             last_token: 0,
         }
     }
 
     fn open_watches_once(&mut self, out: &mut Vec<Command>) {
-        if !std::mem::replace(&mut self.started, true) {
+        if !self.has_opened_watches {
+            self.has_opened_watches = true;
             for prefix in [SCALE_PREFIX, SETS_PREFIX, LOAD_PREFIX] {
                 out.push(Command::Port(PortCommand::Watch {
                     prefix: prefix.to_owned(),
@@ -161,51 +162,57 @@ impl Autoscaler {
 
     /// Begins to decide once sets and earlier decisions have been read.
     fn begin_deciding(&mut self, now: Instant, out: &mut Vec<Command>) {
-        let Some(previous) = self.inherited_targets.clone() else {
+        let Some(inherited_targets) = self.inherited_targets.clone() else {
             return;
         };
-        if self.sets.is_none() || self.deciding {
+        if self.set_states.is_none() || self.is_deciding {
             return;
         }
 
-        for &layer in previous.keys() {
+        for &layer in inherited_targets.keys() {
             self.activate(layer, now, out);
         }
 
-        self.deciding = true;
-        self.next_tick = now + self.interval;
-        for scaler in &mut self.layers {
-            scaler.begin(now, previous.get(&scaler.layer()).copied(), out);
+        self.is_deciding = true;
+        self.next_tick = now + self.tick_interval;
+        for scaler in &mut self.active_scalers {
+            scaler.begin(now, inherited_targets.get(&scaler.layer()).copied(), out);
             scaler.poll_depth(now, out);
         }
         self.write_decisions(out);
     }
 
     fn scaler_mut(&mut self, layer: Layer) -> Option<&mut LayerScaler> {
-        self.layers.iter_mut().find(|scaler| scaler.layer() == layer)
+        self.active_scalers
+            .iter_mut()
+            .find(|scaler| scaler.layer() == layer)
     }
 
     /// Begins to scale a layer, if it is dormant.
     fn activate(&mut self, layer: Layer, now: Instant, out: &mut Vec<Command>) {
-        let Some(position) = self.dormant.iter().position(|scaler| scaler.layer() == layer) else {
+        let Some(position) = self
+            .dormant_scalers
+            .iter()
+            .position(|scaler| scaler.layer() == layer)
+        else {
             return;
         };
-        let mut scaler = self.dormant.remove(position);
-        if self.deciding {
+        let mut scaler = self.dormant_scalers.remove(position);
+        if self.is_deciding {
             scaler.begin(now, None, out);
         }
-        self.layers.push(scaler);
+        self.active_scalers.push(scaler);
     }
 
     fn write_decisions(&mut self, out: &mut Vec<Command>) {
-        for scaler in &mut self.layers {
+        for scaler in &mut self.active_scalers {
             scaler.write(&mut self.last_token, out);
         }
     }
 
     /// Tells each layer how many sets are ready or starting, and how long each newly ready set took to start.
-    fn sets_changed(&mut self, changes: Vec<Change>) {
-        let sets = self.sets.get_or_insert_default();
+    fn on_sets_changed(&mut self, changes: Vec<Change>) {
+        let sets = self.set_states.get_or_insert_default();
         for change in changes {
             let name = change.key.strip_prefix(SETS_PREFIX);
             let Some(id) = name.and_then(|name| name.parse::<SetId>().ok()) else {
@@ -219,17 +226,23 @@ impl Autoscaler {
                 continue;
             };
 
-            let before = sets.insert(id, record.state);
-            if let (None | Some(SetState::Starting), Some(ready)) = (before, record.ready)
-                && let Some(scaler) = self.layers.iter_mut().find(|scaler| scaler.layer() == id.layer)
+            let previous_state = sets.insert(id, record.state);
+            let was_new_or_starting = matches!(previous_state, None | Some(SetState::Starting));
+            if was_new_or_starting
+                && let Some(ready_at) = record.ready
+                && let Some(scaler) = self
+                    .active_scalers
+                    .iter_mut()
+                    .find(|scaler| scaler.layer() == id.layer)
             {
-                scaler.record_startup(ready.since(record.created));
+                scaler.record_startup(ready_at.since(record.created));
             }
         }
 
-        for scaler in self.layers.iter_mut().chain(&mut self.dormant) {
+        for scaler in self.active_scalers.iter_mut().chain(&mut self.dormant_scalers) {
             let states = || sets.iter().filter(|(id, _)| id.layer == scaler.layer());
             let ready = states().filter(|(_, state)| **state == SetState::Ready).count();
+            // Like a starting set, a fenced one takes no tasks now but is expected to soon.
             let starting = states()
                 .filter(|(_, state)| matches!(state, SetState::Starting | SetState::Fenced))
                 .count();
@@ -238,8 +251,8 @@ impl Autoscaler {
     }
 
     /// Passes each layer its load since the last report. The first report only serves as the baseline.
-    fn load_changed(&mut self, changes: Vec<Change>) {
-        let Some(text) = changes
+    fn on_load_changed(&mut self, changes: Vec<Change>) {
+        let Some(stored) = changes
             .into_iter()
             .filter(|change| change.key == LOAD_KEY)
             .find_map(|change| change.value)
@@ -247,24 +260,23 @@ impl Autoscaler {
             return;
         };
 
-        let report = serde_json::from_str::<LoadReport>(&text.value).map_err(|error| error.to_string());
-        let earlier = match &report {
-            Ok(report) => self.report.replace(report.clone()),
-            Err(_) => None,
-        };
-        let scaled: Vec<Layer> = self.layers.iter().map(LayerScaler::layer).collect();
-        let intervals = match (report, earlier) {
-            (Ok(_), None) => return,
-            (Ok(report), Some(earlier)) => report.since(&earlier, &scaled),
-            (Err(error), _) => Err(format!("the report cannot be read: {error}")),
+        let intervals = match serde_json::from_str::<LoadReport>(&stored.value) {
+            Ok(report) => {
+                let Some(earlier) = self.last_load_report.replace(report.clone()) else {
+                    return;
+                };
+                let layers: Vec<Layer> = self.active_scalers.iter().map(LayerScaler::layer).collect();
+                report.since(&earlier, &layers)
+            }
+            Err(error) => Err(format!("the report cannot be read: {error}")),
         };
 
-        for scaler in &mut self.layers {
+        for scaler in &mut self.active_scalers {
             scaler.on_load_report(&intervals);
         }
     }
 
-    fn scale_changed(&mut self, changes: &[Change]) {
+    fn inherit_targets(&mut self, changes: &[Change]) {
         // Only decisions of an earlier process count here; nobody else writes these keys.
         if self.inherited_targets.is_some() {
             return;
@@ -277,36 +289,38 @@ impl Autoscaler {
         self.inherited_targets = Some(changes.iter().filter_map(target).collect());
     }
 
-    /// Begins to scale the dormant layers that the report shows tasks of: the hint about their first one may have been lost.
+    /// Activates each dormant layer that has had tasks according to the load report, in case its `Enqueued` event was lost.
     fn activate_reported(&mut self, now: Instant, out: &mut Vec<Command>) {
-        let Some(report) = &self.report else { return };
-        let dormant = self.dormant.iter().map(LayerScaler::layer);
-        let used: Vec<Layer> = dormant
+        let Some(report) = &self.last_load_report else {
+            return;
+        };
+        let dormant = self.dormant_scalers.iter().map(LayerScaler::layer);
+        let layers_with_tasks: Vec<Layer> = dormant
             .filter(|layer| report.layers[*layer].arrivals > 0)
             .collect();
-        for layer in used {
+        for layer in layers_with_tasks {
             self.activate(layer, now, out);
         }
     }
 
     fn on_port_event(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
         match event {
-            PortEvent::Depth(QueueName::Layer(layer), result) if self.deciding => {
+            PortEvent::Depth(QueueName::Layer(layer), result) if self.is_deciding => {
                 if let Some(scaler) = self.scaler_mut(layer) {
                     scaler.on_depth(now, result.ok(), out);
                 }
                 self.write_decisions(out);
             }
             PortEvent::Changed(prefix, changes) if prefix == SCALE_PREFIX => {
-                self.scale_changed(&changes);
+                self.inherit_targets(&changes);
                 self.begin_deciding(now, out);
             }
             PortEvent::Changed(prefix, changes) if prefix == SETS_PREFIX => {
-                self.sets_changed(changes);
+                self.on_sets_changed(changes);
                 self.begin_deciding(now, out);
             }
             PortEvent::Changed(prefix, changes) if prefix == LOAD_PREFIX => {
-                self.load_changed(changes);
+                self.on_load_changed(changes);
                 self.activate_reported(now, out);
             }
             PortEvent::PutDone(token, result) => self.put_done(token, &result, out),
@@ -316,7 +330,7 @@ impl Autoscaler {
 
     fn put_done(&mut self, token: Token, result: &Result<Put, PortError>, out: &mut Vec<Command>) {
         let written = matches!(result, Ok(Put::Written(_)));
-        for scaler in &mut self.layers {
+        for scaler in &mut self.active_scalers {
             scaler.put_done(token, written);
         }
         // A failed write is repeated at the next tick; a newer decision is written at once.
@@ -353,7 +367,7 @@ impl Machine for Autoscaler {
         match event {
             Event::Enqueued { layer, count } => {
                 self.activate(layer, now, out);
-                let is_deciding = self.deciding;
+                let is_deciding = self.is_deciding;
                 let Some(scaler) = self.scaler_mut(layer) else {
                     return;
                 };
@@ -368,14 +382,14 @@ impl Machine for Autoscaler {
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.open_watches_once(out);
-        if !self.deciding {
+        if !self.is_deciding {
             return;
         }
         let is_tick_due = now >= self.next_tick;
         if is_tick_due {
-            self.next_tick = now + self.interval;
+            self.next_tick = now + self.tick_interval;
         }
-        for scaler in &mut self.layers {
+        for scaler in &mut self.active_scalers {
             if is_tick_due {
                 scaler.time_out_poll(now, self.rules.stale_after, out);
                 scaler.tick(now, out);
@@ -388,13 +402,13 @@ impl Machine for Autoscaler {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        if !self.started {
+        if !self.has_opened_watches {
             return Some(Deadline {
                 at: Instant::ZERO,
                 reason: "start",
             });
         }
-        if !self.deciding {
+        if !self.is_deciding {
             return None;
         }
 
@@ -402,7 +416,10 @@ impl Machine for Autoscaler {
             at: self.next_tick,
             reason: "scale tick",
         });
-        let early_polls = self.layers.iter().filter_map(LayerScaler::next_early_poll);
+        let early_polls = self
+            .active_scalers
+            .iter()
+            .filter_map(LayerScaler::next_early_poll);
         early_polls
             .map(|at| Deadline {
                 at,

@@ -93,7 +93,7 @@ struct SetConfig {
     /// Whether a new leader is drawn when one is replaced; otherwise its successor leads.
     redraws_leader: bool,
     /// Whether a leader must hold the lock of its set.
-    locks: bool,
+    uses_leader_lock: bool,
     /// How many replicas may be missing while a set takes tasks.
     max_faulty: usize,
     start_timeout: Duration,
@@ -117,19 +117,19 @@ pub struct Fleet {
     min_sets: BTreeMap<Layer, u32>,
     /// See [`PlatformConfig::initial_layers`].
     initial_layers: Vec<Layer>,
-    started: bool,
+    has_opened_watches: bool,
     /// The initial state of store and pods, while it is still being read.
     snapshot: Option<Snapshot>,
     target_set_counts: BTreeMap<Layer, u32>,
     /// The next set number, by layer; the first is 1.
-    next: BTreeMap<Layer, u32>,
+    next_set_numbers: BTreeMap<Layer, u32>,
     sets: BTreeMap<SetId, Set>,
     repairs: BTreeMap<NodeId, ReplaceRequest>,
     /// The sets that have no tasks left, each with the version of its `drained/` key.
     drained: BTreeMap<SetId, u64>,
     /// For each set: the version of its `leader/` key, and the leader that its worker reported there.
-    leaders: BTreeMap<SetId, (u64, Led)>,
-    unready: Option<Unready>,
+    reported_leaders: BTreeMap<SetId, (u64, Led)>,
+    unready_member: Option<Unready>,
     store: StoreWriter,
     pods: PodCache,
     requeue: RequeueTimer,
@@ -151,7 +151,7 @@ impl Fleet {
                 has_worker: config.protocol.has_worker(),
                 draws_leader: config.protocol == Protocol::Collect,
                 redraws_leader: config.leader_change() == Some(LeaderChange::Election),
-                locks: config.leader_lock && config.protocol == Protocol::Collect,
+                uses_leader_lock: config.leader_lock && config.protocol == Protocol::Collect,
                 max_faulty: match config.protocol {
                     Protocol::Pbft | Protocol::Vote | Protocol::Direct => usize::from(config.faulty()),
                     Protocol::Collect | Protocol::None => 0,
@@ -166,15 +166,15 @@ impl Fleet {
                 .map(|layer| (layer, config.min_sets(layer)))
                 .collect(),
             initial_layers: config.initial_layers(),
-            started: false,
+            has_opened_watches: false,
             snapshot: Some(Snapshot::default()),
             target_set_counts: BTreeMap::new(),
-            next: BTreeMap::new(),
+            next_set_numbers: BTreeMap::new(),
             sets: BTreeMap::new(),
             repairs: BTreeMap::new(),
             drained: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            unready: None,
+            reported_leaders: BTreeMap::new(),
+            unready_member: None,
             store: StoreWriter::default(),
             pods: PodCache::default(),
             requeue: RequeueTimer::default(),
@@ -182,7 +182,7 @@ impl Fleet {
     }
 
     fn open_watches_once(&mut self, out: &mut Vec<Command>) {
-        if std::mem::replace(&mut self.started, true) {
+        if std::mem::replace(&mut self.has_opened_watches, true) {
             return;
         }
 
@@ -220,10 +220,11 @@ impl Fleet {
                 if let Some(snapshot) = &mut self.snapshot {
                     snapshot.pods_seen();
                 }
-                let adopting = self.snapshot.is_some();
+                let is_reading_snapshot = self.snapshot.is_some();
                 for pod in pods {
                     let node = pod.node;
-                    let owned = adopting || self.owns_pod(pod.node, pod.incarnation);
+                    // Until the stored sets are adopted, any pod may turn out to belong to one.
+                    let owned = is_reading_snapshot || self.owns_pod(pod.node, pod.incarnation);
                     if self.pods.on_watch_event(pod, owned) == PodTransition::Gone {
                         out.push(Command::Observe(
                             Observation::new(now, Step::PodGone).with_node(node),
@@ -255,7 +256,7 @@ impl Fleet {
             LEADER_PREFIX => changes.iter().for_each(|change| self.leader_changed(change)),
             UNREADY_KEY => {
                 if let Some(change) = changes.last() {
-                    self.unready = change
+                    self.unready_member = change
                         .value
                         .as_ref()
                         .and_then(|stored| serde_json::from_str(&stored.value).ok());
@@ -332,13 +333,13 @@ impl Fleet {
             .and_then(|id| id.parse().ok());
         let Some(value) = &change.value else {
             if let Some(id) = id {
-                self.leaders.remove(&id);
+                self.reported_leaders.remove(&id);
             }
             return;
         };
         match (id, serde_json::from_str(&value.value)) {
             (Some(id), Ok(led)) => {
-                self.leaders.insert(id, (value.version, led));
+                self.reported_leaders.insert(id, (value.version, led));
             }
             _ => self.store.delete_version(change.key.clone(), value.version),
         }
@@ -347,11 +348,11 @@ impl Fleet {
     /// Forgets a scheduler's request once its key is deleted, unless the key was written again since `version`.
     fn on_key_deleted(&mut self, key: &str, version: u64) {
         self.repairs
-            .retain(|&node, requested| requested.version != version || repair_key(node) != key);
+            .retain(|&node, request| request.version != version || repair_key(node) != key);
         self.drained
-            .retain(|&id, &mut seen| seen != version || drained_key(id) != key);
-        self.leaders
-            .retain(|&id, &mut (seen, _)| seen != version || leader_key(id) != key);
+            .retain(|&id, &mut known_version| known_version != version || drained_key(id) != key);
+        self.reported_leaders
+            .retain(|&id, &mut (known_version, _)| known_version != version || leader_key(id) != key);
     }
 
     fn owns_pod(&self, node: NodeId, incarnation: u32) -> bool {
@@ -367,10 +368,10 @@ impl Fleet {
         }
         for _ in 0..2 {
             self.requeue = RequeueTimer::default();
-            self.match_targets(now, out);
+            self.scale_to_targets(now, out);
             self.process_requests();
             self.reconcile_sets(now, out);
-            self.sweep(now, out);
+            self.delete_orphans_and_flush(now, out);
         }
     }
 
@@ -387,12 +388,12 @@ impl Fleet {
             requeue: &mut self.requeue,
             out,
         };
-        let parts = BorrowedSets {
+        let borrowed = BorrowedSets {
             set_config: &self.set_config,
             sets: &mut self.sets,
             drained: &self.drained,
         };
-        (cx, parts)
+        (cx, borrowed)
     }
 
     /// Takes over the sets of an earlier process, once everything has been read.
@@ -406,15 +407,16 @@ impl Fleet {
                 snapshot.mark_number_used(id);
             }
         }
-        self.next = snapshot.next;
+        self.next_set_numbers = snapshot.next;
         for &layer in &self.initial_layers {
-            self.next.entry(layer).or_insert(1);
+            self.next_set_numbers.entry(layer).or_insert(1);
         }
-        for (&layer, number) in &self.next {
+        for (&layer, number) in &self.next_set_numbers {
             self.store.write(next_key(layer), Some(number.to_string()));
         }
 
-        let (cx, parts) = self.split_borrow(now, out);
+        let (cx, borrowed) = self.split_borrow(now, out);
+        // A lock without a record is left over from a deleted set.
         for &id in snapshot
             .locks
             .iter()
@@ -424,26 +426,25 @@ impl Fleet {
         }
         for (id, record) in snapshot.records {
             let incarnations = snapshot.incarnations.remove(&id);
-            let set = Set::adopt(record, incarnations, now, parts.set_config, &cx);
-            parts.sets.insert(id, set);
+            let set = Set::adopt(record, incarnations, now, borrowed.set_config, &cx);
+            borrowed.sets.insert(id, set);
         }
+        // The remaining incarnations belong to sets without a record.
         for id in snapshot.incarnations.into_keys() {
             cx.store.write(places_key(id), None);
         }
     }
 
     /// Creates sets that are wanted, drains the newest that are not.
-    fn match_targets(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn scale_to_targets(&mut self, now: Instant, out: &mut Vec<Command>) {
         let max_sets = self.set_config.max_sets;
         let mut wanted_sets = BTreeMap::new();
         for (&layer, &min) in &self.min_sets {
-            wanted_sets.extend(
-                self.target_set_counts
-                    .get(&layer)
-                    .map(|&target| (layer, target.clamp(min, max_sets))),
-            );
+            if let Some(&target) = self.target_set_counts.get(&layer) {
+                wanted_sets.insert(layer, target.clamp(min, max_sets));
+            }
         }
-        // A stored platform may have had other pools, whose sets would never get a task.
+        // The store may hold sets of layers that are no longer configured. They would never get a task.
         let obsolete = self
             .sets
             .keys()
@@ -461,13 +462,15 @@ impl Fleet {
 
             // Draining sets still hold pods; together they never exceed twice the maximum.
             let room = (max_sets as usize * 2).saturating_sub(total);
-            for _ in active.len()..wanted.min(active.len() + room) {
+            let missing = wanted.saturating_sub(active.len());
+            for _ in 0..missing.min(room) {
                 self.create_set(layer, now);
             }
 
-            let (mut cx, parts) = self.split_borrow(now, out);
-            for id in active.iter().rev().take(active.len().saturating_sub(wanted)) {
-                if let Some(set) = parts.sets.get_mut(id) {
+            let (mut cx, borrowed) = self.split_borrow(now, out);
+            let surplus = active.len().saturating_sub(wanted);
+            for id in active.iter().rev().take(surplus) {
+                if let Some(set) = borrowed.sets.get_mut(id) {
                     set.drain(&mut cx);
                 }
             }
@@ -475,7 +478,7 @@ impl Fleet {
     }
 
     fn create_set(&mut self, layer: Layer, now: Instant) {
-        let next = self.next.entry(layer).or_insert(1);
+        let next = self.next_set_numbers.entry(layer).or_insert(1);
         let id = SetId { layer, number: *next };
         *next = next.saturating_add(1);
         self.store.write(next_key(layer), Some(next.to_string()));
@@ -484,10 +487,14 @@ impl Fleet {
 
     /// Passes the scheduler's requests on to their sets, and deletes those that are done or outdated.
     fn process_requests(&mut self) {
-        for (&node, requested) in &self.repairs {
+        for (&node, request) in &self.repairs {
             let set = node.set().and_then(|id| self.sets.get_mut(&id));
-            if set.is_none_or(|set| set.repair(node, requested.incarnation, self.set_config.max_faulty)) {
-                self.store.delete_version(repair_key(node), requested.version);
+            let is_settled = match set {
+                Some(set) => set.repair(node, request.incarnation, self.set_config.max_faulty),
+                None => true,
+            };
+            if is_settled {
+                self.store.delete_version(repair_key(node), request.version);
             }
         }
         for (&id, &version) in &self.drained {
@@ -496,7 +503,7 @@ impl Fleet {
                 self.store.delete_version(drained_key(id), version);
             }
         }
-        for (&id, &(version, led)) in &self.leaders {
+        for (&id, &(version, led)) in &self.reported_leaders {
             if let Some(set) = self.sets.get_mut(&id) {
                 set.set_leader(led);
             }
@@ -506,7 +513,7 @@ impl Fleet {
 
     /// The set of the unready member, if another set can take over its tasks.
     fn set_to_fence(&self) -> Option<SetId> {
-        let Unready { node, incarnation } = self.unready?;
+        let Unready { node, incarnation } = self.unready_member?;
         let id = node.set()?;
         let has_alternative = self
             .sets
@@ -517,12 +524,12 @@ impl Fleet {
 
     fn reconcile_sets(&mut self, now: Instant, out: &mut Vec<Command>) {
         let fenced = self.set_to_fence();
-        let (mut cx, parts) = self.split_borrow(now, out);
-        for (id, set) in parts.sets.iter_mut() {
+        let (mut cx, borrowed) = self.split_borrow(now, out);
+        for (id, set) in borrowed.sets.iter_mut() {
             set.is_unready = fenced == Some(*id);
-            set.reconcile(parts.drained.contains_key(id), parts.set_config, &mut cx);
+            set.reconcile(borrowed.drained.contains_key(id), borrowed.set_config, &mut cx);
         }
-        parts.sets.retain(|&id, set| {
+        borrowed.sets.retain(|&id, set| {
             let deleted = set.is_deleted(&cx);
             if deleted {
                 cx.store.write(places_key(id), None);
@@ -533,7 +540,7 @@ impl Fleet {
     }
 
     /// Deletes pods that are no member of a set, and sends pending writes.
-    fn sweep(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn delete_orphans_and_flush(&mut self, now: Instant, out: &mut Vec<Command>) {
         let sets = &self.sets;
         let owned = |node: NodeId, incarnation| {
             let set = node.set().and_then(|id| sets.get(&id));
@@ -554,9 +561,9 @@ impl Fleet {
         identity: Option<(String, String)>,
         out: &mut Vec<Command>,
     ) {
-        let (mut cx, parts) = self.split_borrow(now, out);
-        if let Some(set) = node.set().and_then(|id| parts.sets.get_mut(&id)) {
-            set.on_described(node, incarnation, identity, parts.set_config, &mut cx);
+        let (mut cx, borrowed) = self.split_borrow(now, out);
+        if let Some(set) = node.set().and_then(|id| borrowed.sets.get_mut(&id)) {
+            set.on_described(node, incarnation, identity, borrowed.set_config, &mut cx);
         }
     }
 }
@@ -588,7 +595,7 @@ impl Machine for Fleet {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        if self.started {
+        if self.has_opened_watches {
             return self.requeue.deadline();
         }
         Some(Deadline {

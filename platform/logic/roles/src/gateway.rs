@@ -58,11 +58,11 @@ pub struct Gateway {
     collector: Collector,
     retention: Retention,
     reported_duplicates: BTreeSet<RequestId>,
-    reported_order: VecDeque<RequestId>,
+    reported_duplicates_in_order: VecDeque<RequestId>,
     /// When to query the depth of the `inbound` queue: at the start, and again after a failure.
     depth_query_at: Option<Instant>,
     /// The gauge as it was last reported.
-    gauge: Option<Gauge>,
+    reported_gauge: Option<Gauge>,
     next_gauge_at: Instant,
     /// The functions that can be called without being deployed.
     synthetic_functions: BTreeSet<String>,
@@ -78,9 +78,9 @@ impl Gateway {
             collector: Collector::default(),
             retention: Retention::default(),
             reported_duplicates: BTreeSet::new(),
-            reported_order: VecDeque::new(),
+            reported_duplicates_in_order: VecDeque::new(),
             depth_query_at: Some(Instant::ZERO),
-            gauge: None,
+            reported_gauge: None,
             next_gauge_at: Instant::ZERO,
             synthetic_functions: BTreeSet::new(),
         }
@@ -114,7 +114,7 @@ impl Gateway {
             Ok(expression) => {
                 let refusal = self
                     .resolve_synthetic(&expression, &mut submission)
-                    .or_else(|| unknown_function(&expression, &submission));
+                    .or_else(|| unknown_function_refusal(&expression, &submission));
                 self.admission
                     .submit(now, submission, refusal, &mut self.ledger, out);
             }
@@ -130,6 +130,7 @@ impl Gateway {
 
     /// Adds the versions of the synthetic functions that are called. Returns a refusal if one of their names is deployed too.
     fn resolve_synthetic(&self, expression: &Expression, submission: &mut Submission) -> Option<Response> {
+        // Only deployed functions serve HTTP requests.
         if submission.http.is_some() {
             return None;
         }
@@ -243,11 +244,11 @@ impl Gateway {
                 self.admission.on_lookup(id, result, &mut self.ledger, out);
             }
             Some(PendingCall::LookUpAnswer(id)) => {
-                let result = self.decode_answer(now, id, result, out);
+                let result = self.decode_and_expire_answer(now, id, result, out);
                 self.admission.on_retry_lookup(id, result, &mut self.ledger, out);
             }
             Some(PendingCall::ReadAnswer(id)) => {
-                let result = self.decode_answer(now, id, result, out);
+                let result = self.decode_and_expire_answer(now, id, result, out);
                 self.readers
                     .on_answer_read(now, id, result, &mut self.ledger, out);
             }
@@ -263,8 +264,8 @@ impl Gateway {
         }
     }
 
-    /// Reads a stored answer. If its retention is over, it is removed now and treated as unknown.
-    fn decode_answer(
+    /// Decodes a stored answer, and starts to remove it if its retention is over.
+    fn decode_and_expire_answer(
         &mut self,
         now: Instant,
         id: RequestId,
@@ -283,6 +284,7 @@ impl Gateway {
         if self.ledger.is_expired(now, since) {
             start_removal(id, &self.admission, &mut self.ledger, out);
             if self.ledger.pending.contains(id) {
+                // A new request reuses the idempotency key, and must not get the old answer.
                 return Ok(None);
             }
         }
@@ -310,8 +312,12 @@ impl Gateway {
     fn complete(&mut self, now: Instant, answer: &Arc<AnswerMessage>, out: &mut Vec<GatewayCommand>) {
         let id = answer.id;
         // A request that is neither pending nor being accepted here was accepted by an earlier process.
-        if !self.ledger.pending.remove(id) && !self.admission.mark_answered(id) {
-            self.ledger.inherited = self.ledger.inherited.saturating_sub(1);
+        let was_pending = self.ledger.pending.remove(id);
+        if !was_pending {
+            let is_being_accepted = self.admission.mark_answered(id);
+            if !is_being_accepted {
+                self.ledger.inherited = self.ledger.inherited.saturating_sub(1);
+            }
         }
         self.ledger.recent.insert(answer);
         self.retention.schedule(now, id, &self.ledger);
@@ -370,9 +376,9 @@ impl Gateway {
             return false;
         }
 
-        self.reported_order.push_back(id);
-        if self.reported_order.len() > MAX_REPORTED_DUPLICATES
-            && let Some(oldest) = self.reported_order.pop_front()
+        self.reported_duplicates_in_order.push_back(id);
+        if self.reported_duplicates_in_order.len() > MAX_REPORTED_DUPLICATES
+            && let Some(oldest) = self.reported_duplicates_in_order.pop_front()
         {
             self.reported_duplicates.remove(&oldest);
         }
@@ -382,6 +388,7 @@ impl Gateway {
     /// Called after every event: keeps the collector busy and reports changes.
     fn after_event(&mut self, now: Instant, out: &mut Vec<GatewayCommand>) {
         if self.depth_query_at.is_some_and(|at| at <= now) {
+            // The first depth query is due at once, so it marks the start of the process.
             if self.ledger.started.is_none() {
                 self.ledger.started = Some(now);
                 self.retention.start(now, &self.ledger);
@@ -393,9 +400,10 @@ impl Gateway {
         }
         self.collector.poll(now, out);
         let gauge = self.gauge();
-        let due = self.next_gauge_at <= now || self.gauge.is_none_or(|last| last.ready != gauge.ready);
-        if self.gauge != Some(gauge) && due {
-            self.gauge = Some(gauge);
+        let has_readiness_changed = self.reported_gauge.is_none_or(|last| last.ready != gauge.ready);
+        let is_report_due = self.next_gauge_at <= now || has_readiness_changed;
+        if self.reported_gauge != Some(gauge) && is_report_due {
+            self.reported_gauge = Some(gauge);
             self.next_gauge_at = now + GAUGE_PERIOD;
             out.push(GatewayCommand::Gauge(gauge));
         }
@@ -432,7 +440,7 @@ impl Machine for Gateway {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        let gauge = (self.gauge != Some(self.gauge())).then_some(self.next_gauge_at);
+        let gauge = (self.reported_gauge != Some(self.gauge())).then_some(self.next_gauge_at);
         [
             (self.depth_query_at, "ask for the depth of inbound"),
             (self.admission.deadline(), "send again"),
@@ -448,7 +456,7 @@ impl Machine for Gateway {
 }
 
 /// The refusal of an expression that calls a function which is not deployed.
-fn unknown_function(expression: &Expression, submission: &Submission) -> Option<Response> {
+fn unknown_function_refusal(expression: &Expression, submission: &Submission) -> Option<Response> {
     let (name, span) = expression
         .calls()
         .find(|(name, _)| !submission.functions.contains_key(*name))?;

@@ -57,6 +57,8 @@ const MAX_HISTORY: usize = 64;
 const FLOOD_COPIES: u64 = 8;
 /// One in this many messages is enlarged.
 const OVERSIZE_ONE_IN: u64 = 8;
+/// One in this many messages is followed by a replayed one.
+const REPLAY_ONE_IN: u64 = 3;
 
 /// A packet as it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,6 +117,7 @@ pub struct Count {
 #[derive(Clone, Debug)]
 pub struct Liar {
     lie: Lie,
+    /// Sent packets with their receivers, kept for replays.
     history: Vec<(NodeId, Packet)>,
     count: Count,
 }
@@ -132,9 +135,9 @@ const fn mask_bit(node: NodeId) -> u16 {
 fn has_outcomes(packet: &Packet) -> bool {
     match packet {
         Packet::Set(message) => match &message.body {
-            Body::PrePrepare(it) => !it.outcomes.is_empty(),
-            Body::Commit(it) => !it.outcomes.is_empty(),
-            Body::Reply(it) => !it.outcomes.is_empty(),
+            Body::PrePrepare(body) => !body.outcomes.is_empty(),
+            Body::Commit(body) => !body.outcomes.is_empty(),
+            Body::Reply(body) => !body.outcomes.is_empty(),
             Body::Pbft(body) => matches!(**body, pbft::Body::Reply(_)),
             Body::Propose(_) | Body::NoQuorum(_) | Body::Health(_) => false,
         },
@@ -161,6 +164,7 @@ fn flood(original: &SentPacket, random_bits: u64) -> Vec<SentPacket> {
     let copy = |number: u64| {
         let mut copy = original.clone();
         if number % 2 == 1 {
+            // The rotation gives each copy its own random choices.
             forge(&mut copy.packet, random_bits.rotate_left(number as u32 * 7));
         }
         copy
@@ -196,8 +200,8 @@ impl Liar {
         match (self.lie, from) {
             (Lie::Twin(_), NodeId::Control) => (true, true),
             (Lie::Twin(mask), from) => {
-                let twin = mask & mask_bit(from) != 0;
-                (!twin, twin)
+                let talks_to_twin = mask & mask_bit(from) != 0;
+                (!talks_to_twin, talks_to_twin)
             }
             _ => (true, false),
         }
@@ -216,9 +220,11 @@ impl Liar {
         self.count.attempted += 1;
         let falsified = self.falsify(now, random_bits, original.clone(), from_twin, peers);
         let is_lie = match self.lie {
+            // The state machine has already falsified the outcomes, so the packet passes unchanged.
             Lie::Wrong => has_outcomes(&original.packet),
-            // Half of the set receives from the second machine instead of the first, or nothing if the second sends nothing.
-            Lie::Twin(_) => from_twin != falsified.is_empty(),
+            // It is a lie to send a packet of the second machine, or to drop one of the first.
+            Lie::Twin(_) if from_twin => !falsified.is_empty(),
+            Lie::Twin(_) => falsified.is_empty(),
             Lie::Impersonate => falsified.iter().any(|falsified| falsified.from != original.from),
             Lie::Forge | Lie::Flood => falsified
                 .iter()
@@ -234,8 +240,9 @@ impl Liar {
         };
 
         // Of the packets for the control plane, only task results can count as lies, except those of twins, which agree.
-        let is_false_result = matches!(original.packet, Packet::Done(_)) && !matches!(self.lie, Lie::Twin(_));
-        let is_countable = original.to != NodeId::Control || is_false_result;
+        let is_countable_result =
+            matches!(original.packet, Packet::Done(_)) && !matches!(self.lie, Lie::Twin(_));
+        let is_countable = original.to != NodeId::Control || is_countable_result;
         self.count.changed += u64::from(is_lie && is_countable);
         falsified
     }
@@ -259,8 +266,16 @@ impl Liar {
         let dropped = match self.lie {
             Lie::Mute => true,
             Lie::Censor(mask) => mask & mask_bit(to) != 0,
-            Lie::Twin(mask) => to != NodeId::Control && (mask & mask_bit(to) != 0) != from_twin,
-            Lie::Alternate(millis) => now.as_nanos() / (u64::from(millis.max(1)) * 1_000_000) % 2 == 1,
+            Lie::Twin(mask) => {
+                // Each member hears only one of the two machines; the control plane hears both.
+                let talks_to_twin = mask & mask_bit(to) != 0;
+                to != NodeId::Control && talks_to_twin != from_twin
+            }
+            Lie::Alternate(millis) => {
+                let phase_nanos = u64::from(millis.max(1)) * 1_000_000;
+                let phase = now.as_nanos() / phase_nanos;
+                phase % 2 == 1
+            }
             Lie::Withhold => is_vote(&original.packet),
             _ => false,
         };
@@ -292,7 +307,9 @@ impl Liar {
             }
             Lie::Replay => self.replay(&original, random_bits, peers),
             Lie::Tamper => {
-                if let (Packet::Done(done), 0) = (&mut original.packet, random_bits & 1) {
+                if random_bits.is_multiple_of(2)
+                    && let Packet::Done(done) = &mut original.packet
+                {
                     done.outcome = Outcome::Value("666".to_owned());
                 }
                 None
@@ -311,7 +328,7 @@ impl Liar {
             self.history.remove((random_bits % MAX_HISTORY as u64) as usize);
         }
         self.history.push((original.to, original.packet.clone()));
-        if !random_bits.is_multiple_of(3) {
+        if !random_bits.is_multiple_of(REPLAY_ONE_IN) {
             return None;
         }
 

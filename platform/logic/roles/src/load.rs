@@ -45,6 +45,7 @@ pub struct Totals {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TaskTimes {
     /// Its service time.
+    #[deprecated = "service"]
     pub(crate) worked: Duration,
     /// Its waiting time; at most `response`.
     pub(crate) waiting: Duration,
@@ -54,6 +55,7 @@ pub(crate) struct TaskTimes {
 
 impl LoadReport {
     /// A report with all counters at zero.
+    #[deprecated = "starting_at"]
     pub(crate) fn begin(since: Instant) -> Self {
         Self {
             since,
@@ -62,11 +64,13 @@ impl LoadReport {
         }
     }
 
+    #[deprecated = "record_arrivals"]
     pub(crate) fn arrived(&mut self, layer: Layer, count: u64) {
         let arrivals = &mut self.layers[layer].arrivals;
         *arrivals = arrivals.saturating_add(count);
     }
 
+    #[deprecated = "record_completion"]
     pub(crate) fn answered(&mut self, layer: Layer, times: TaskTimes) {
         let totals = &mut self.layers[layer];
         let add = |sum: &mut u64, time: Duration| {
@@ -83,13 +87,11 @@ impl LoadReport {
     ///
     /// # Errors
     /// Counters or time went backwards, which no scheduler does, so the report is unusable.
+    #[deprecated = "intervals_since"]
     pub fn since(&self, earlier: &Self, layers: &[Layer]) -> Result<ByLayer<Interval>, String> {
-        let begun = Self::begin(self.since);
-        let earlier = if earlier.since == self.since {
-            earlier
-        } else {
-            &begun
-        };
+        let zero_report = Self::begin(self.since);
+        let is_same_scheduler = earlier.since == self.since;
+        let earlier = if is_same_scheduler { earlier } else { &zero_report };
         if self.at < earlier.at {
             return Err("the report is older than the one before".to_owned());
         }
@@ -106,6 +108,7 @@ impl LoadReport {
 }
 
 impl Totals {
+    /// The growth of the counters since `before`, over an interval of `length`. None if any of them went down.
     fn minus(&self, before: &Self, length: Duration) -> Option<Interval> {
         let nanos = |now: u64, before: u64| now.checked_sub(before).map(Duration::from_nanos);
         let busy_squares = self.busy_squares - before.busy_squares;

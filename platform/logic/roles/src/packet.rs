@@ -43,7 +43,7 @@ pub struct TaskDone {
     pub certificate: Option<Vec<u8>>,
     /// Votes in the certificate; 0 without one.
     pub votes: u8,
-    /// Replicas of the set, n; 0 with `protocol = none`.
+    /// The number of replicas in the set; 0 with `protocol = none`.
     pub members: u8,
     /// The service time: from the start of the work to the worker's own result, without waiting and agreement.
     pub worked: Duration,
@@ -72,13 +72,14 @@ impl TaskDone {
             return false;
         }
         let response = self.output.as_ref().and_then(|output| output.response.as_ref());
+        // The right operand of an HTTP job is the request as JSON.
         let request = serde_json::from_str::<Request<'_>>(&self.job.right).ok();
         response
             .zip(request)
             .is_none_or(|(response, request)| response.outcome(request.seed) != self.outcome)
     }
 
-    /// About the bytes of its operand and its output.
+    /// The approximate size of its right operand and its output.
     pub fn bytes(&self) -> usize {
         self.job.right.len() + self.output.as_deref().map_or(0, CallOutput::bytes)
     }

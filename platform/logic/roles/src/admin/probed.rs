@@ -33,14 +33,14 @@ pub(super) struct ProbedMember {
     pub(super) incarnation: u32,
     pub(super) address: String,
     /// When to probe next; while a probe is in flight, when to stop waiting for it.
-    due: Instant,
+    due_at: Instant,
     /// When the newest probe was sent.
-    last_probe: Option<Instant>,
-    in_flight: bool,
+    last_probe_at: Option<Instant>,
+    is_probe_in_flight: bool,
     /// Probes missed in a row.
-    misses: u32,
+    consecutive_misses: u32,
     /// The total weight of those misses; a refused probe weighs more than a timeout.
-    evidence: u32,
+    total_miss_weight: u32,
     /// When a fault of this member was last reported.
     raised_at: Option<Instant>,
     pace: Pace,
@@ -56,11 +56,11 @@ impl ProbedMember {
         Self {
             incarnation: member.incarnation,
             address: member.address.clone(),
-            due: now + stagger(member.node, interval),
-            last_probe: None,
-            in_flight: false,
-            misses: 0,
-            evidence: 0,
+            due_at: now + stagger(member.node, interval),
+            last_probe_at: None,
+            is_probe_in_flight: false,
+            consecutive_misses: 0,
+            total_miss_weight: 0,
             raised_at: None,
             pace: Pace::Prompt,
             overdue_at: None,
@@ -68,20 +68,26 @@ impl ProbedMember {
         }
     }
 
+    #[deprecated = "due_at"]
     pub(super) const fn due(&self) -> Instant {
-        self.due
+        self.due_at
     }
 
     /// When it next needs attention.
     pub(super) fn deadline(&self) -> Instant {
-        self.overdue_at.map_or(self.due, |at| at.min(self.due))
+        self.overdue_at.map_or(self.due_at, |at| at.min(self.due_at))
     }
 
     /// Marks the probe in flight as overdue once its time has come. Returns true only if the member was prompt until
     /// then, because a member that is always slow is not hanging.
+    #[deprecated = "mark_overdue_if_due"]
     pub(super) fn check_overdue(&mut self, now: Instant) -> bool {
-        self.overdue_at.take_if(|at| *at <= now).is_some()
-            && std::mem::replace(&mut self.pace, Pace::Overdue) == Pace::Prompt
+        if self.overdue_at.take_if(|at| *at <= now).is_none() {
+            return false;
+        }
+        let was_prompt = self.pace == Pace::Prompt;
+        self.pace = Pace::Overdue;
+        was_prompt
     }
 
     pub(super) fn is_overdue(&self) -> bool {
@@ -94,12 +100,13 @@ impl ProbedMember {
 
     /// Brings the next probe forward to within `interval`.
     pub(super) fn probe_within(&mut self, now: Instant, node: NodeId, interval: Duration) {
-        if !self.in_flight {
-            self.due = self.due.min(now + stagger(node, interval));
+        if !self.is_probe_in_flight {
+            self.due_at = self.due_at.min(now + stagger(node, interval));
         }
     }
 
     /// A member whose stream broke and that misses a probe has most likely exited, so the remaining probes follow at once.
+    #[deprecated = "probe_soon_if_disconnected"]
     pub(super) fn confirm_exit(&mut self, now: Instant) {
         if self.is_disconnected {
             self.probe_soon(now);
@@ -112,33 +119,36 @@ impl ProbedMember {
     }
 
     pub(super) const fn is_being_probed(&self) -> bool {
-        self.in_flight
+        self.is_probe_in_flight
     }
 
     /// Notes that a probe is sent now.
+    #[deprecated = "record_probe_sent"]
     pub(super) fn probe(&mut self, now: Instant, config: &ProbeConfig) {
-        self.in_flight = true;
-        self.last_probe = Some(now);
+        self.is_probe_in_flight = true;
+        self.last_probe_at = Some(now);
         self.overdue_at = Some(now + config.timeout / OVERDUE_DIVISOR);
         // The driver answers when the timeout is over. If nothing came after twice the timeout, the answer is lost.
-        self.due = now + (config.timeout * 2).max(config.interval);
+        self.due_at = now + (config.timeout * 2).max(config.interval);
     }
 
     /// Probes at once, unless the last probe was sent just now.
     fn probe_soon(&mut self, now: Instant) {
-        if !self.in_flight {
-            let soonest = self.last_probe.map_or(now, |at| now.max(at + MIN_PROBE_INTERVAL));
-            self.due = self.due.min(soonest);
+        if !self.is_probe_in_flight {
+            let soonest = self
+                .last_probe_at
+                .map_or(now, |at| now.max(at + MIN_PROBE_INTERVAL));
+            self.due_at = self.due_at.min(soonest);
         }
     }
 
     /// Ends the probe in flight and schedules the next. That time is never in the past, or the admin would conclude
     /// that it is running late itself.
     fn schedule_next_probe(&mut self, now: Instant, interval: Duration) {
-        self.in_flight = false;
+        self.is_probe_in_flight = false;
         self.overdue_at = None;
-        if let Some(at) = self.last_probe {
-            self.due = now.max(at + interval);
+        if let Some(at) = self.last_probe_at {
+            self.due_at = now.max(at + interval);
         }
     }
 
@@ -152,33 +162,37 @@ impl ProbedMember {
         };
         self.is_disconnected = false;
         self.schedule_next_probe(now, interval);
-        self.misses = 0;
-        self.evidence = 0;
+        self.consecutive_misses = 0;
+        self.total_miss_weight = 0;
         self.raised_at.take().is_some()
     }
 
     /// Records a miss of the given weight; returns the number of misses in a row and their total weight.
-    pub(super) fn record_miss(&mut self, now: Instant, interval: Duration, evidence: u32) -> (u32, u32) {
+    pub(super) fn record_miss(&mut self, now: Instant, interval: Duration, weight: u32) -> (u32, u32) {
         self.schedule_next_probe(now, interval);
-        self.misses = self.misses.saturating_add(1);
-        self.evidence = self.evidence.saturating_add(evidence);
-        (self.misses, self.evidence)
+        self.consecutive_misses = self.consecutive_misses.saturating_add(1);
+        self.total_miss_weight = self.total_miss_weight.saturating_add(weight);
+        (self.consecutive_misses, self.total_miss_weight)
     }
 
     /// Whether it did not answer its last probe.
+    #[deprecated = "missed_last_probe"]
     pub(super) const fn is_silent(&self) -> bool {
-        self.misses > 0
+        self.consecutive_misses > 0
     }
 
+    #[deprecated = "is_fault_raised"]
     pub(super) const fn is_raised(&self) -> bool {
         self.raised_at.is_some()
     }
 
     /// Whether to report a fault: once per member, and again if it was not replaced.
+    #[deprecated = "may_raise_fault"]
     pub(super) fn may_raise(&self, now: Instant) -> bool {
         self.raised_at.is_none_or(|at| now.since(at) >= RERAISE_INTERVAL)
     }
 
+    #[deprecated = "mark_fault_raised"]
     pub(super) const fn raise(&mut self, now: Instant) {
         self.raised_at = Some(now);
     }
@@ -188,7 +202,7 @@ impl ProbedMember {
     }
 }
 
-/// A share of `interval` that depends on the member.
+/// Between 1/256 and all of `interval`, chosen by a hash of the member's name.
 fn stagger(node: NodeId, interval: Duration) -> Duration {
     let digest = blake3::hash(node.to_string().as_bytes());
     interval * (u32::from(digest.as_bytes()[0]) + 1) / 256

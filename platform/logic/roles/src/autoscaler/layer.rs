@@ -34,36 +34,36 @@ pub(super) struct LayerScaler {
     policies: PolicySet,
     rules: Rules,
     /// When the outstanding depth query was sent.
-    pending_poll: Option<Instant>,
+    pending_poll_sent_at: Option<Instant>,
     /// When the latest depth query was sent.
-    last_poll: Option<Instant>,
+    last_poll_at: Option<Instant>,
     /// Tasks were enqueued since the latest query.
     poll_requested: bool,
     /// Tasks enqueued after the last query.
-    arrivals: u64,
-    /// Tasks enqueued between the last two queries, which the answer includes.
+    unpolled_arrivals: u64,
+    /// Tasks enqueued before the pending query was sent. They go to the policies together with its result.
     polled_arrivals: u64,
     depth: Depth,
     /// The number of sets that take tasks.
-    ready: u32,
+    ready_sets: u32,
     /// The number of sets that are starting or fenced.
-    starting: u32,
+    starting_sets: u32,
     startup_times: StartupTimes,
     /// The layer's load from the reports since the last signal, or why the newest report was unusable.
-    interval: Option<Result<Interval, String>>,
+    load_since_signal: Option<Result<Interval, String>>,
     /// The number of sets in the newest decision; none before the first.
-    wanted: Option<u32>,
-    /// The policy's explanation of `wanted`.
+    wanted_sets: Option<u32>,
+    /// The policy's explanation of `wanted_sets`.
     why: String,
     decided_at: Instant,
     /// Why the decision is held for lack of a usable signal.
-    held: Option<HoldReason>,
+    hold_reason: Option<HoldReason>,
     /// The last decision of each shadow policy: the sets that it wanted, and whether it held for lack of a signal.
-    shadows: Vec<(u32, bool)>,
+    last_shadow_decisions: Vec<(u32, bool)>,
     /// The number of sets that the store has; none if that is unknown.
     stored_target: Option<u32>,
     /// The write in flight, and the number of sets in it.
-    writing: Option<(Token, u32)>,
+    write_in_flight: Option<(Token, u32)>,
     /// The enqueue that probably brought the depth above the threshold.
     threshold_crossed_at: Option<Instant>,
     /// The first enqueue since the layer was last empty.
@@ -79,23 +79,23 @@ impl LayerScaler {
             layer,
             policies,
             rules,
-            pending_poll: None,
-            last_poll: None,
+            pending_poll_sent_at: None,
+            last_poll_at: None,
             poll_requested: false,
-            arrivals: 0,
+            unpolled_arrivals: 0,
             polled_arrivals: 0,
             depth: Depth::default(),
-            ready: 0,
-            starting: 0,
+            ready_sets: 0,
+            starting_sets: 0,
             startup_times: StartupTimes::default(),
-            interval: None,
-            wanted: None,
+            load_since_signal: None,
+            wanted_sets: None,
             why: String::new(),
             decided_at: Instant::ZERO,
-            held: None,
-            shadows: Vec::new(),
+            hold_reason: None,
+            last_shadow_decisions: Vec::new(),
             stored_target: None,
-            writing: None,
+            write_in_flight: None,
             threshold_crossed_at: None,
             busy_since: None,
             episode: None,
@@ -108,16 +108,16 @@ impl LayerScaler {
     }
 
     pub(super) const fn set_capacity(&mut self, ready: u32, starting: u32) {
-        self.ready = ready;
-        self.starting = starting;
+        self.ready_sets = ready;
+        self.starting_sets = starting;
     }
 
     /// Continues with the decision of an earlier process.
     pub(super) fn begin(&mut self, now: Instant, previous: Option<u32>, out: &mut Vec<Command>) {
         let decisions = self.policies.start(previous);
         self.stored_target = previous;
-        self.wanted = previous;
-        self.shadows = decisions
+        self.wanted_sets = previous;
+        self.last_shadow_decisions = decisions
             .shadows
             .iter()
             .map(|(_, decision)| (decision.wanted, false))
@@ -136,22 +136,23 @@ impl LayerScaler {
             Ok(intervals) => Ok(intervals[self.layer]),
             Err(error) => Err(error.clone()),
         };
-        self.interval = Some(match (self.interval.take(), interval) {
-            (Some(Ok(before)), Ok(interval)) => Ok(before.merge(&interval)),
-            (_, interval) => interval,
+        self.load_since_signal = Some(match (self.load_since_signal.take(), interval) {
+            (Some(Ok(earlier)), Ok(newest)) => Ok(earlier.merge(&newest)),
+            (_, newest) => newest,
         });
     }
 
     /// Handles the scheduler's hint about new tasks: requests an early depth query, and estimates the depth until then.
+    #[deprecated = "on_enqueued"]
     pub(super) fn enqueued(&mut self, now: Instant, count: u64) {
         self.poll_requested = true;
         self.empty_since = None;
-        self.arrivals = self.arrivals.saturating_add(count);
+        self.unpolled_arrivals = self.unpolled_arrivals.saturating_add(count);
         self.busy_since.get_or_insert(now);
         let depth = self.depth.visible.saturating_add(self.depth.in_flight);
         let estimate = depth
             .saturating_add(self.polled_arrivals)
-            .saturating_add(self.arrivals);
+            .saturating_add(self.unpolled_arrivals);
         if estimate > u64::from(self.rules.threshold) {
             self.threshold_crossed_at.get_or_insert(now);
         }
@@ -162,10 +163,10 @@ impl LayerScaler {
         let is_idle = self
             .empty_since
             .is_some_and(|since| now.since(since) >= IDLE_AFTER);
-        let is_recent = self
-            .last_poll
+        let was_polled_recently = self
+            .last_poll_at
             .is_some_and(|at| now.since(at) < IDLE_POLL_INTERVAL);
-        if is_idle && is_recent && self.pending_poll.is_none() {
+        if is_idle && was_polled_recently && self.pending_poll_sent_at.is_none() {
             self.on_depth(now, Some(self.depth), out);
         } else {
             self.poll_depth(now, out);
@@ -174,15 +175,15 @@ impl LayerScaler {
 
     /// Queries the depth, unless a query is in flight.
     pub(super) fn poll_depth(&mut self, now: Instant, out: &mut Vec<Command>) {
-        if self.pending_poll.is_some() {
+        if self.pending_poll_sent_at.is_some() {
             return;
         }
-        self.pending_poll = Some(now);
-        self.last_poll = Some(now);
+        self.pending_poll_sent_at = Some(now);
+        self.last_poll_at = Some(now);
         self.poll_requested = false;
         self.polled_arrivals = self
             .polled_arrivals
-            .saturating_add(std::mem::take(&mut self.arrivals));
+            .saturating_add(std::mem::take(&mut self.unpolled_arrivals));
         out.push(Command::Port(PortCommand::Depth {
             queue: QueueName::Layer(self.layer),
         }));
@@ -190,10 +191,13 @@ impl LayerScaler {
 
     /// When to query the depth because of an enqueue.
     pub(super) fn next_early_poll(&self) -> Option<Instant> {
-        if self.pending_poll.is_some() || !self.poll_requested {
+        if self.pending_poll_sent_at.is_some() || !self.poll_requested {
             return None;
         }
-        Some(self.last_poll.map_or(Instant::ZERO, |at| at + MIN_POLL_INTERVAL))
+        Some(
+            self.last_poll_at
+                .map_or(Instant::ZERO, |at| at + MIN_POLL_INTERVAL),
+        )
     }
 
     pub(super) fn poll_if_due(&mut self, now: Instant, out: &mut Vec<Command>) {
@@ -203,15 +207,18 @@ impl LayerScaler {
     }
 
     /// Counts a query without an answer as failed.
-    pub(super) fn time_out_poll(&mut self, now: Instant, after: Duration, out: &mut Vec<Command>) {
-        if self.pending_poll.is_some_and(|at| now.since(at) > after) {
+    pub(super) fn time_out_poll(&mut self, now: Instant, timeout: Duration, out: &mut Vec<Command>) {
+        if self
+            .pending_poll_sent_at
+            .is_some_and(|at| now.since(at) > timeout)
+        {
             self.on_depth(now, None, out);
         }
     }
 
     /// Passes the depth to the policies and records what follows; none means that the query failed.
     pub(super) fn on_depth(&mut self, now: Instant, depth: Option<Depth>, out: &mut Vec<Command>) {
-        let pending_poll = self.pending_poll.take();
+        let pending_poll_sent_at = self.pending_poll_sent_at.take();
         let signal = Signal {
             now,
             arrivals: std::mem::take(&mut self.polled_arrivals),
@@ -220,10 +227,10 @@ impl LayerScaler {
                 visible: depth.visible,
                 in_flight: depth.in_flight,
             }),
-            interval: self.interval.take(),
+            interval: self.load_since_signal.take(),
             start_delay: self.startup_times.p90(),
-            ready: self.ready,
-            starting: self.starting,
+            ready: self.ready_sets,
+            starting: self.starting_sets,
         };
 
         if let Some(depth) = depth {
@@ -236,12 +243,14 @@ impl LayerScaler {
             self.empty_since = None;
         }
         if let Some(backlog) = backlog {
-            self.check_threshold(now, pending_poll, backlog, out);
+            self.track_threshold_crossing(now, pending_poll_sent_at, backlog, out);
         }
 
         let decisions = self.policies.decide(&signal);
         if let Some(backlog) = backlog
-            && Some(decisions.active.wanted) > self.wanted
+            && self
+                .wanted_sets
+                .is_none_or(|previous| decisions.active.wanted > previous)
         {
             self.record_scale_up(now, backlog, out);
         }
@@ -249,7 +258,7 @@ impl LayerScaler {
 
         if backlog == Some(0) {
             // Tasks that were enqueued after the query begin the next busy period.
-            self.busy_since = (self.arrivals > 0).then_some(now);
+            self.busy_since = (self.unpolled_arrivals > 0).then_some(now);
             if self.episode.take().is_some() {
                 let drained = Observation::new(now, Step::BacklogDrained).with_operation(self.layer);
                 out.push(Command::Observe(drained));
@@ -258,27 +267,29 @@ impl LayerScaler {
     }
 
     /// Records, once per episode, when the depth rose above the threshold.
-    fn check_threshold(
+    fn track_threshold_crossing(
         &mut self,
         now: Instant,
-        pending_poll: Option<Instant>,
+        pending_poll_sent_at: Option<Instant>,
         backlog: u64,
         out: &mut Vec<Command>,
     ) {
         if backlog > u64::from(self.rules.threshold) {
+            // Date the crossing to the enqueue that probably caused it, but not before the current busy period.
             let since = self
                 .threshold_crossed_at
                 .take()
                 .unwrap_or(now)
                 .max(self.busy_since.unwrap_or(Instant::ZERO));
             let episode = self.current_or_new_episode(since, out);
-            if !std::mem::replace(&mut episode.exceeded_threshold, true) {
+            if !episode.exceeded_threshold {
+                episode.exceeded_threshold = true;
                 let over = Observation::new(since, Step::OverThreshold).with_value(backlog as f64);
                 out.push(Command::Observe(over.with_operation(self.layer)));
             }
         } else if self
             .threshold_crossed_at
-            .is_some_and(|at| pending_poll.is_none_or(|pending_poll| at <= pending_poll))
+            .is_some_and(|crossed_at| pending_poll_sent_at.is_none_or(|sent_at| crossed_at <= sent_at))
         {
             // The depth was asked for after the enqueue and was not above the threshold.
             self.threshold_crossed_at = None;
@@ -288,8 +299,12 @@ impl LayerScaler {
     /// Records, once per overload, the depth at which the policy asks for more sets. A policy that asks while the layer is
     /// empty knows the plan in advance; that is no overload.
     fn record_scale_up(&mut self, now: Instant, backlog: u64, out: &mut Vec<Command>) {
-        if backlog > 0 && std::mem::replace(&mut self.current_or_new_episode(now, out).scaled_up, true) {
-            return;
+        if backlog > 0 {
+            let episode = self.current_or_new_episode(now, out);
+            if episode.scaled_up {
+                return;
+            }
+            episode.scaled_up = true;
         }
         let visible = Observation::new(now, Step::MetricVisible).with_value(backlog as f64);
         out.push(Command::Observe(visible.with_operation(self.layer)));
@@ -308,9 +323,10 @@ impl LayerScaler {
     }
 
     fn apply_decisions(&mut self, now: Instant, decisions: Decisions, out: &mut Vec<Command>) {
-        for ((name, decision), last) in decisions.shadows.into_iter().zip(&mut self.shadows) {
+        for ((name, decision), last) in decisions.shadows.into_iter().zip(&mut self.last_shadow_decisions) {
             let current = (decision.wanted, decision.held);
-            if std::mem::replace(last, current) != current {
+            if *last != current {
+                *last = current;
                 let shadow = Observation::new(now, Step::ShadowDecision)
                     .with_operation(self.layer)
                     .with_value(f64::from(decision.wanted))
@@ -321,8 +337,8 @@ impl LayerScaler {
 
         let decision = decisions.active;
         self.record_hold(now, &decision, out);
-        if Some(decision.wanted) != self.wanted {
-            self.wanted = Some(decision.wanted);
+        if Some(decision.wanted) != self.wanted_sets {
+            self.wanted_sets = Some(decision.wanted);
             self.why = decision.why;
             self.decided_at = now;
             let observation = Observation::new(now, Step::Decision)
@@ -336,18 +352,18 @@ impl LayerScaler {
     /// Records that the decision is held for lack of a usable signal, once until the reason changes.
     fn record_hold(&mut self, now: Instant, decision: &Decision, out: &mut Vec<Command>) {
         if !decision.held {
-            self.held = None;
+            self.hold_reason = None;
             return;
         }
         let reason = HoldReason::from_stored(&decision.why);
         if self
-            .held
+            .hold_reason
             .as_ref()
             .is_some_and(|known| known.has_same_cause(&reason))
         {
             return;
         }
-        self.held = Some(reason);
+        self.hold_reason = Some(reason);
         let held = Observation::new(now, Step::DecisionHeld)
             .with_operation(self.layer)
             .with_value(f64::from(decision.wanted))
@@ -356,9 +372,10 @@ impl LayerScaler {
     }
 
     /// Writes the decision if the store has another one and no write is in flight.
+    #[deprecated = "write_decision"]
     pub(super) fn write(&mut self, last_token: &mut Token, out: &mut Vec<Command>) {
-        let Some(wanted) = self.wanted else { return };
-        if self.writing.is_some() || self.stored_target == Some(wanted) {
+        let Some(wanted) = self.wanted_sets else { return };
+        if self.write_in_flight.is_some() || self.stored_target == Some(wanted) {
             return;
         }
 
@@ -372,7 +389,7 @@ impl LayerScaler {
         };
 
         *last_token += 1;
-        self.writing = Some((*last_token, wanted));
+        self.write_in_flight = Some((*last_token, wanted));
         out.push(Command::Port(PortCommand::Put {
             token: *last_token,
             key: scale_key(self.layer),
@@ -381,8 +398,9 @@ impl LayerScaler {
         }));
     }
 
+    #[deprecated = "on_put_done"]
     pub(super) fn put_done(&mut self, token: Token, written: bool) {
-        if let Some((_, wanted)) = self.writing.take_if(|(sent, _)| *sent == token) {
+        if let Some((_, wanted)) = self.write_in_flight.take_if(|(sent, _)| *sent == token) {
             // After a failure it is unknown what the store has.
             self.stored_target = written.then_some(wanted);
         }

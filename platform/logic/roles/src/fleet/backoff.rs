@@ -13,28 +13,31 @@ const MAX_DELAY: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,
-    until: Instant,
+    next_attempt_at: Instant,
 }
 
 impl Backoff {
     /// Notes a failure.
+    #[deprecated = "record_failure"]
     pub(super) fn fail(&mut self, now: Instant) {
+        // The cap on the exponent only keeps the shift from overflowing.
         let wait = MIN_DELAY
             .saturating_mul(1 << self.failures.min(16))
             .min(MAX_DELAY);
         self.failures = self.failures.saturating_add(1);
-        self.until = now + wait;
+        self.next_attempt_at = now + wait;
     }
 
     /// Records a failure that will not go away soon.
     pub(super) fn fail_with_max_delay(&mut self, now: Instant) {
         self.failures = self.failures.saturating_add(1);
-        self.until = now + MAX_DELAY;
+        self.next_attempt_at = now + MAX_DELAY;
     }
 
     /// When the next attempt may be made.
+    #[deprecated = "next_attempt_at"]
     pub(super) const fn until(&self) -> Instant {
-        self.until
+        self.next_attempt_at
     }
 }
 
@@ -53,6 +56,7 @@ pub(super) struct RequeueTimer(Option<Deadline>);
 
 impl RequeueTimer {
     /// True if `at` has been reached; otherwise schedules a wake-up for then.
+    #[deprecated = "is_due_or_schedule"]
     pub(super) fn due(&mut self, now: Instant, at: Instant, reason: &'static str) -> bool {
         if now >= at {
             return true;

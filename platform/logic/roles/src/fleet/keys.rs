@@ -69,7 +69,7 @@ pub fn leader_key(set: SetId) -> String {
     format!("{LEADER_PREFIX}{set}")
 }
 
-/// The value of [`leader_key`].
+/// The leader that the replicas of a set elected: the value of [`leader_key`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Led {
     /// In which epoch.
@@ -79,11 +79,13 @@ pub struct Led {
 }
 
 /// The key of the next set number of a layer.
+#[deprecated = "next_set_number_key"]
 pub(super) fn next_key(layer: Layer) -> String {
     format!("{FLEET_PREFIX}next/{layer}")
 }
 
 /// The key of the incarnations of a set's members.
+#[deprecated = "incarnations_key"]
 pub(super) fn places_key(set: SetId) -> String {
     format!("{FLEET_PREFIX}places/{set}")
 }
@@ -99,6 +101,7 @@ pub fn lock_holder(member: &Member) -> String {
 }
 
 /// The reverse of [`lock_key`].
+#[deprecated = "parse_lock_key"]
 pub fn lock_of(key: &str) -> Option<SetId> {
     key.strip_prefix(FLEET_PREFIX)?
         .strip_prefix("lock/")?
@@ -107,12 +110,14 @@ pub fn lock_of(key: &str) -> Option<SetId> {
 }
 
 /// The reverse of [`next_key`].
+#[deprecated = "parse_next_set_number_key"]
 pub(super) fn parse_next_key(key: &str) -> Option<Layer> {
     let name = key.strip_prefix(FLEET_PREFIX)?.strip_prefix("next/")?;
     Layer::from_name(name)
 }
 
 /// The reverse of [`places_key`].
+#[deprecated = "parse_incarnations_key"]
 pub(super) fn parse_places_key(key: &str) -> Option<SetId> {
     key.strip_prefix(FLEET_PREFIX)?
         .strip_prefix("places/")?
@@ -127,7 +132,8 @@ struct Repair {
 }
 
 /// The incarnation that a repair request wants replaced, if it can be read.
+#[deprecated = "parse_repair_incarnation"]
 pub(super) fn incarnation_in(repair: &str) -> Option<u32> {
-    let read = serde_json::from_str::<Repair>(repair).ok()?;
-    Some(read.incarnation)
+    let request = serde_json::from_str::<Repair>(repair).ok()?;
+    Some(request.incarnation)
 }

@@ -34,15 +34,17 @@ impl Incarnations {
     }
 
     /// The reverse of [`Incarnations::slots`].
+    #[deprecated = "from_slots"]
     pub(super) fn of(slots: &[MemberSlot]) -> Self {
-        let mut all = Self::default();
+        let mut incarnations = Self::default();
         for slot in slots {
             match slot.node {
-                NodeId::Replica(..) => all.replicas.push(slot.incarnation),
-                NodeId::Worker(_) | NodeId::Control => all.worker = slot.incarnation,
+                NodeId::Replica(..) => incarnations.replicas.push(slot.incarnation),
+                // The control plane never has a slot.
+                NodeId::Worker(_) | NodeId::Control => incarnations.worker = slot.incarnation,
             }
         }
-        all
+        incarnations
     }
 }
 
@@ -54,9 +56,9 @@ pub(super) struct MemberSlot {
     /// Since when its pod is known to exist.
     pod_seen_at: Option<Instant>,
     /// The pod was seen running.
-    running: bool,
+    was_seen_running: bool,
     /// A `Describe` call to the pod is in flight.
-    describing: bool,
+    is_describe_in_flight: bool,
     describe_backoff: Backoff,
     /// The delay before the next pod; it grows with every pod that never came up.
     create_backoff: Backoff,
@@ -68,8 +70,8 @@ impl MemberSlot {
             node,
             incarnation,
             pod_seen_at: None,
-            running: false,
-            describing: false,
+            was_seen_running: false,
+            is_describe_in_flight: false,
             describe_backoff: Backoff::default(),
             create_backoff: Backoff::default(),
         }
@@ -81,8 +83,8 @@ impl MemberSlot {
             self.incarnation = self.incarnation.saturating_add(1);
         }
         self.pod_seen_at = None;
-        self.running = false;
-        self.describing = false;
+        self.was_seen_running = false;
+        self.is_describe_in_flight = false;
         self.describe_backoff = Backoff::default();
     }
 
@@ -99,10 +101,10 @@ impl MemberSlot {
         incarnation: u32,
         has_identified_itself: bool,
     ) -> bool {
-        if incarnation != self.incarnation || !self.describing {
+        if incarnation != self.incarnation || !self.is_describe_in_flight {
             return false;
         }
-        self.describing = false;
+        self.is_describe_in_flight = false;
         if has_identified_itself {
             self.create_backoff = Backoff::default();
         } else {
@@ -117,7 +119,7 @@ impl MemberSlot {
         &mut self,
         may_create: bool,
         config: &str,
-        timeout: Duration,
+        start_timeout: Duration,
         cx: &mut ReconcileContext<'_>,
     ) -> bool {
         let now = cx.now;
@@ -134,7 +136,8 @@ impl MemberSlot {
             return false;
         };
 
-        let deadline = *self.pod_seen_at.get_or_insert(now) + timeout;
+        let first_seen_at = *self.pod_seen_at.get_or_insert(now);
+        let deadline = first_seen_at + start_timeout;
         if pod.phase == PodPhase::Gone || cx.requeue.due(now, deadline, "start timeout") {
             self.vacate_failed(now);
             return true;
@@ -149,17 +152,18 @@ impl MemberSlot {
     }
 
     fn request_identity(&mut self, address: String, cx: &mut ReconcileContext<'_>) {
-        if !std::mem::replace(&mut self.running, true) {
+        if !self.was_seen_running {
+            self.was_seen_running = true;
             cx.observe(Observation::new(cx.now, Step::PodStarted).with_node(self.node));
         }
-        if self.describing
+        if self.is_describe_in_flight
             || !cx
                 .requeue
                 .due(cx.now, self.describe_backoff.until(), "describe again")
         {
             return;
         }
-        self.describing = true;
+        self.is_describe_in_flight = true;
         cx.out.push(Command::Describe {
             node: self.node,
             incarnation: self.incarnation,

@@ -19,9 +19,11 @@ struct Attempt {
 impl Attempt {
     /// Marks the call as in flight and returns true, unless it is in flight already or its backoff has not passed.
     fn try_start(&mut self, now: Instant, requeue: &mut RequeueTimer, reason: &'static str) -> bool {
-        let start = !self.in_flight && requeue.due(now, self.backoff.until(), reason);
-        self.in_flight |= start;
-        start
+        if self.in_flight || !requeue.due(now, self.backoff.until(), reason) {
+            return false;
+        }
+        self.in_flight = true;
+        true
     }
 }
 
@@ -30,9 +32,10 @@ impl Attempt {
 struct CachedPod {
     node: NodeId,
     incarnation: u32,
+    /// Its last reported state; none before the first report and after its deletion.
     pod: Option<Pod>,
-    create: Option<Attempt>,
-    delete: Option<Attempt>,
+    create_call: Option<Attempt>,
+    delete_call: Option<Attempt>,
 }
 
 /// The effect of a change of a pod.
@@ -83,15 +86,16 @@ impl PodCache {
             node: spec.node,
             incarnation: spec.incarnation,
             pod: None,
-            create: None,
-            delete: None,
+            create_call: None,
+            delete_call: None,
         });
-        let attempt = cached.create.get_or_insert_default();
+        let attempt = cached.create_call.get_or_insert_default();
         let start = attempt.try_start(now, requeue, "create a pod again");
         start.then_some(PortCommand::CreatePod(spec))
     }
 
     /// Deletes every pod that is not `owned`.
+    #[deprecated = "delete_unowned"]
     pub(super) fn sweep(
         &mut self,
         now: Instant,
@@ -104,25 +108,25 @@ impl PodCache {
                 continue;
             }
             // A creation in flight may still produce the pod; one that waits for a retry is dropped.
-            cached.create.take_if(|create| !create.in_flight);
-            if cached.pod.is_some()
-                && cached
-                    .delete
-                    .get_or_insert_default()
-                    .try_start(now, requeue, "delete a pod again")
-            {
+            cached.create_call.take_if(|create| !create.in_flight);
+            if cached.pod.is_none() {
+                continue;
+            }
+            let attempt = cached.delete_call.get_or_insert_default();
+            if attempt.try_start(now, requeue, "delete a pod again") {
                 out.push(PortCommand::DeletePod(name.clone()));
             }
         }
 
-        self.by_name
-            .retain(|_, cached| cached.pod.is_some() || cached.create.is_some() || cached.delete.is_some());
+        self.by_name.retain(|_, cached| {
+            cached.pod.is_some() || cached.create_call.is_some() || cached.delete_call.is_some()
+        });
     }
 
     /// Handles a change that the watch reports. A pod that is gone is remembered only if it is `owned` or was known.
     pub(super) fn on_watch_event(&mut self, pod: Pod, owned: bool) -> PodTransition {
-        let gone = pod.phase == PodPhase::Gone;
-        if gone && !owned && !self.by_name.contains_key(&pod.name) {
+        let is_gone = pod.phase == PodPhase::Gone;
+        if is_gone && !owned && !self.by_name.contains_key(&pod.name) {
             return PodTransition::Unchanged;
         }
 
@@ -130,15 +134,15 @@ impl PodCache {
             node: pod.node,
             incarnation: pod.incarnation,
             pod: None,
-            create: None,
-            delete: None,
+            create_call: None,
+            delete_call: None,
         });
-        let was_there = cached
+        let was_alive = cached
             .pod
             .as_ref()
             .is_some_and(|known| known.phase != PodPhase::Gone);
         cached.pod = Some(pod);
-        if gone && was_there {
+        if is_gone && was_alive {
             PodTransition::Gone
         } else {
             PodTransition::Unchanged
@@ -155,13 +159,13 @@ impl PodCache {
         let cached = self.by_name.get_mut(name)?;
         match result {
             Ok(pod) => {
-                cached.create = None;
+                cached.create_call = None;
                 // If the watch was faster, it has the newer state.
                 cached.pod.get_or_insert(pod);
                 Some(cached.node)
             }
             Err(error) => {
-                let attempt = cached.create.get_or_insert_default();
+                let attempt = cached.create_call.get_or_insert_default();
                 attempt.in_flight = false;
                 postpone(&mut attempt.backoff, now, &error);
                 None
@@ -177,10 +181,10 @@ impl PodCache {
         match result {
             Ok(()) => {
                 cached.pod = None;
-                cached.delete = None;
+                cached.delete_call = None;
             }
             Err(error) => {
-                let attempt = cached.delete.get_or_insert_default();
+                let attempt = cached.delete_call.get_or_insert_default();
                 attempt.in_flight = false;
                 postpone(&mut attempt.backoff, now, &error);
             }

@@ -34,7 +34,7 @@ pub(super) struct Set {
     /// Record or incarnations changed since they were last written.
     dirty: bool,
     /// The newest epoch and state that were observed in the store.
-    announced: (Epoch, SetState),
+    last_observed: (Epoch, SetState),
     /// Its worker or leader seems to hang, so it is to get no tasks.
     pub(super) is_unready: bool,
 }
@@ -66,7 +66,7 @@ impl Set {
             slots: incarnations.slots(id, set_config.has_worker),
             deletion: DeletionStage::NotStarted(now),
             dirty: true,
-            announced: (Epoch(0), SetState::Starting),
+            last_observed: (Epoch(0), SetState::Starting),
             is_unready: false,
         }
     }
@@ -92,15 +92,15 @@ impl Set {
             slots: slot_incarnations.slots(record.id, set_config.has_worker),
             deletion: DeletionStage::NotStarted(now),
             dirty: false,
-            announced: (record.epoch, record.state),
+            last_observed: (record.epoch, record.state),
             is_unready: false,
             record,
         };
 
         for index in 0..set.slots.len() {
             let slot = &set.slots[index];
-            let newest = set.member(slot.node).map_or(0, |member| member.incarnation);
-            let incarnation = slot.incarnation.max(newest);
+            let recorded_incarnation = set.member(slot.node).map_or(0, |member| member.incarnation);
+            let incarnation = slot.incarnation.max(recorded_incarnation);
             set.slots[index].incarnation = incarnation;
             if !set.is_up(index) && cx.pods.pod(set.slots[index].node, incarnation).is_none() {
                 set.slots[index].vacate();
@@ -162,6 +162,11 @@ impl Set {
         false
     }
 
+    /// `founded` is the epoch in which the set first became ready, which requires all of its members.
+    const fn was_ever_complete(&self) -> bool {
+        self.record.founded.is_some()
+    }
+
     /// Replicas that are not up.
     fn missing_replica_count(&self) -> usize {
         (0..self.slots.len())
@@ -177,7 +182,7 @@ impl Set {
             .slots
             .iter()
             .position(|slot| matches!(slot.node, NodeId::Worker(_)));
-        let are_losses_tolerated = self.record.founded.is_some()
+        let are_losses_tolerated = self.was_ever_complete()
             && worker.is_none_or(|index| self.is_up(index))
             && self.missing_replica_count() <= max_faulty;
         are_all_up || are_losses_tolerated
@@ -213,12 +218,12 @@ impl Set {
         let Some(index) = self.slots.iter().position(|slot| slot.node == node) else {
             return;
         };
-        let alive = cx
+        let is_running = cx
             .pods
             .pod(node, incarnation)
             .is_some_and(|pod| pod.phase == PodPhase::Running);
         let has_identified_itself =
-            self.slots[index].on_described(cx.now, incarnation, alive && identity.is_some());
+            self.slots[index].on_described(cx.now, incarnation, is_running && identity.is_some());
         if !has_identified_itself || self.record.state == SetState::Draining {
             return;
         }
@@ -234,6 +239,7 @@ impl Set {
             let id = self.record.id;
             let epoch = self.record.epoch;
             let failed = self.record.leader;
+            // One of the slots is the worker's.
             let replicas = (self.slots.len() - 1) as u8;
             self.record.leader = draw_leader(set_config.seed, id, epoch, replicas, Some(failed));
         }
@@ -261,23 +267,28 @@ impl Set {
     }
 
     /// Takes one step towards the desired state.
-    pub(super) fn reconcile(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
+    pub(super) fn reconcile(
+        &mut self,
+        is_drained: bool,
+        set_config: &SetConfig,
+        cx: &mut ReconcileContext<'_>,
+    ) {
         if self.record.state == SetState::Draining {
-            self.advance_deletion(drained, set_config, cx);
+            self.advance_deletion(is_drained, set_config, cx);
         } else {
             self.fill_slots(set_config, cx);
         }
-        if self.acquire_leader_lock(set_config, cx) {
+        if self.try_acquire_leader_lock(set_config, cx) {
             self.persist(cx);
-            self.announce(cx);
+            self.observe_stored_changes(cx);
         }
     }
 
     /// Whether the record may be written: if leader locks are used, the new leader must hold the lock first.
-    fn acquire_leader_lock(&self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) -> bool {
+    fn try_acquire_leader_lock(&self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) -> bool {
         let id = self.record.id;
         let leader = self.member(NodeId::Replica(id, self.record.leader));
-        let needs_lock = set_config.locks && self.dirty && self.deletion != DeletionStage::Record;
+        let needs_lock = set_config.uses_leader_lock && self.dirty && self.deletion != DeletionStage::Record;
         match leader {
             Some(leader) if needs_lock => {
                 let key = lock_key(id);
@@ -306,7 +317,9 @@ impl Set {
             let up = self.is_up(index);
             let slot = &mut self.slots[index];
             if !up {
-                self.dirty |= slot.fill(may_create, &set_config.pod_config, set_config.start_timeout, cx);
+                let has_new_incarnation =
+                    slot.fill(may_create, &set_config.pod_config, set_config.start_timeout, cx);
+                self.dirty |= has_new_incarnation;
             } else if self.record.state == SetState::Starting {
                 let pod = cx.pods.pod(slot.node, slot.incarnation);
                 // The admin does not probe sets that are starting, so dead members are noticed here.
@@ -317,8 +330,9 @@ impl Set {
             }
         }
 
+        // A set that tolerates no missing replica is only fenced until the replacement is up.
         if set_config.max_faulty > 0
-            && self.record.founded.is_some()
+            && self.was_ever_complete()
             && self.missing_replica_count() > set_config.max_faulty
         {
             // More members are gone than the protocol tolerates, and with them what the set agreed on. Another set takes
@@ -350,12 +364,13 @@ impl Set {
     }
 
     /// Takes the next step in deleting a draining set: waits for its tasks, deletes its pods, then deletes its record.
-    fn advance_deletion(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
+    fn advance_deletion(&mut self, is_drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         let id = self.record.id;
         if let DeletionStage::NotStarted(since) = self.deletion {
             // A set that was never ready has no tasks to wait for.
             let deadline = since + set_config.drain_timeout;
-            if drained || self.record.ready.is_none() || cx.requeue.due(cx.now, deadline, "drain timeout") {
+            if is_drained || self.record.ready.is_none() || cx.requeue.due(cx.now, deadline, "drain timeout")
+            {
                 self.deletion = DeletionStage::Pods;
             }
         }
@@ -369,9 +384,10 @@ impl Set {
     }
 
     fn persist(&mut self, cx: &mut ReconcileContext<'_>) {
-        if self.deletion == DeletionStage::Record || !std::mem::take(&mut self.dirty) {
+        if self.deletion == DeletionStage::Record || !self.dirty {
             return;
         }
+        self.dirty = false;
         let record = serde_json::to_string(&self.record);
         let slots = serde_json::to_string(&Incarnations::of(&self.slots));
         if let (Ok(record), Ok(slots)) = (record, slots) {
@@ -381,18 +397,18 @@ impl Set {
     }
 
     /// Reports changes once they are stored.
-    fn announce(&mut self, cx: &mut ReconcileContext<'_>) {
+    fn observe_stored_changes(&mut self, cx: &mut ReconcileContext<'_>) {
         let current = (self.record.epoch, self.record.state);
         if self.deletion == DeletionStage::Record
-            || self.announced == current
+            || self.last_observed == current
             || !cx.store.is_synced(&record_key(self.record.id))
         {
             return;
         }
 
-        let (epoch, state) = std::mem::replace(&mut self.announced, current);
+        let (previous_epoch, previous_state) = std::mem::replace(&mut self.last_observed, current);
         let id = self.record.id;
-        if self.record.epoch > epoch {
+        if self.record.epoch > previous_epoch {
             let value = f64::from(self.record.epoch.0);
             cx.observe(
                 Observation::new(cx.now, Step::EpochChanged)
@@ -400,7 +416,7 @@ impl Set {
                     .with_value(value),
             );
         }
-        if self.record.state == SetState::Ready && state != SetState::Ready {
+        if self.record.state == SetState::Ready && previous_state != SetState::Ready {
             cx.observe(Observation::new(cx.now, Step::SetReady).with_set(id));
         }
     }

@@ -22,10 +22,11 @@ pub(super) struct Snapshot {
     /// Sets that have a leader lock.
     pub(super) locks: BTreeSet<SetId>,
     /// The next set number of each layer that has had a set.
+    #[deprecated = "next_set_numbers"]
     pub(super) next: BTreeMap<Layer, u32>,
 }
 
-const PODS: &str = "";
+const PODS_PLACEHOLDER: &str = "";
 
 impl Default for Snapshot {
     fn default() -> Self {
@@ -37,7 +38,7 @@ impl Default for Snapshot {
                 REPAIR_PREFIX,
                 DRAINED_PREFIX,
                 LEADER_PREFIX,
-                PODS,
+                PODS_PLACEHOLDER,
             ]
             .into(),
             records: BTreeMap::new(),
@@ -54,28 +55,31 @@ impl Snapshot {
         self.unread_prefixes.is_empty()
     }
 
+    #[deprecated = "mark_pods_read"]
     pub(super) fn pods_seen(&mut self) {
-        self.unread_prefixes.remove(PODS);
+        self.unread_prefixes.remove(PODS_PLACEHOLDER);
     }
 
     /// Reads the keys that a watch reports. Unreadable ones are deleted: only the fleet writes here, and a set without a
     /// record is useless.
+    #[deprecated = "add_changes"]
     pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, store: &mut StoreWriter) {
         self.unread_prefixes.remove(prefix);
+        // The fleet tracks the keys of other roles itself; here it only matters that they have been read.
         if prefix != SETS_PREFIX && prefix != FLEET_PREFIX {
             return;
         }
         for change in changes {
             let Some(value) = change.value else { continue };
             store.load(&change.key, &value.value);
-            if !self.parse_entry(&change.key, &value.value) {
+            if !self.try_add_entry(&change.key, &value.value) {
                 store.write(change.key, None);
             }
         }
     }
 
     /// Adds one key to the snapshot. Returns false if the key is unknown or its value cannot be read.
-    fn parse_entry(&mut self, key: &str, value: &str) -> bool {
+    fn try_add_entry(&mut self, key: &str, value: &str) -> bool {
         if let Some(id) = key
             .strip_prefix(SETS_PREFIX)
             .and_then(|id| id.parse::<SetId>().ok())

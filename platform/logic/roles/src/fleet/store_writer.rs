@@ -18,33 +18,36 @@ struct Entry {
     /// The value that the store confirmed last.
     stored: Option<String>,
     /// Whether a write failed, so that it is unknown whether it happened.
-    indeterminate: bool,
+    is_outcome_unknown: bool,
     /// Whether it is a lock, which is written only while nobody holds it.
     is_lock: bool,
-    /// The write in flight.
+    /// The token and value of the write in flight.
     in_flight: Option<(Token, Option<String>)>,
     backoff: Backoff,
 }
 
 impl Entry {
     fn is_synced(&self) -> bool {
-        self.in_flight.is_none() && !self.indeterminate && self.wanted == self.stored
+        self.in_flight.is_none() && !self.is_outcome_unknown && self.wanted == self.stored
     }
 
-    /// The next write. A lock that somebody else holds has to be released first.
+    /// The next value to write (none deletes the key) and its precondition.
+    /// A lock that somebody else holds has to be released first.
     fn next_write(&self) -> (Option<String>, Precondition) {
         let is_held_by_another = self.stored.is_some() && self.stored != self.wanted;
-        match (self.is_lock, is_held_by_another) {
-            (false, _) => (self.wanted.clone(), Precondition::Any),
-            (true, true) => (None, Precondition::Any),
-            (true, false) => (self.wanted.clone(), Precondition::Absent),
+        if !self.is_lock {
+            (self.wanted.clone(), Precondition::Any)
+        } else if is_held_by_another {
+            (None, Precondition::Any)
+        } else {
+            (self.wanted.clone(), Precondition::Absent)
         }
     }
 
     /// Handles a refused write: the lock is held, through an unconfirmed earlier write of this fleet or by somebody else.
     fn on_lock_refused(&mut self, holder: Option<&Versioned>) {
         self.in_flight = None;
-        self.indeterminate = false;
+        self.is_outcome_unknown = false;
         self.stored = holder.map(|holder| holder.value.clone());
     }
 }
@@ -61,12 +64,13 @@ struct ConditionalDelete {
 pub(super) struct StoreWriter {
     entries: BTreeMap<String, Entry>,
     /// By key and the version to delete.
-    deletes: BTreeMap<(String, u64), ConditionalDelete>,
+    conditional_deletes: BTreeMap<(String, u64), ConditionalDelete>,
     last_token: Token,
 }
 
 impl StoreWriter {
     /// Records what the store has at the start.
+    #[deprecated = "record_existing"]
     pub(super) fn load(&mut self, key: &str, value: &str) {
         let entry = self.entries.entry(key.to_owned()).or_default();
         entry.wanted = Some(value.to_owned());
@@ -79,6 +83,7 @@ impl StoreWriter {
     }
 
     /// Requests a lock for `holder`; true once it is acquired.
+    #[deprecated = "request_lock"]
     pub(super) fn lock(&mut self, key: String, holder: String) -> bool {
         let entry = self.entries.entry(key).or_default();
         entry.is_lock = true;
@@ -94,7 +99,7 @@ impl StoreWriter {
 
     /// Deletes a key of another role if it still has this version.
     pub(super) fn delete_version(&mut self, key: String, version: u64) {
-        self.deletes.entry((key, version)).or_default();
+        self.conditional_deletes.entry((key, version)).or_default();
     }
 
     /// True when the store has confirmed the desired value of the key.
@@ -147,7 +152,7 @@ impl StoreWriter {
     }
 
     fn flush_deletes(&mut self, now: Instant, requeue: &mut RequeueTimer, out: &mut Vec<PortCommand>) {
-        for ((key, version), delete) in &mut self.deletes {
+        for ((key, version), delete) in &mut self.conditional_deletes {
             if delete.in_flight.is_none() && requeue.due(now, delete.backoff.until(), "delete again") {
                 self.last_token += 1;
                 delete.in_flight = Some(self.last_token);
@@ -170,19 +175,20 @@ impl StoreWriter {
             },
             PortEvent::PutDone(token, Err(error)) => self.on_write_result(now, *token, Some(error)),
             PortEvent::KeyDeleted(token, result) => {
-                let key = self
-                    .deletes
+                let conditional_delete = self
+                    .conditional_deletes
                     .iter()
                     .find(|(_, delete)| delete.in_flight == Some(*token));
-                let Some(key) = key.map(|(key, _)| key.clone()) else {
+                let Some(key_and_version) = conditional_delete.map(|(key, _)| key.clone()) else {
+                    // It was one of the fleet's own keys, whose deletion counts as a write.
                     self.on_write_result(now, *token, result.as_ref().err());
                     return None;
                 };
                 let Err(error) = result else {
-                    self.deletes.remove(&key);
-                    return Some(key);
+                    self.conditional_deletes.remove(&key_and_version);
+                    return Some(key_and_version);
                 };
-                let delete = self.deletes.entry(key).or_default();
+                let delete = self.conditional_deletes.entry(key_and_version).or_default();
                 delete.in_flight = None;
                 postpone(&mut delete.backoff, now, error);
             }
@@ -200,8 +206,8 @@ impl StoreWriter {
 
     /// The entry of the write with this token.
     fn entry_by_token(&mut self, token: Token) -> Option<&mut Entry> {
-        let sent = |entry: &&mut Entry| entry.in_flight.as_ref().is_some_and(|(sent, _)| *sent == token);
-        self.entries.values_mut().find(sent)
+        let has_token = |entry: &&mut Entry| entry.in_flight.as_ref().is_some_and(|(sent, _)| *sent == token);
+        self.entries.values_mut().find(has_token)
     }
 
     fn on_write_result(&mut self, now: Instant, token: Token, error: Option<&PortError>) {
@@ -212,11 +218,11 @@ impl StoreWriter {
         match error {
             None => {
                 entry.stored = value;
-                entry.indeterminate = false;
+                entry.is_outcome_unknown = false;
                 entry.backoff = Backoff::default();
             }
             Some(error) => {
-                entry.indeterminate = true;
+                entry.is_outcome_unknown = true;
                 postpone(&mut entry.backoff, now, error);
             }
         }

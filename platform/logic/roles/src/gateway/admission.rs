@@ -29,6 +29,8 @@ const BATCH_SIZE: usize = 256;
 const MAX_CONCURRENT_SENDS: usize = 16;
 /// Attempts at a send before the client is notified that the outcome is unknown.
 const MAX_SEND_ATTEMPTS: u32 = 3;
+/// The limit on concurrent lookups for submissions that cannot be admitted now.
+const MAX_LOOKUPS: usize = 1024;
 
 /// The stage of a submission, which decides where it is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,19 +46,20 @@ enum Stage {
 /// A submission that is being accepted.
 #[derive(Debug)]
 struct Admitting {
+    /// The digest of its body, which tells a retry from another request with the same idempotency key.
     digest: String,
     message: RequestMessage,
-    has_key: bool,
+    has_idempotency_key: bool,
     /// The clients that wait for the response; a repeated submission joins the first.
     calls: Vec<CallId>,
     stage: Stage,
     /// Set if it calls an unknown or ambiguous function. This is the response, unless the request was accepted earlier.
     refusal: Option<Response>,
     /// Its answer came before the store confirmed its record.
-    answered: bool,
+    was_answered_early: bool,
     /// Whether an earlier gateway process accepted it, so that it was counted in [`Ledger::inherited`] until this
     /// retry.
-    inherited: bool,
+    was_inherited: bool,
     failed_sends: u32,
 }
 
@@ -76,11 +79,11 @@ pub(crate) struct Admission {
     /// The submissions in `admitting` that are in [`Stage::WritingRecord`].
     unsent: Pending,
     /// Lookups in flight for submissions that cannot be admitted now.
-    lookups: usize,
+    lookups_in_flight: usize,
     /// The requests whose record is stored and whose message waits to be sent.
     outbox: VecDeque<RequestId>,
     sends_in_flight: usize,
-    retries: BTreeSet<(Instant, RequestId)>,
+    send_retries: BTreeSet<(Instant, RequestId)>,
     atomic_writes: bool,
 }
 
@@ -126,27 +129,27 @@ impl Admission {
             functions: submission.functions,
             http: submission.http,
         };
-        let has_key = submission.key.is_some();
-        let full = self.is_full(message.bytes(), ledger);
-        if full && let Some(response) = self.overload_response(id, has_key, ledger) {
+        let has_idempotency_key = submission.key.is_some();
+        let is_full = self.is_full(message.bytes(), ledger);
+        if is_full && let Some(response) = self.overload_response(id, has_idempotency_key, ledger) {
             return respond_all([call], &response, out);
         }
 
-        let can_be_new = !full && refusal.is_none();
+        let can_admit_now = !is_full && refusal.is_none();
         let admitting = Admitting {
             digest,
             message,
-            has_key,
+            has_idempotency_key,
             calls: vec![call],
             stage: Stage::LookingUp,
             refusal,
-            answered: false,
-            inherited: false,
+            was_answered_early: false,
+            was_inherited: false,
             failed_sends: 0,
         };
         self.admitting.insert(id, admitting);
 
-        if can_be_new {
+        if can_admit_now {
             self.write_record(id, ledger, out);
         } else {
             self.look_up_record(id, ledger, out);
@@ -165,14 +168,15 @@ impl Admission {
             text: Some(text_digest(&admitting.message.expression)),
             accepted: admitting.message.accepted,
             functions: admitting.message.functions.clone(),
+            // Only a request with an idempotency key can be retried, and the retry brings the body again.
             http: match &admitting.message.http {
-                Some(http) if admitting.has_key => Some(http.with_body(Vec::new())),
+                Some(http) if admitting.has_idempotency_key => Some(http.with_body(Vec::new())),
                 Some(_) | None => None,
             },
         };
 
         let key = request_key(id);
-        let value = json(&record);
+        let value = to_json(&record);
         let command = if self.atomic_writes {
             PortCommand::PutAndSend {
                 token: ledger.register_call(PendingCall::RecordAndSend(id)),
@@ -180,7 +184,7 @@ impl Admission {
                     key,
                     value,
                     queue: QueueName::Inbound,
-                    body: json(&admitting.message),
+                    body: to_json(&admitting.message),
                 },
             }
         } else {
@@ -208,7 +212,7 @@ impl Admission {
     pub(crate) fn mark_answered(&mut self, id: RequestId) -> bool {
         match self.admitting.get_mut(&id) {
             Some(admitting) if admitting.stage == Stage::WritingRecord => {
-                admitting.answered = true;
+                admitting.was_answered_early = true;
                 true
             }
             _ => false,
@@ -228,7 +232,7 @@ impl Admission {
         }
         ledger.gauge.accepted += 1;
         if let Some(admitting) = self.admitting.get(&id)
-            && !admitting.answered
+            && !admitting.was_answered_early
         {
             ledger.pending.insert(id, admitting.message.bytes());
         }
@@ -276,7 +280,7 @@ impl Admission {
                 let Some(admitting) = self.admitting.get(&id) else {
                     continue;
                 };
-                bodies.push(json(&admitting.message));
+                bodies.push(to_json(&admitting.message));
                 ids.push(id);
             }
             if ids.is_empty() {
@@ -339,11 +343,14 @@ impl Admission {
         };
         admitting.failed_sends += 1;
         if is_transient && admitting.failed_sends < MAX_SEND_ATTEMPTS {
-            self.retries.insert((now + backoff(admitting.failed_sends), id));
+            self.send_retries
+                .insert((now + backoff(admitting.failed_sends), id));
             return;
         }
 
-        if ledger.pending.remove(id) && admitting.inherited {
+        let was_pending = ledger.pending.remove(id);
+        if was_pending && admitting.was_inherited {
+            // The message of the earlier process may still be queued, so the request counts as inherited again.
             ledger.inherited += 1;
         }
         self.respond_and_remove(id, failure, out);
@@ -358,11 +365,11 @@ impl Admission {
 
     /// Retries failed sends.
     pub(crate) fn wake(&mut self, now: Instant, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
-        while let Some((at, id)) = self.retries.first().copied() {
+        while let Some((at, id)) = self.send_retries.first().copied() {
             if at > now {
                 break;
             }
-            self.retries.pop_first();
+            self.send_retries.pop_first();
             self.outbox.push_back(id);
         }
         self.flush(ledger, out);
@@ -370,7 +377,7 @@ impl Admission {
 
     /// When [`Admission::wake`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.retries.first().map(|(at, _)| *at)
+        self.send_retries.first().map(|(at, _)| *at)
     }
 
     /// Whether a request with this id is being accepted.
@@ -398,14 +405,19 @@ impl Admission {
 
     /// The immediate response to a submission for which there is no room; `None` if the store must be asked first. Requests
     /// that are known here can always be asked about, since their number is limited.
-    fn overload_response(&self, id: RequestId, has_key: bool, ledger: &Ledger) -> Option<Response> {
+    fn overload_response(
+        &self,
+        id: RequestId,
+        has_idempotency_key: bool,
+        ledger: &Ledger,
+    ) -> Option<Response> {
         if ledger.pending.contains(id) || ledger.recent.get(id).is_some() {
             None
-        } else if !has_key {
+        } else if !has_idempotency_key {
             Some(Response::Busy {
                 retry_after: RETRY_AFTER,
             })
-        } else if self.lookups >= MAX_LOOKUPS {
+        } else if self.lookups_in_flight >= MAX_LOOKUPS {
             // It may have been accepted before, so it cannot be called refused.
             Some(Response::Unavailable {
                 retry_after: RETRY_AFTER,
@@ -420,11 +432,12 @@ impl Admission {
 
     /// Asks the store whether a request for which there is no room was accepted before.
     fn look_up_record(&mut self, id: RequestId, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
-        self.lookups += 1;
+        self.lookups_in_flight += 1;
         ledger.get(request_key(id), PendingCall::LookUpRecord(id), out);
     }
 
     /// Handles the lookup that tells whether a request that cannot be admitted now was accepted earlier.
+    #[deprecated = "on_record_lookup"]
     pub(crate) fn on_lookup(
         &mut self,
         id: RequestId,
@@ -432,7 +445,7 @@ impl Admission {
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
-        self.lookups -= 1;
+        self.lookups_in_flight -= 1;
         if result == Ok(None)
             && let Some(refusal) = self
                 .admitting
@@ -472,7 +485,7 @@ impl Admission {
         if admitting.stage == Stage::WritingRecord {
             self.unsent.remove(id);
             admitting.stage = Stage::LookingUp;
-            if std::mem::take(&mut admitting.answered) {
+            if std::mem::take(&mut admitting.was_answered_early) {
                 // The answer that arrived meanwhile belongs to the submission that an earlier process accepted.
                 ledger.inherited = ledger.inherited.saturating_sub(1);
             }
@@ -510,6 +523,7 @@ impl Admission {
 
     /// Handles the lookup of whether a request that was submitted before has an answer. If not, an earlier process may have
     /// died between record and message, so the message is sent (again): a second copy is harmless, a missing one is not.
+    #[deprecated = "on_answer_lookup"]
     pub(crate) fn on_retry_lookup(
         &mut self,
         id: RequestId,
@@ -522,10 +536,10 @@ impl Admission {
         };
 
         // The answer may have been stored since the query.
-        let collected = ledger.recent.get(id).cloned();
+        let cached_answer = ledger.recent.get(id).cloned();
         let accepted = admitting.message.accepted;
-        match result.map(|stored| collected.or(stored)) {
-            // An answer to an earlier request with the same key is about to be removed.
+        match result.map(|stored| cached_answer.or(stored)) {
+            // An answer with an earlier acceptance time belongs to a previous use of the key, and is ignored.
             Ok(Some(answer)) if accepted <= answer.accepted => {
                 self.respond_and_remove(id, &Response::Answered { answer }, out);
             }
@@ -533,7 +547,7 @@ impl Admission {
                 if ledger.started.is_some_and(|started| accepted < started) && ledger.inherited > 0 {
                     // An earlier process accepted it. `enqueue` counts it as pending, and it must not count twice.
                     ledger.inherited -= 1;
-                    admitting.inherited = true;
+                    admitting.was_inherited = true;
                 }
                 self.enqueue(id, ledger, out);
             }
@@ -546,9 +560,6 @@ impl Admission {
 }
 
 /// These records always serialise: their maps have text keys, and they have no floats.
-fn json(value: &impl serde::Serialize) -> String {
+fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
-
-/// The limit on concurrent lookups for submissions that cannot be admitted now.
-const MAX_LOOKUPS: usize = 1024;

@@ -30,7 +30,7 @@ struct HeldAnswer {
     answer: Arc<AnswerMessage>,
     receipt: Receipt,
     leased_until: Instant,
-    attempts: u32,
+    failed_writes: u32,
     bytes: usize,
 }
 
@@ -48,19 +48,19 @@ pub(crate) enum Collected {
 /// The collector.
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
-    receiving: bool,
-    receive_at: Instant,
+    is_receiving: bool,
+    next_receive_at: Instant,
     receive_failures: u32,
     /// Each received message gets a number, because several messages may answer the same request.
-    last_number: u64,
+    last_message_number: u64,
     held: BTreeMap<u64, HeldAnswer>,
     /// Total size of the held answers.
-    bytes: usize,
+    held_bytes: usize,
     /// When to repeat a failed write, and the number of its message.
-    retries: BTreeSet<(Instant, u64)>,
+    write_retries: BTreeSet<(Instant, u64)>,
     receipts_to_delete: Vec<Receipt>,
     receipts_being_deleted: Vec<Receipt>,
-    delete_at: Instant,
+    next_delete_at: Instant,
     delete_failures: u32,
 }
 
@@ -68,8 +68,8 @@ impl Collector {
     /// Receives if there is room and the store works.
     pub(crate) fn poll(&mut self, now: Instant, out: &mut Vec<GatewayCommand>) {
         let room = self.room();
-        if !self.receiving && room > 0 && self.retries.is_empty() && self.receive_at <= now {
-            self.receiving = true;
+        if !self.is_receiving && room > 0 && self.write_retries.is_empty() && self.next_receive_at <= now {
+            self.is_receiving = true;
             out.push(GatewayCommand::Port(PortCommand::Receive {
                 queue: QueueName::Outbound,
                 limit: room.min(BATCH_SIZE),
@@ -78,7 +78,7 @@ impl Collector {
         }
         if self.receipts_being_deleted.is_empty()
             && !self.receipts_to_delete.is_empty()
-            && self.delete_at <= now
+            && self.next_delete_at <= now
         {
             let batch_size = self.receipts_to_delete.len().min(BATCH_SIZE);
             self.receipts_being_deleted = self.receipts_to_delete.drain(..batch_size).collect();
@@ -91,7 +91,7 @@ impl Collector {
 
     /// How many more answers may be received.
     fn room(&self) -> usize {
-        if self.bytes < MAX_HELD_BYTES {
+        if self.held_bytes < MAX_HELD_BYTES {
             MAX_HELD.saturating_sub(self.held.len())
         } else {
             0
@@ -100,7 +100,7 @@ impl Collector {
 
     fn remove_held(&mut self, number: u64) -> Option<HeldAnswer> {
         let held = self.held.remove(&number)?;
-        self.bytes -= held.bytes;
+        self.held_bytes -= held.bytes;
         Some(held)
     }
 
@@ -112,7 +112,7 @@ impl Collector {
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
-        self.receiving = false;
+        self.is_receiving = false;
         match result {
             Ok(deliveries) => {
                 self.receive_failures = 0;
@@ -123,7 +123,7 @@ impl Collector {
             Err(_) => {
                 ledger.gauge.port_errors += 1;
                 self.receive_failures += 1;
-                self.receive_at = now + backoff(self.receive_failures);
+                self.next_receive_at = now + backoff(self.receive_failures);
             }
         }
     }
@@ -141,20 +141,20 @@ impl Collector {
             return;
         };
 
-        self.last_number += 1;
+        self.last_message_number += 1;
         let id = answer.id;
         let held = HeldAnswer {
             answer: Arc::new(answer),
             receipt: delivery.receipt,
             leased_until: now + ledger.timing.visibility,
-            attempts: 0,
+            failed_writes: 0,
             bytes: delivery.body.len(),
         };
-        self.bytes += held.bytes;
-        self.held.insert(self.last_number, held);
+        self.held_bytes += held.bytes;
+        self.held.insert(self.last_message_number, held);
 
         out.push(GatewayCommand::Port(PortCommand::Put {
-            token: ledger.register_call(PendingCall::Store(self.last_number)),
+            token: ledger.register_call(PendingCall::Store(self.last_message_number)),
             key: answer_key(id),
             value: delivery.body,
             when: if mutant::is(Mutant::OverwriteAnswer) {
@@ -173,41 +173,46 @@ impl Collector {
         result: Result<Put, PortError>,
         ledger: &mut Ledger,
     ) -> Option<Collected> {
-        // `Ok` holds the earlier answer, if there is one. `Err` says whether the failure is transient.
-        let outcome = match result {
-            Ok(Put::Written(_)) => Ok(None),
-            Ok(Put::Refused(Some(earlier))) => serde_json::from_str::<AnswerMessage>(&earlier.value)
-                .map(|earlier| Some(Arc::new(earlier)))
-                .map_err(|_| false),
-            // The earlier answer was removed between the write and the read: write again.
-            Ok(Put::Refused(None)) => Err(true),
-            Err(error) => Err(error.transient),
+        let earlier = match result {
+            Ok(Put::Written(_)) => None,
+            Ok(Put::Refused(Some(stored))) => {
+                let Ok(earlier) = serde_json::from_str::<AnswerMessage>(&stored.value) else {
+                    self.abandon_write(number, ledger);
+                    return None;
+                };
+                Some(Arc::new(earlier))
+            }
+            Err(error) if !error.transient => {
+                self.abandon_write(number, ledger);
+                return None;
+            }
+            // A refusal without a value means that the earlier answer was removed between the write and the read.
+            Ok(Put::Refused(None)) | Err(_) => {
+                ledger.gauge.port_errors += 1;
+                self.schedule_retry(now, number);
+                return None;
+            }
         };
 
-        match outcome {
-            Ok(Some(earlier)) if self.may_replace(now, number, &earlier, ledger) => {
-                self.schedule_retry(now, number)?;
-                Some(Collected::Expired(earlier.id))
-            }
-            Ok(earlier) => {
-                let held = self.remove_held(number)?;
-                self.receipts_to_delete.push(held.receipt);
-                Some(match earlier {
-                    None => Collected::Stored(held.answer),
-                    Some(earlier) => Collected::Duplicate(earlier, held.answer),
-                })
-            }
-            Err(transient) => {
-                ledger.gauge.port_errors += 1;
-                if transient {
-                    self.schedule_retry(now, number)?;
-                } else {
-                    // Left in the queue: it comes again, and is dead-lettered after five receives.
-                    self.remove_held(number);
-                }
-                None
-            }
+        if let Some(earlier) = &earlier
+            && self.may_replace(now, number, earlier, ledger)
+        {
+            self.schedule_retry(now, number);
+            return Some(Collected::Expired(earlier.id));
         }
+
+        let held = self.remove_held(number)?;
+        self.receipts_to_delete.push(held.receipt);
+        Some(match earlier {
+            None => Collected::Stored(held.answer),
+            Some(earlier) => Collected::Duplicate(earlier, held.answer),
+        })
+    }
+
+    /// Handles a permanent failure. The message stays in the queue, and is dead-lettered after five receives.
+    fn abandon_write(&mut self, number: u64, ledger: &mut Ledger) {
+        ledger.gauge.port_errors += 1;
+        self.remove_held(number);
     }
 
     /// Whether an answer may replace the stored one, which belongs to an earlier request with the same key and whose
@@ -218,11 +223,12 @@ impl Collector {
             && ledger.is_expired(now, earlier.folded)
     }
 
-    fn schedule_retry(&mut self, now: Instant, number: u64) -> Option<()> {
-        let held = self.held.get_mut(&number)?;
-        held.attempts += 1;
-        self.retries.insert((now + backoff(held.attempts), number));
-        Some(())
+    fn schedule_retry(&mut self, now: Instant, number: u64) {
+        if let Some(held) = self.held.get_mut(&number) {
+            held.failed_writes += 1;
+            self.write_retries
+                .insert((now + backoff(held.failed_writes), number));
+        }
     }
 
     /// Handles the result of a delete.
@@ -235,7 +241,7 @@ impl Collector {
                 self.delete_failures += 1;
                 if error.transient && self.delete_failures < MAX_DELETE_ATTEMPTS {
                     self.receipts_to_delete.extend(receipts);
-                    self.delete_at = now + backoff(self.delete_failures);
+                    self.next_delete_at = now + backoff(self.delete_failures);
                 } else {
                     self.delete_failures = 0;
                 }
@@ -245,19 +251,20 @@ impl Collector {
 
     /// Retries failed calls.
     pub(crate) fn wake(&mut self, now: Instant, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
-        let mut extended = Vec::new();
-        while let Some((at, number)) = self.retries.first().copied() {
+        let mut receipts_to_extend = Vec::new();
+        while let Some((at, number)) = self.write_retries.first().copied() {
             if at > now {
                 break;
             }
-            self.retries.pop_first();
+            self.write_retries.pop_first();
             let Some(held) = self.held.get_mut(&number) else {
                 continue;
             };
 
-            if held.leased_until.since(now) < ledger.timing.visibility / 2 {
+            let remaining_lease = held.leased_until.since(now);
+            if remaining_lease < ledger.timing.visibility / 2 {
                 held.leased_until = now + ledger.timing.visibility;
-                extended.push(held.receipt.clone());
+                receipts_to_extend.push(held.receipt.clone());
             }
             let Ok(value) = serde_json::to_string(&*held.answer) else {
                 continue;
@@ -270,10 +277,10 @@ impl Collector {
             }));
         }
 
-        if !extended.is_empty() {
+        if !receipts_to_extend.is_empty() {
             out.push(GatewayCommand::Port(PortCommand::Extend {
                 queue: QueueName::Outbound,
-                receipts: extended,
+                receipts: receipts_to_extend,
                 lease: ledger.timing.visibility,
             }));
         }
@@ -281,11 +288,11 @@ impl Collector {
 
     /// When [`Collector::wake`] or [`Collector::poll`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let receive =
-            (!self.receiving && self.retries.is_empty() && self.room() > 0).then_some(self.receive_at);
+        let receive = (!self.is_receiving && self.write_retries.is_empty() && self.room() > 0)
+            .then_some(self.next_receive_at);
         let delete = (self.receipts_being_deleted.is_empty() && !self.receipts_to_delete.is_empty())
-            .then_some(self.delete_at);
-        let retry = self.retries.first().map(|(at, _)| *at);
+            .then_some(self.next_delete_at);
+        let retry = self.write_retries.first().map(|(at, _)| *at);
         [receive, delete, retry].into_iter().flatten().min()
     }
 }

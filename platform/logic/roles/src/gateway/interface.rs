@@ -25,7 +25,7 @@ pub struct Submission {
     pub key: Option<String>,
     /// See [`tally_model::RequestMessage::tag`].
     pub tag: Option<String>,
-    /// See [`tally_model::RequestMessage::work_key`]; derived from the id if absent.
+    /// The seed of its simulated service times ([`tally_model::RequestMessage::work_key`]); derived from the id if absent.
     pub work_key: Option<u64>,
     /// 128 unguessable bits, the id of a request without a key.
     pub entropy: u128,
@@ -146,7 +146,7 @@ pub enum Response {
 /// Gauges, and counters since the start of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gauge {
-    /// The ports answered at least once.
+    /// Whether the first query for the depth of the `inbound` queue has succeeded.
     pub ready: bool,
     /// Accepted requests without an outcome; for earlier processes an estimate.
     pub pending: u64,

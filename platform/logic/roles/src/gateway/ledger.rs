@@ -12,7 +12,7 @@ use crate::port::{PortCommand, PortError, Token};
 /// Answers kept in memory.
 const MAX_RECENT_ANSWERS: usize = 10_000;
 /// Approximate limit on the bytes of answers kept in memory.
-const RECENT_BYTES: usize = 64 << 20;
+const MAX_RECENT_BYTES: usize = 64 << 20;
 /// The most removals in flight at once; one page of a sweep may exceed it.
 const MAX_REMOVALS: usize = 64;
 /// How long a refused client should wait.
@@ -22,6 +22,7 @@ pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PendingCall {
     /// Accept: write `request/<id>`.
+    #[deprecated = "WriteRecord"]
     Record(RequestId),
     /// Accept: write `request/<id>` and send the inbound message in one call.
     RecordAndSend(RequestId),
@@ -32,6 +33,7 @@ pub(crate) enum PendingCall {
     /// Accept: send these requests to `inbound`.
     Send(Vec<RequestId>),
     /// Collect: write `answer/<id>` of the held message with this number.
+    #[deprecated = "WriteAnswer"]
     Store(u64),
     /// Read: is there an answer?
     ReadAnswer(RequestId),
@@ -46,8 +48,10 @@ pub(crate) enum PendingCall {
     /// Expire: delete `answer/<id>`.
     DeleteAnswer(RequestId),
     /// Expire: list the stored answers.
+    #[deprecated = "ListForSweep"]
     Sweep,
     /// Expire: list one page of answers for [`Ledger::sample`].
+    #[deprecated = "ListForSample"]
     Sample,
 }
 
@@ -106,19 +110,24 @@ pub(crate) struct Ledger {
     /// The configured intervals and timeouts.
     pub(crate) timing: Timing,
     /// The newest answers.
+    #[deprecated = "recent_answers"]
     pub(crate) recent: AnswerCache,
     /// Requests that this process sent to `inbound` and that have no outcome yet.
     pub(crate) pending: Pending,
     /// Requests of earlier processes without an outcome: the depth of `inbound` at the start, less the answers to unknown
     /// requests since, and less those that were submitted again, which are in `pending`.
+    #[deprecated = "inherited_requests"]
     pub(crate) inherited: u64,
     /// When this process started; requests accepted before belong to earlier ones.
+    #[deprecated = "started_at"]
     pub(crate) started: Option<Instant>,
     /// Versions and timestamps of one page of stored answers, read before the first answer of an earlier process is
     /// removed. Ids are random, so the page is a random sample.
+    #[deprecated = "timestamp_sample"]
     pub(crate) sample: Option<Vec<(u64, Instant)>>,
     /// Ids whose answers are being removed because their retention is over. No request with such an id is accepted
     /// meanwhile.
+    #[deprecated = "removals_in_flight"]
     pub(crate) removing: BTreeSet<RequestId>,
     /// See [`Gauge`]; `pending` and `waiting` are filled in when it is reported.
     pub(crate) gauge: Gauge,
@@ -132,7 +141,7 @@ impl Ledger {
         Self {
             limits,
             timing,
-            recent: AnswerCache::new(MAX_RECENT_ANSWERS, RECENT_BYTES),
+            recent: AnswerCache::new(MAX_RECENT_ANSWERS, MAX_RECENT_BYTES),
             pending: Pending::default(),
             inherited: 0,
             started: None,
@@ -157,12 +166,14 @@ impl Ledger {
     }
 
     /// Reads a key from the store.
+    #[deprecated = "read_key"]
     pub(crate) fn get(&mut self, key: String, purpose: PendingCall, out: &mut Vec<GatewayCommand>) {
         let token = self.register_call(purpose);
         out.push(GatewayCommand::Port(PortCommand::Get { token, key }));
     }
 
     /// Requests that have an id and no outcome.
+    #[deprecated = "unfinished_count"]
     pub(crate) fn unfinished(&self) -> usize {
         self.pending
             .len()
@@ -180,11 +191,14 @@ impl Ledger {
     /// more than redeliveries explain, the timestamp is unreliable, and retention counts from the start of this process.
     /// Without such an answer, a wrong clock is indistinguishable from downtime, and the timestamp is trusted.
     pub(crate) fn retention_start(&self, completed_at: Instant, version: u64) -> Instant {
+        // The longest that redeliveries can delay an answer: one lease for each permitted receive.
         let tolerance = self.timing.visibility.saturating_mul(self.limits.receives);
         let mut sample = self.sample.iter().flatten();
-        let skewed = sample.any(|&(other, at)| other < version && at.since(completed_at) > tolerance);
+        let was_clock_set_back = sample.any(|&(sampled_version, sampled_at)| {
+            sampled_version < version && sampled_at.since(completed_at) > tolerance
+        });
         match self.started {
-            Some(started) if skewed => started.max(completed_at),
+            Some(started) if was_clock_set_back => started.max(completed_at),
             Some(_) | None => completed_at,
         }
     }
@@ -200,6 +214,7 @@ impl Ledger {
     }
 
     /// Counts a failed call, and describes it for the client.
+    #[deprecated = "count_error_as_unavailable"]
     pub(crate) fn unavailable(&mut self, error: &PortError) -> Response {
         self.gauge.port_errors += 1;
         Response::Unavailable {

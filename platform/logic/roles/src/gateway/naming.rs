@@ -29,7 +29,7 @@ pub(crate) struct RequestRecord {
     pub(crate) text: Option<String>,
     /// When the gateway first took it.
     pub(crate) accepted: Instant,
-    /// The versions with which it was first taken.
+    /// The function versions of the first attempt, which a retry must use too.
     #[serde(default, skip_serializing_if = "Versions::is_empty")]
     pub(crate) functions: Versions,
     /// Of an HTTP request with a key: all but its body, so that a retry has the same headers, time and seed.
@@ -49,18 +49,16 @@ pub(crate) fn request_id(submission: &Submission) -> RequestId {
         None => blake3::derive_key(ID_DOMAIN, key.as_bytes()),
         Some(http) => {
             let mut hasher = blake3::Hasher::new_derive_key(HTTP_ID_DOMAIN);
-            let user = credentials(&http.headers).flat_map(|(name, value)| [name, value]);
-            for part in [&submission.expression, key].into_iter().chain(user) {
+            let credential_parts = credentials(&http.headers).flat_map(|(name, value)| [name, value]);
+            for part in [&submission.expression, key].into_iter().chain(credential_parts) {
                 add_with_length(&mut hasher, part.as_bytes());
             }
             hasher.finalize().into()
         }
     };
-    let (head, _) = hash.split_at(16);
-    RequestId(
-        head.iter()
-            .fold(0, |value, byte| (value << 8) | u128::from(*byte)),
-    )
+    let mut id_bytes = [0; 16];
+    id_bytes.copy_from_slice(&hash[..16]);
+    RequestId(u128::from_be_bytes(id_bytes))
 }
 
 /// BLAKE3 over all fields that affect execution, each with its length; 64 hexadecimal digits. The headers of an HTTP

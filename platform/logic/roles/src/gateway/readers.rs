@@ -19,21 +19,21 @@ struct Waiting {
     /// The waiting calls, and until when; a time in the past means that the answer is due now.
     waiters: BTreeMap<CallId, Instant>,
     /// A read is in flight.
-    reading: bool,
+    is_read_in_flight: bool,
 }
 
 /// All calls that wait.
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
     waiting: BTreeMap<RequestId, Waiting>,
-    calls: BTreeMap<CallId, RequestId>,
+    request_by_call: BTreeMap<CallId, RequestId>,
     deadlines: BTreeSet<(Instant, CallId)>,
 }
 
 impl Readers {
     /// How many calls wait.
     pub(crate) fn len(&self) -> usize {
-        self.calls.len()
+        self.request_by_call.len()
     }
 
     /// Handles a call; `until` in the past means to answer at once.
@@ -49,30 +49,36 @@ impl Readers {
         if let Some(answer) = ledger.recent.get(id).cloned() {
             return respond_all([call], &Response::Answered { answer }, out);
         }
-        if self.calls.len() >= ledger.limits.connections {
+        if self.request_by_call.len() >= ledger.limits.connections {
             let busy = Response::Busy {
                 retry_after: RETRY_AFTER,
             };
             return respond_all([call], &busy, out);
         }
 
-        self.calls.insert(call, id);
+        self.request_by_call.insert(call, id);
         let entry = self.waiting.entry(id).or_default();
         entry.waiters.insert(call, until);
         if until > now {
             self.deadlines.insert((until, call));
             if ledger.pending.contains(id) {
+                // The request is known and unanswered, so there is nothing to read yet.
                 return;
             }
         }
-        self.read(id, ledger, out);
+        self.read_answer_unless_in_flight(id, ledger, out);
     }
 
-    fn read(&mut self, id: RequestId, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
+    fn read_answer_unless_in_flight(
+        &mut self,
+        id: RequestId,
+        ledger: &mut Ledger,
+        out: &mut Vec<GatewayCommand>,
+    ) {
         if let Some(entry) = self.waiting.get_mut(&id)
-            && !entry.reading
+            && !entry.is_read_in_flight
         {
-            entry.reading = true;
+            entry.is_read_in_flight = true;
             ledger.get(answer_key(id), PendingCall::ReadAnswer(id), out);
         }
     }
@@ -90,6 +96,7 @@ impl Readers {
             Ok(Some(answer)) => self.resolve(id, &Response::Answered { answer }, out),
             Ok(None) if ledger.pending.contains(id) => self.respond_pending(now, id, out),
             Ok(None) if self.waiting.contains_key(&id) => {
+                // Only the record tells an unanswered request of an earlier process from an unknown id.
                 ledger.get(request_key(id), PendingCall::ReadRequest(id), out);
             }
             Ok(None) => {}
@@ -124,7 +131,7 @@ impl Readers {
         let Some(entry) = self.waiting.get_mut(&id) else {
             return;
         };
-        entry.reading = false;
+        entry.is_read_in_flight = false;
         let timed_out: Vec<CallId> = entry
             .waiters
             .iter()
@@ -133,7 +140,7 @@ impl Readers {
             .collect();
         for call in &timed_out {
             entry.waiters.remove(call);
-            self.calls.remove(call);
+            self.request_by_call.remove(call);
         }
         if entry.waiters.is_empty() {
             self.waiting.remove(&id);
@@ -142,12 +149,13 @@ impl Readers {
     }
 
     /// Answers all calls about a request.
+    #[deprecated = "respond_to_waiters"]
     pub(crate) fn resolve(&mut self, id: RequestId, response: &Response, out: &mut Vec<GatewayCommand>) {
         let Some(entry) = self.waiting.remove(&id) else {
             return;
         };
         for (call, until) in &entry.waiters {
-            self.calls.remove(call);
+            self.request_by_call.remove(call);
             self.deadlines.remove(&(*until, *call));
         }
         respond_all(entry.waiters.into_keys(), response, out);
@@ -155,7 +163,7 @@ impl Readers {
 
     /// The client went away.
     pub(crate) fn cancel(&mut self, call: CallId) {
-        let Some(id) = self.calls.remove(&call) else {
+        let Some(id) = self.request_by_call.remove(&call) else {
             return;
         };
         if let Some(entry) = self.waiting.get_mut(&id) {
@@ -163,7 +171,7 @@ impl Readers {
                 self.deadlines.remove(&(until, call));
             }
             // An entry stays until its read is back, so that a second one is never in flight.
-            if entry.waiters.is_empty() && !entry.reading {
+            if entry.waiters.is_empty() && !entry.is_read_in_flight {
                 self.waiting.remove(&id);
             }
         }
@@ -176,8 +184,8 @@ impl Readers {
                 return;
             }
             self.deadlines.pop_first();
-            if let Some(id) = self.calls.get(&call).copied() {
-                self.read(id, ledger, out);
+            if let Some(id) = self.request_by_call.get(&call).copied() {
+                self.read_answer_unless_in_flight(id, ledger, out);
             }
         }
     }

@@ -12,20 +12,20 @@ pub(crate) struct AnswerCache {
     answers: BTreeMap<RequestId, Arc<AnswerMessage>>,
     /// The answers with their sizes in bytes, oldest first. An answer that was removed stays here until it is evicted.
     order: VecDeque<(Arc<AnswerMessage>, usize)>,
-    weight: usize,
+    total_bytes: usize,
     max_entries: usize,
-    max_weight: usize,
+    max_bytes: usize,
 }
 
 impl AnswerCache {
-    /// Holds at most `max_entries` answers that weigh at most about `max_weight` bytes.
-    pub(crate) fn new(max_entries: usize, max_weight: usize) -> Self {
+    /// Holds at most `max_entries` answers of about `max_bytes` in total.
+    pub(crate) fn new(max_entries: usize, max_bytes: usize) -> Self {
         Self {
             answers: BTreeMap::new(),
             order: VecDeque::new(),
-            weight: 0,
+            total_bytes: 0,
             max_entries,
-            max_weight,
+            max_bytes,
         }
     }
 
@@ -39,16 +39,19 @@ impl AnswerCache {
         if self.answers.contains_key(&answer.id) {
             return;
         }
-        let weight = approximate_bytes(answer);
+        let bytes = approximate_bytes(answer);
         self.answers.insert(answer.id, Arc::clone(answer));
-        self.order.push_back((Arc::clone(answer), weight));
-        self.weight += weight;
+        self.order.push_back((Arc::clone(answer), bytes));
+        self.total_bytes += bytes;
         // The newest answer stays even if it alone exceeds the limit on bytes.
-        while self.order.len() > self.max_entries || (self.weight > self.max_weight && self.order.len() > 1) {
-            let Some((oldest, weight)) = self.order.pop_front() else {
+        while self.order.len() > self.max_entries
+            || (self.total_bytes > self.max_bytes && self.order.len() > 1)
+        {
+            let Some((oldest, bytes)) = self.order.pop_front() else {
                 return;
             };
-            self.weight -= weight;
+            self.total_bytes -= bytes;
+            // The id may have a newer answer by now, which must stay.
             if self
                 .get(oldest.id)
                 .is_some_and(|answer| Arc::ptr_eq(answer, &oldest))
@@ -107,8 +110,8 @@ mod tests {
     #[test]
     fn the_cache_keeps_the_newest_within_both_bounds() {
         let one = approximate_bytes(&answer(0));
-        for (max_entries, max_weight, kept) in [(3, usize::MAX, 3), (100, one * 5, 5), (100, 1, 1)] {
-            let mut recent = AnswerCache::new(max_entries, max_weight);
+        for (max_entries, max_bytes, kept) in [(3, usize::MAX, 3), (100, one * 5, 5), (100, 1, 1)] {
+            let mut recent = AnswerCache::new(max_entries, max_bytes);
             (0..50).for_each(|id| recent.insert(&answer(id)));
             assert_eq!(recent.answers.len(), kept);
             assert!(recent.get(RequestId(49)).is_some());
@@ -128,7 +131,7 @@ mod tests {
         recent.insert(&answer(4));
         assert!(recent.get(RequestId(1)).is_none());
         assert_eq!(
-            (recent.order.len(), recent.weight),
+            (recent.order.len(), recent.total_bytes),
             (3, 3 * approximate_bytes(&answer(0)))
         );
     }

@@ -25,6 +25,7 @@ use crate::port::{PortCommand, PortError};
 
 /// The most scheduled removals (24 MB); older ones beyond it are left to the sweep.
 const MAX_SCHEDULED: usize = 1_000_000;
+
 /// The answers to remove, and when.
 #[derive(Debug, Default)]
 pub(crate) struct Retention {
@@ -51,6 +52,7 @@ impl Retention {
     }
 
     /// Schedules the removal of an answer.
+    #[deprecated = "schedule_removal"]
     pub(crate) fn schedule(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
         if self.scheduled_removals.len() >= MAX_SCHEDULED
             && let Some((at, _)) = self.scheduled_removals.pop_front()
@@ -91,6 +93,7 @@ impl Retention {
     }
 
     /// The store listed a page of answers.
+    #[deprecated = "on_sweep_page"]
     pub(crate) fn on_listed(
         &mut self,
         now: Instant,
@@ -104,7 +107,9 @@ impl Retention {
             return self.sweep.failed(now);
         };
 
-        ledger.sample.get_or_insert_with(|| timestamps(&page));
+        if ledger.sample.is_none() {
+            ledger.sample = Some(timestamps(&page));
+        }
         for (_, stored) in self.sweep.read(now, page, ledger) {
             let Some(expired) = parse_expired(now, &stored, ledger) else {
                 continue;
@@ -112,7 +117,7 @@ impl Retention {
             if admission.contains(expired.id) {
                 self.schedule(now, expired.id, ledger);
             } else if ledger.removing.insert(expired.id) {
-                read_record(expired, ledger, out);
+                uncache_and_read_record(expired, ledger, out);
             }
         }
     }
@@ -145,7 +150,9 @@ impl Retention {
             }
             return;
         };
-        ledger.sample.get_or_insert_with(|| timestamps(&page));
+        if ledger.sample.is_none() {
+            ledger.sample = Some(timestamps(&page));
+        }
         for id in waiting {
             ledger.get(answer_key(id), PendingCall::ReadBeforeExpiry(id), out);
         }
@@ -168,7 +175,7 @@ impl Retention {
                     Some(expired) if ledger.needs_sample(expired.completed_at) => {
                         self.await_sample(id, ledger, out);
                     }
-                    Some(expired) => read_record(expired, ledger, out),
+                    Some(expired) => uncache_and_read_record(expired, ledger, out),
                     None => self.end_removal(now, id, admission, ledger, out),
                 }
             }
@@ -176,7 +183,7 @@ impl Retention {
                 // The record goes first: an answer without a record is merely unknown, but a record without an answer would
                 // look pending forever.
                 match found.filter(|stored| belongs_to(stored, expired)) {
-                    Some(record) => out.push(delete(
+                    Some(record) => out.push(delete_version_command(
                         ledger.register_call(PendingCall::DeleteRecord(expired)),
                         request_key(expired.id),
                         record.version,
@@ -268,7 +275,7 @@ pub(crate) fn start_removal(
     }
 }
 
-fn read_record(expired: Expired, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
+fn uncache_and_read_record(expired: Expired, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
     ledger.recent.remove(expired.id);
     ledger.get(
         request_key(expired.id),
@@ -279,7 +286,11 @@ fn read_record(expired: Expired, ledger: &mut Ledger, out: &mut Vec<GatewayComma
 
 fn delete_answer(expired: Expired, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
     let token = ledger.register_call(PendingCall::DeleteAnswer(expired.id));
-    out.push(delete(token, answer_key(expired.id), expired.version));
+    out.push(delete_version_command(
+        token,
+        answer_key(expired.id),
+        expired.version,
+    ));
 }
 
 /// The answer, if its retention is over. Unreadable ones are left alone.
@@ -306,10 +317,14 @@ fn timestamps(page: &[(String, Versioned)]) -> Vec<(u64, Instant)> {
 
 /// Whether a record belongs to the answered request, and not to a later one with the same key.
 fn belongs_to(record: &Versioned, expired: Expired) -> bool {
-    serde_json::from_str::<RequestRecord>(&record.value).map_or(true, |it| it.accepted <= expired.accepted)
+    match serde_json::from_str::<RequestRecord>(&record.value) {
+        Ok(record) => record.accepted <= expired.accepted,
+        // An unreadable record is of no use to any request, so it goes with the answer.
+        Err(_) => true,
+    }
 }
 
-fn delete(token: u64, key: String, version: u64) -> GatewayCommand {
+fn delete_version_command(token: u64, key: String, version: u64) -> GatewayCommand {
     GatewayCommand::Port(PortCommand::DeleteKey {
         token,
         key,

@@ -27,11 +27,11 @@ pub(super) struct Sweep {
     /// First digits of the ids of the next page; `None` between two sweeps.
     id_prefix: Option<String>,
     /// When this sweep began, or the last one.
-    began: Instant,
+    began_at: Instant,
     /// The latest time at which an answer that is not remembered may expire.
     untracked_until: Option<Instant>,
     /// A page is being read.
-    reading: bool,
+    is_reading_page: bool,
 }
 
 impl Sweep {
@@ -56,10 +56,10 @@ impl Sweep {
             return;
         }
         if self.id_prefix.is_none() {
-            self.began = now;
+            self.began_at = now;
         }
         let digits = self.id_prefix.get_or_insert_default();
-        self.reading = true;
+        self.is_reading_page = true;
         out.push(GatewayCommand::Port(PortCommand::List {
             token: ledger.register_call(PendingCall::Sweep),
             prefix: format!("{ANSWER_PREFIX}{digits}"),
@@ -68,17 +68,20 @@ impl Sweep {
     }
 
     /// Schedules a retry of a page that could not be read.
+    #[deprecated = "on_page_failed"]
     pub(super) fn failed(&mut self, now: Instant) {
-        self.reading = false;
+        self.is_reading_page = false;
         self.due = Some(now + RETRY_AFTER);
     }
 
     /// Handles a page; returns its answers if they are all that the prefix has.
+    #[deprecated = "on_page"]
     pub(super) fn read<T>(&mut self, now: Instant, page: Vec<T>, ledger: &Ledger) -> Vec<T> {
-        self.reading = false;
+        self.is_reading_page = false;
         let digits = self.id_prefix.take().unwrap_or_default();
-        let full = page.len() >= PAGE;
-        self.id_prefix = if full {
+        let is_page_full = page.len() >= PAGE;
+        self.id_prefix = if is_page_full {
+            // The page may be cut off, so list the same ids again in smaller parts: `3` becomes `30` to `3f`.
             Some(digits + "0")
         } else {
             next_prefix(digits)
@@ -87,15 +90,16 @@ impl Sweep {
             Some(now + PAUSE_BETWEEN_PAGES)
         } else {
             // This sweep is over. Another is needed only if an untracked answer may have expired after this one began.
-            let next = self.untracked_until.filter(|until| *until > self.began);
-            next.map(|until| until.min(self.began + ledger.timing.retention).max(now))
+            let last_expiry = self.untracked_until.filter(|until| *until > self.began_at);
+            let latest_next_sweep = self.began_at + ledger.timing.retention;
+            last_expiry.map(|expiry| expiry.min(latest_next_sweep).max(now))
         };
-        if full { Vec::new() } else { page }
+        if is_page_full { Vec::new() } else { page }
     }
 
     /// When [`Sweep::wake`] is next due.
     pub(super) fn deadline(&self, ledger: &Ledger) -> Option<Instant> {
-        if self.reading || !ledger.can_start_removal() {
+        if self.is_reading_page || !ledger.can_start_removal() {
             return None;
         }
         self.due

@@ -13,7 +13,7 @@ pub(super) fn forge(packet: &mut Packet, random_bits: u64) {
     if let Packet::Done(done) = packet
         && let Some(certificate) = &mut done.certificate
     {
-        flip(certificate, random_bits);
+        corrupt_bytes(certificate, random_bits);
     }
     let Packet::Set(message) = packet else {
         return;
@@ -26,45 +26,48 @@ pub(super) fn forge(packet: &mut Packet, random_bits: u64) {
 }
 
 /// Removes all bytes, or flips one bit.
-fn flip<B: Default + DerefMut<Target = [u8]>>(bytes: &mut B, random_bits: u64) {
+fn corrupt_bytes<B: Default + DerefMut<Target = [u8]>>(bytes: &mut B, random_bits: u64) {
     let length = bytes.len().max(1) as u64;
-    if (random_bits >> 40).is_multiple_of(8) {
+    let should_clear = (random_bits >> 40).is_multiple_of(8);
+    let byte_index = (random_bits / 2 % length) as usize;
+    let bit_index = random_bits >> 32 & 7;
+    if should_clear {
         *bytes = B::default();
-    } else if let Some(byte) = bytes.get_mut((random_bits / 2 % length) as usize) {
-        *byte ^= 1 << (random_bits >> 32 & 7);
+    } else if let Some(byte) = bytes.get_mut(byte_index) {
+        *byte ^= 1 << bit_index;
     }
 }
 
 fn forge_body(message: &mut Message, random_bits: u64) {
     let alter_number = random_bits & 1 == 0;
     match &mut message.body {
-        Body::Propose(m) if alter_number => m.timestamp += 1,
-        Body::Propose(m) => flip(&mut m.signature, random_bits),
-        Body::PrePrepare(m) if alter_number => m.sequence += 1,
-        Body::PrePrepare(m) => flip(&mut m.signature, random_bits),
-        Body::Commit(m) if alter_number => m.sequence += 1,
-        Body::Commit(m) => flip(&mut m.signature, random_bits),
-        Body::Reply(m) if alter_number => m.timestamp += 1,
-        Body::Reply(m) => flip(&mut m.signature, random_bits),
-        Body::NoQuorum(m) => flip(&mut m.signature, random_bits),
-        Body::Health(m) => flip(&mut m.signature, random_bits),
+        Body::Propose(body) if alter_number => body.timestamp += 1,
+        Body::Propose(body) => corrupt_bytes(&mut body.signature, random_bits),
+        Body::PrePrepare(body) if alter_number => body.sequence += 1,
+        Body::PrePrepare(body) => corrupt_bytes(&mut body.signature, random_bits),
+        Body::Commit(body) if alter_number => body.sequence += 1,
+        Body::Commit(body) => corrupt_bytes(&mut body.signature, random_bits),
+        Body::Reply(body) if alter_number => body.timestamp += 1,
+        Body::Reply(body) => corrupt_bytes(&mut body.signature, random_bits),
+        Body::NoQuorum(body) => corrupt_bytes(&mut body.signature, random_bits),
+        Body::Health(body) => corrupt_bytes(&mut body.signature, random_bits),
         Body::Pbft(body) => match &mut **body {
-            pbft::Body::Request(m) if alter_number => m.timestamp += 1,
-            pbft::Body::Request(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::PrePrepare(m) if alter_number => m.sequence += 1,
-            pbft::Body::PrePrepare(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::Prepare(m) if alter_number => m.sequence += 1,
-            pbft::Body::Prepare(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::Commit(m) if alter_number => m.sequence += 1,
-            pbft::Body::Commit(m) => flip(&mut m.tag, random_bits),
-            pbft::Body::Reply(m) if alter_number => m.timestamp += 1,
-            pbft::Body::Reply(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::Checkpoint(m) if alter_number => m.sequence += 1,
-            pbft::Body::Checkpoint(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::ViewChange(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::NewView(m) => flip(&mut m.signature, random_bits),
-            pbft::Body::Status(m) => flip(&mut m.tag, random_bits),
-            pbft::Body::State(m) => flip(&mut m.snapshot, random_bits),
+            pbft::Body::Request(body) if alter_number => body.timestamp += 1,
+            pbft::Body::Request(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::PrePrepare(body) if alter_number => body.sequence += 1,
+            pbft::Body::PrePrepare(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::Prepare(body) if alter_number => body.sequence += 1,
+            pbft::Body::Prepare(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::Commit(body) if alter_number => body.sequence += 1,
+            pbft::Body::Commit(body) => corrupt_bytes(&mut body.tag, random_bits),
+            pbft::Body::Reply(body) if alter_number => body.timestamp += 1,
+            pbft::Body::Reply(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::Checkpoint(body) if alter_number => body.sequence += 1,
+            pbft::Body::Checkpoint(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::ViewChange(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::NewView(body) => corrupt_bytes(&mut body.signature, random_bits),
+            pbft::Body::Status(body) => corrupt_bytes(&mut body.tag, random_bits),
+            pbft::Body::State(body) => corrupt_bytes(&mut body.snapshot, random_bits),
             pbft::Body::Batches(batches) => batches.clear(),
         },
     }

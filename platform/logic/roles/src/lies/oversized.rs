@@ -10,7 +10,9 @@ use tally_consensus::pbft::{
 use tally_consensus::{Body, Digest, Item, MAX_BATCH, MAX_SIGNATURE, Vote, pbft};
 use tally_model::{Epoch, Outcome};
 
-/// Bytes of a state.
+/// The epoch that made-up proofs claim. Their signatures are invalid in any epoch.
+const FAKE_EPOCH: Epoch = Epoch(6);
+/// The size of the snapshot in a made-up `State` message.
 const SNAPSHOT_BYTES: usize = 256 * 1024;
 /// Views ahead of the current one, because votes kept for later views have to be limited too.
 const VIEWS_AHEAD: u32 = 1_000;
@@ -21,25 +23,26 @@ pub(super) fn enlarge(packet: &mut Packet, random_bits: u64) {
         return;
     };
 
-    // At the bound, or one beyond.
+    // Each choice uses different bits of the random number. `excess` is 0 (at the limit) or 1 (just beyond it).
     let excess = (random_bits >> 8 & 1) as usize;
     let count = MAX_BATCH + excess;
     match &mut message.body {
-        Body::Propose(it) => it.items = repeated(&it.items, count),
-        Body::PrePrepare(it) => {
-            it.propose.items = repeated(&it.propose.items, count);
-            it.outcomes = repeated(&it.outcomes, count);
+        Body::Propose(original) => original.items = repeated(&original.items, count),
+        Body::PrePrepare(original) => {
+            original.propose.items = repeated(&original.propose.items, count);
+            original.outcomes = repeated(&original.outcomes, count);
         }
-        Body::Commit(it) => it.outcomes = repeated(&it.outcomes, count),
-        Body::Reply(it) => it.outcomes = repeated(&it.outcomes, count),
-        Body::NoQuorum(it) => it.missing = vec![0; count],
-        Body::Health(it) => it.silent = vec![0; count],
+        Body::Commit(original) => original.outcomes = repeated(&original.outcomes, count),
+        Body::Reply(original) => original.outcomes = repeated(&original.outcomes, count),
+        Body::NoQuorum(original) => original.missing = vec![0; count],
+        Body::Health(original) => original.silent = vec![0; count],
         Body::Pbft(body) => match &mut **body {
-            pbft::Body::PrePrepare(it) if !it.batch.requests.is_empty() => {
-                it.batch.requests = repeated(&it.batch.requests, count);
-                message.view = message
-                    .view
-                    .wrapping_add(VIEWS_AHEAD * (random_bits >> 9 & 1) as u32);
+            pbft::Body::PrePrepare(original) if !original.batch.requests.is_empty() => {
+                original.batch.requests = repeated(&original.batch.requests, count);
+                let is_for_future_view = random_bits >> 9 & 1 == 1;
+                if is_for_future_view {
+                    message.view = message.view.wrapping_add(VIEWS_AHEAD);
+                }
             }
             other => *other = oversized_body(other, message.view, random_bits >> 10, excess),
         },
@@ -50,39 +53,40 @@ pub(super) fn enlarge(packet: &mut Packet, random_bits: u64) {
 fn oversized_body(body: &pbft::Body, view: u32, random_bits: u64, excess: usize) -> pbft::Body {
     let count = MAX_BATCH + excess;
     match (body, random_bits % 4) {
-        (pbft::Body::Request(it), _) => {
-            let items: Vec<Item> = repeated(&it.items, count);
+        (pbft::Body::Request(original), _) => {
+            let items: Vec<Item> = repeated(&original.items, count);
             pbft::Body::Request(pbft::Request {
                 items: items.into(),
-                ..it.clone()
+                ..original.clone()
             })
         }
-        (pbft::Body::Reply(it), _) => {
-            let outcomes: Vec<Outcome> = repeated(&it.outcomes, count);
+        (pbft::Body::Reply(original), _) => {
+            let outcomes: Vec<Outcome> = repeated(&original.outcomes, count);
             pbft::Body::Reply(pbft::Reply {
                 outcomes: outcomes.into(),
-                ..it.clone()
+                ..original.clone()
             })
         }
-        (pbft::Body::Status(it), _) => pbft::Body::Status(pbft::Status {
+        (pbft::Body::Status(original), _) => pbft::Body::Status(pbft::Status {
             missing: (0..MAX_MISSING_BATCHES + excess)
-                .map(|n| digest(random_bits ^ n as u64))
+                .map(|n| fake_digest(random_bits ^ n as u64))
                 .collect(),
-            ..it.clone()
+            ..original.clone()
         }),
+        // Any other message is replaced by one of four large kinds, chosen at random.
         (_, 0) => pbft::Body::Batches(vec![Batch::default(); MAX_MISSING_BATCHES + excess]),
         (_, 1) => pbft::Body::State(State {
-            proof: proof(random_bits),
+            proof: fake_proof(random_bits),
             snapshot: vec![random_bits as u8; SNAPSHOT_BYTES],
         }),
         (_, 2) => pbft::Body::NewView(pbft::NewView {
             changes: (0..count)
-                .map(|member| view_change(member as u8, view, random_bits, 1))
+                .map(|member| fake_view_change(member as u8, view, random_bits, 1))
                 .collect(),
             orders: Vec::new(),
             signature: vec![0; MAX_SIGNATURE].into(),
         }),
-        (_, _) => pbft::Body::ViewChange(view_change(
+        (_, _) => pbft::Body::ViewChange(fake_view_change(
             (random_bits >> 2) as u8 % 8,
             view,
             random_bits,
@@ -91,34 +95,34 @@ fn oversized_body(body: &pbft::Body, view: u32, random_bits: u64, excess: usize)
     }
 }
 
-fn view_change(member: u8, view: u32, random_bits: u64, proofs: usize) -> ViewChange {
-    let prepared = (1..=proofs as u64).map(|sequence| PreparedProof {
-        epoch: Epoch(6),
+fn fake_view_change(member: u8, view: u32, random_bits: u64, proof_count: usize) -> ViewChange {
+    let prepared = (1..=proof_count as u64).map(|sequence| PreparedProof {
+        epoch: FAKE_EPOCH,
         view,
         sequence,
-        digest: digest(random_bits ^ sequence),
+        digest: fake_digest(random_bits ^ sequence),
         signature: vec![0; MAX_SIGNATURE].into(),
-        prepares: votes(),
+        prepares: fake_votes(),
     });
     ViewChange {
         view: view.wrapping_add(1),
         member,
-        stable: Some(proof(random_bits)),
+        stable: Some(fake_proof(random_bits)),
         prepared: prepared.collect(),
         signature: vec![0; MAX_SIGNATURE].into(),
     }
 }
 
-fn proof(random_bits: u64) -> CheckpointProof {
+fn fake_proof(random_bits: u64) -> CheckpointProof {
     CheckpointProof {
-        epoch: Epoch(6),
+        epoch: FAKE_EPOCH,
         sequence: random_bits >> 2,
-        digest: digest(random_bits),
-        votes: votes(),
+        digest: fake_digest(random_bits),
+        votes: fake_votes(),
     }
 }
 
-fn votes() -> Vec<Vote> {
+fn fake_votes() -> Vec<Vote> {
     let vote = |member| Vote {
         member,
         signature: vec![0; MAX_SIGNATURE].into(),
@@ -126,7 +130,7 @@ fn votes() -> Vec<Vote> {
     (0..7).map(vote).collect()
 }
 
-fn digest(random_bits: u64) -> Digest {
+fn fake_digest(random_bits: u64) -> Digest {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&random_bits.to_le_bytes());
     Digest(bytes)
@@ -161,7 +165,7 @@ mod tests {
         let prepare = pbft::Body::Prepare(pbft::Prepare {
             sequence: 1,
             member: 0,
-            digest: digest(0),
+            digest: fake_digest(0),
             signature: Vec::new().into(),
         });
         let pre_prepare = pbft::Body::PrePrepare(pbft::PrePrepare {

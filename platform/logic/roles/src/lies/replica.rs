@@ -70,19 +70,27 @@ pub struct ByzantineReplica {
     /// The newest record of its set, to configure a twin.
     record: Option<SetRecord>,
     /// The active lie, or else the last one.
-    fault: Option<Box<ActiveFault>>,
+    fault: Option<Box<LieState>>,
     /// Messages that are late, in the order in which they are due.
     delayed_packets: VecDeque<(Instant, NodeId, Packet)>,
     /// Buffer, kept to reuse its memory.
     output: Vec<ReplicaCommand>,
 }
 
+/// One of the two state machines that share the identity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Instance {
+    Original,
+    Twin,
+}
+
+/// The state of a lie. It is kept after the lie ends, so that its counters are still reported.
 #[derive(Debug)]
-struct ActiveFault {
+struct LieState {
     name: String,
     liar: Liar,
     twin: Option<ReplicaRole>,
-    until: Instant,
+    ends_at: Instant,
     is_over: bool,
     random: ChaCha8Rng,
 }
@@ -131,15 +139,15 @@ impl ByzantineReplica {
                 .handle(now, ReplicaEvent::Corrupt(true), &mut self.output);
         }
 
-        self.fault = Some(Box::new(ActiveFault {
+        self.fault = Some(Box::new(LieState {
             name: spec.name,
             liar: Liar::new(spec.lie),
             twin,
-            until: now + spec.length,
+            ends_at: now + spec.length,
             is_over: false,
             random: ChaCha8Rng::seed_from_u64(spec.seed),
         }));
-        self.flush_output(now, false, out);
+        self.flush_output(now, Instance::Original, out);
         self.report(out);
     }
 
@@ -154,7 +162,7 @@ impl ByzantineReplica {
             self.replica
                 .handle(now, ReplicaEvent::Corrupt(false), &mut self.output);
         }
-        self.flush_output(now, false, out);
+        self.flush_output(now, Instance::Original, out);
         self.report(out);
     }
 
@@ -169,7 +177,7 @@ impl ByzantineReplica {
     }
 
     /// Passes on the commands of one of the machines, as changed by the liar.
-    fn flush_output(&mut self, now: Instant, from_twin: bool, out: &mut Vec<Command>) {
+    fn flush_output(&mut self, now: Instant, instance: Instance, out: &mut Vec<Command>) {
         let replicas = self.record.as_ref().map_or(0, |record| record.replicas.len());
         let peers = Peers {
             replicas: replicas as u64,
@@ -180,6 +188,7 @@ impl ByzantineReplica {
             return;
         };
 
+        let from_twin = instance == Instance::Twin;
         let count_before = fault.liar.count();
         for output in self.output.drain(..) {
             let (to, packet) = match output {
@@ -225,15 +234,18 @@ impl ByzantineReplica {
     fn run_machine(
         &mut self,
         now: Instant,
-        from_twin: bool,
+        instance: Instance,
         out: &mut Vec<Command>,
         drive: impl FnOnce(&mut ReplicaRole, &mut Vec<ReplicaCommand>),
     ) {
         let twin = self.fault.as_mut().and_then(|fault| fault.twin.as_mut());
-        let machine = if from_twin { twin } else { Some(&mut self.replica) };
+        let machine = match instance {
+            Instance::Original => Some(&mut self.replica),
+            Instance::Twin => twin,
+        };
         if let Some(machine) = machine {
             drive(machine, &mut self.output);
-            self.flush_output(now, from_twin, out);
+            self.flush_output(now, instance, out);
         }
     }
 }
@@ -253,8 +265,8 @@ impl Machine for ByzantineReplica {
             Event::Replica(event) => event,
         };
 
-        let fault = self.fault.as_ref().filter(|fault| fault.twin.is_some());
-        let (to_replica, to_twin) = match (&event, fault) {
+        let twin_fault = self.fault.as_ref().filter(|fault| fault.twin.is_some());
+        let (to_replica, to_twin) = match (&event, twin_fault) {
             (_, None) => (true, false),
             (ReplicaEvent::Packet { from, .. }, Some(fault)) => fault.liar.recipients(*from),
             (_, Some(_)) => (true, true),
@@ -269,12 +281,12 @@ impl Machine for ByzantineReplica {
 
         if to_twin {
             let event = event.clone();
-            self.run_machine(now, true, out, |twin, output| {
+            self.run_machine(now, Instance::Twin, out, |twin, output| {
                 twin.handle(now, event, output);
             });
         }
         if to_replica {
-            self.run_machine(now, false, out, |replica, output| {
+            self.run_machine(now, Instance::Original, out, |replica, output| {
                 replica.handle(now, event, output);
             });
         }
@@ -286,11 +298,11 @@ impl Machine for ByzantineReplica {
                 out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
             }
         }
-        if self.fault.as_ref().is_some_and(|fault| fault.until <= now) {
+        if self.fault.as_ref().is_some_and(|fault| fault.ends_at <= now) {
             self.end_lie(now, out);
         }
-        for from_twin in [false, true] {
-            self.run_machine(now, from_twin, out, |machine, output| {
+        for instance in [Instance::Original, Instance::Twin] {
+            self.run_machine(now, instance, out, |machine, output| {
                 if is_due(machine, now) {
                     machine.wake(now, output);
                 }
@@ -305,7 +317,7 @@ impl Machine for ByzantineReplica {
             .front()
             .map(|(at, ..)| due(*at, "a late message leaves"));
         let fault = self.fault.as_ref().filter(|fault| !fault.is_over);
-        let end = fault.map(|fault| due(fault.until, "a lie ends"));
+        let end = fault.map(|fault| due(fault.ends_at, "a lie ends"));
         let twin = fault.and_then(|fault| fault.twin.as_ref()?.deadline());
         let machines_deadline = Deadline::earlier(self.replica.deadline(), twin);
         Deadline::earlier(machines_deadline, Deadline::earlier(late, end))
