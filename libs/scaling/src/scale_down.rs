@@ -12,8 +12,8 @@ use crate::peak::SlidingMax;
 /// for a minute without work. Adding sets is not limited.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ScaleDown {
-    needed: SlidingMax<u32>,
-    last_down: Option<Instant>,
+    recent_needs: SlidingMax<u32>,
+    last_step_down: Option<Instant>,
     last_busy: Option<Instant>,
 }
 
@@ -23,40 +23,41 @@ impl ScaleDown {
     /// Time without work before the last set is removed.
     const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
-    /// How many sets to have next, if there are `wanted` now and `needed` would be enough.
+    /// How many sets to have next, if there are `current` now and `needed` would be enough.
     pub(crate) fn next(
         &mut self,
         now: Instant,
-        wanted: u32,
+        current: u32,
         needed: u32,
         window: Duration,
-        busy: bool,
+        has_work: bool,
     ) -> u32 {
-        if busy || self.last_busy.is_none() {
+        // If there has never been work, the idle timeout runs from the first call.
+        if has_work || self.last_busy.is_none() {
             self.last_busy = Some(now);
         }
 
-        let peak_needed = self.needed.add(now, needed, window);
-        if peak_needed >= wanted {
-            return needed.max(wanted);
+        let peak_needed = self.recent_needs.add(now, needed, window);
+        if peak_needed >= current {
+            return needed.max(current);
         }
         if self
-            .last_down
+            .last_step_down
             .is_some_and(|last| now.since(last) < Self::STEP_INTERVAL)
         {
-            return wanted;
+            return current;
         }
 
-        let idle = self
+        let is_idle = self
             .last_busy
             .is_some_and(|last| now.since(last) >= Self::IDLE_TIMEOUT);
         // The last set stays until the idle timeout.
-        let min_sets = u32::from(!idle);
-        let next = peak_needed.max(wanted / 2).max(min_sets);
-        if next < wanted {
-            self.last_down = Some(now);
+        let min_sets = u32::from(!is_idle);
+        let next = peak_needed.max(current / 2).max(min_sets);
+        if next < current {
+            self.last_step_down = Some(now);
         }
-        next.min(wanted)
+        next.min(current)
     }
 }
 

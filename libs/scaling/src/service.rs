@@ -22,14 +22,15 @@ impl Mean {
     /// Standard deviations beyond which a measurement is an outlier.
     const OUTLIER_STD_DEVS: f64 = 3.0;
 
-    /// A log-normal prior with this value, and a standard deviation of `deviations` times the value.
-    fn new(value: f64, deviations: f64) -> Self {
+    /// A log-normal prior with this value, and a standard deviation of `spread` times the value.
+    fn new(value: f64, spread: f64) -> Self {
         Self {
             log: value.ln(),
-            variance: (deviations * deviations).ln_1p(),
+            variance: (spread * spread).ln_1p(),
         }
     }
 
+    /// The estimate, with this many standard deviations added to its logarithm.
     fn value(&self, deviations: f64) -> f64 {
         (self.log + deviations * self.variance.sqrt()).exp()
     }
@@ -38,14 +39,17 @@ impl Mean {
         self.variance += Self::PROCESS_NOISE;
     }
 
-    /// Takes the mean of `count` tasks with this squared coefficient of variation, above 0; true if it was an outlier.
+    /// Corrects the estimate with the positive `mean` of `count` tasks, whose squared coefficient of variation is
+    /// `variation`. Returns whether that mean was an outlier.
     ///
     /// The sum is modelled as a gamma variable of shape k = count / variation, whose logarithm has mean ln k - 1/(2k)
     /// and variance 1/k + 1/(2k^2), to the second order. An outlier is used nevertheless, because the load of a layer
     /// does jump: the variance is raised until it is plausible.
     fn update(&mut self, mean: f64, count: u64, variation: f64) -> bool {
+        // The floor keeps the shape finite for constant service times.
         let shape = count as f64 / variation.max(0.01);
         let noise = 1.0 / shape + 0.5 / (shape * shape);
+        // How far the measurement is from the estimate, corrected for the bias of the logarithm.
         let innovation = mean.ln() + 0.5 / shape - self.log;
         let outlier = self.is_outlier(innovation, shape);
         if outlier {
@@ -61,11 +65,11 @@ impl Mean {
     /// variable of any shape is nearly normal with mean 1 - 1/(9k) and variance 1/(9k) (Wilson and Hilferty, PNAS 17,
     /// 1931).
     fn is_outlier(&self, innovation: f64, shape: f64) -> bool {
-        let ninth = 1.0 / (9.0 * shape);
-        let root = ((innovation - 0.5 / shape) / 3.0).exp();
+        let sample_variance = 1.0 / (9.0 * shape);
+        let cube_root = ((innovation - 0.5 / shape) / 3.0).exp();
         // The uncertainty of the expected value moves the cube root by a third as much.
-        let variance = ninth + self.variance / 9.0;
-        (root - (1.0 - ninth)).abs() > Self::OUTLIER_STD_DEVS * variance.sqrt()
+        let variance = sample_variance + self.variance / 9.0;
+        (cube_root - (1.0 - sample_variance)).abs() > Self::OUTLIER_STD_DEVS * variance.sqrt()
     }
 }
 
@@ -90,12 +94,17 @@ pub struct Completions {
     /// Their squares added up.
     pub busy_squares: f64,
     /// Response times without waiting, added up.
+    #[deprecated = "response_without_waiting"]
     pub unqueued: f64,
 }
 
 impl ServiceFilter {
-    /// Service time and overhead before anything is known, and their standard deviations as multiples.
-    const INITIAL: [(f64, f64); 2] = [(0.050, 1.0), (0.010, 3.0)];
+    /// Service time and overhead before anything is known.
+    const INITIAL_SERVICE: f64 = 0.050;
+    const INITIAL_OVERHEAD: f64 = 0.010;
+    /// Their standard deviations, as multiples of the values.
+    const INITIAL_SERVICE_SPREAD: f64 = 1.0;
+    const INITIAL_OVERHEAD_SPREAD: f64 = 3.0;
     /// Shortest service time and overhead.
     const MIN_SERVICE: f64 = 0.000_1;
     const MIN_OVERHEAD: f64 = 0.000_01;
@@ -106,7 +115,8 @@ impl ServiceFilter {
 
     /// A filter without observations.
     pub fn new() -> Self {
-        let [service, overhead] = Self::INITIAL.map(|(value, deviations)| Mean::new(value, deviations));
+        let service = Mean::new(Self::INITIAL_SERVICE, Self::INITIAL_SERVICE_SPREAD);
+        let overhead = Mean::new(Self::INITIAL_OVERHEAD, Self::INITIAL_OVERHEAD_SPREAD);
         Self {
             service,
             overhead,
@@ -133,13 +143,15 @@ impl ServiceFilter {
         let is_outlier = self.service.update(service, completions.count, self.variation);
         if !is_outlier {
             // Compared with the estimated mean: the mean of a few tasks would hide half of their variation.
-            let square = completions.busy_squares / count / self.service.value(0.0).powi(2);
+            let relative_mean_square = completions.busy_squares / count / self.service.value(0.0).powi(2);
             let past_samples = self.samples.min(Self::VARIATION_WINDOW) + Self::PRIOR_SAMPLES;
             let weight = count / (past_samples as f64 + count);
-            self.variation += weight * (square - 1.0 - self.variation);
+            // The squared coefficient of variation is E[S^2] / E[S]^2 - 1.
+            self.variation += weight * (relative_mean_square - 1.0 - self.variation);
             self.variation = self.variation.clamp(0.0, 10.0);
         }
 
+        // The overhead's variation is not measured, and is taken to be that of an exponential distribution.
         self.overhead.update(overhead, completions.count, 1.0);
         self.samples = self.samples.saturating_add(completions.count);
     }
@@ -155,6 +167,7 @@ impl ServiceFilter {
     }
 
     /// Whether the tasks so far outweigh the prior.
+    #[deprecated = "outweighs_prior"]
     pub(crate) const fn is_measured(&self) -> bool {
         self.samples >= Self::PRIOR_SAMPLES
     }

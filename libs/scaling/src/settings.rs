@@ -188,7 +188,7 @@ pub struct Rules {
     pub slots: u32,
     /// How long demand must be low before one set is removed.
     pub scale_down_after: Duration,
-    /// An older reading is not used.
+    /// The age beyond which a reading of the depth is not used.
     pub stale_after: Duration,
     /// The objective for the p95 task latency, from ready to completed.
     pub objective: Duration,
@@ -200,10 +200,13 @@ pub struct Rules {
 
 impl Rules {
     /// The default of [`Rules::scale_down_after`].
+    #[deprecated = "DEFAULT_SCALE_DOWN_AFTER"]
     pub const SCALE_DOWN_AFTER: Duration = Duration::from_secs(10);
     /// The default of [`Rules::objective`].
+    #[deprecated = "DEFAULT_OBJECTIVE"]
     pub const OBJECTIVE: Duration = Duration::from_millis(500);
     /// The default of [`Rules::interval`].
+    #[deprecated = "DEFAULT_INTERVAL"]
     pub const INTERVAL: Duration = Duration::from_secs(1);
 
     /// Rules with these bounds; a maximum below the minimum counts as the minimum, a threshold of 0 as 1.
@@ -222,6 +225,7 @@ impl Rules {
     }
 
     /// The same rules with a minimum of at least one set.
+    #[deprecated = "with_at_least_one_set"]
     pub(crate) fn at_least_one(self) -> Self {
         Self {
             min: self.min.max(1),

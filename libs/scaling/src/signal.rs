@@ -29,9 +29,9 @@ pub struct Interval {
     pub completions: u64,
     /// Service times of the completed tasks, added up: the time that workers were busy for them.
     pub busy: Duration,
-    /// Their squares, in seconds squared.
+    /// The sum of the squared service times, in seconds squared.
     pub busy_squares: f64,
-    /// Their total time waiting for a worker.
+    /// The total time that the completed tasks waited for a worker.
     pub waiting: Duration,
     /// Their total latency, from ready to completed.
     pub response: Duration,

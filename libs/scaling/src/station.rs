@@ -25,20 +25,20 @@ pub struct Station {
 /// By the recursion B(0) = 1, B(k) = a B(k-1) / (k + a B(k-1)), which neither overflows nor cancels.
 pub fn erlang_b(servers: u32, load: f64) -> f64 {
     (1..=servers).fold(1.0, |lost, k| {
-        let busy = load * lost;
-        busy / (f64::from(k) + busy)
+        let overflow_load = load * lost;
+        overflow_load / (f64::from(k) + overflow_load)
     })
 }
 
 /// Erlang C: the probability that a task has to wait, at an offered load of `load` Erlang; 1 where the queue grows without
 /// end.
 pub fn erlang_c(servers: u32, load: f64) -> f64 {
-    let share = load / f64::from(servers);
-    if servers == 0 || share >= 1.0 {
+    let utilization = load / f64::from(servers);
+    if servers == 0 || utilization >= 1.0 {
         return 1.0;
     }
     let lost = erlang_b(servers, load);
-    lost / (1.0 - share * (1.0 - lost))
+    lost / (1.0 - utilization * (1.0 - lost))
 }
 
 impl Station {
@@ -54,11 +54,11 @@ impl Station {
 
     /// Mean time that tasks wait for one of `servers`; infinite if there are too few.
     pub fn waiting(&self, servers: u32) -> f64 {
-        let spare = f64::from(servers) - self.load();
-        if spare <= 0.0 {
+        let idle_servers = f64::from(servers) - self.load();
+        if idle_servers <= 0.0 {
             return f64::INFINITY;
         }
-        self.variability() * erlang_c(servers, self.load()) * self.service / spare
+        self.variability() * erlang_c(servers, self.load()) * self.service / idle_servers
     }
 
     /// Mean time from ready to completed; infinite if there are too few servers.
@@ -68,17 +68,18 @@ impl Station {
 
     /// Share of the tasks that take longer than `limit` from ready to completed.
     ///
-    /// Waiting: none with probability 1 - C, else exponential with mean v S / (c - a). Service, by its two moments: a
+    /// A task waits with the Erlang C probability, for an exponential time whose mean is variability * service time /
+    /// idle servers. The distribution of the service time is fitted to its mean and variation: a
     /// constant plus an exponential below a variation of 1, a mixture of two exponentials with balanced means above.
     pub fn tail_probability(&self, limit: f64, servers: u32) -> f64 {
         let time_left = limit - self.overhead;
-        let spare = f64::from(servers) - self.load();
-        if time_left <= 0.0 || spare <= 0.0 {
+        let idle_servers = f64::from(servers) - self.load();
+        if time_left <= 0.0 || idle_servers <= 0.0 {
             return 1.0;
         }
 
         let wait_probability = erlang_c(servers, self.load());
-        let wait_rate = spare / (self.variability() * self.service);
+        let wait_rate = idle_servers / (self.variability() * self.service);
         let variation = self.service_variation;
         if variation <= 1.0 {
             let spread = variation.sqrt();
@@ -93,7 +94,7 @@ impl Station {
 
         let skew = ((variation - 1.0) / (variation + 1.0)).sqrt();
         let share = f64::midpoint(1.0, skew);
-        let part = |share: f64| {
+        let weighted_tail = |share: f64| {
             share
                 * sum_tail(
                     time_left,
@@ -102,30 +103,35 @@ impl Station {
                     wait_rate,
                 )
         };
-        part(share) + part(1.0 - share)
+        weighted_tail(share) + weighted_tail(1.0 - share)
     }
 }
 
-/// P(S + W > t): S exponential with this mean, W zero with probability `1 - waits` and else exponential with `wait_rate`.
-fn sum_tail(t: f64, mean: f64, waits: f64, wait_rate: f64) -> f64 {
+/// P(S + W > t): S exponential with this mean, W zero with probability `1 - wait_probability` and else exponential with `wait_rate`.
+fn sum_tail(t: f64, mean_service: f64, wait_probability: f64, wait_rate: f64) -> f64 {
     if t <= 0.0 {
         return 1.0;
     }
+    // The rate is infinite if nothing varies, and then no task waits.
     if !wait_rate.is_finite() {
-        return if mean > 0.0 { (-t / mean).exp() } else { 0.0 };
+        return if mean_service > 0.0 {
+            (-t / mean_service).exp()
+        } else {
+            0.0
+        };
     }
-    if mean <= 0.0 {
-        return waits * (-wait_rate * t).exp();
+    if mean_service <= 0.0 {
+        return wait_probability * (-wait_rate * t).exp();
     }
-    let service_tail = (-t / mean).exp();
-    // Both rates in units of the service rate; where they meet, the limit.
-    let difference = wait_rate * mean - 1.0;
-    let both = if difference.abs() < 1e-9 {
-        t / mean * service_tail
+    let service_tail = (-t / mean_service).exp();
+    // The wait rate minus the service rate, in units of the latter. At 0 the quotient below is replaced by its limit.
+    let difference = wait_rate * mean_service - 1.0;
+    let added_by_waiting = if difference.abs() < 1e-9 {
+        t / mean_service * service_tail
     } else {
         (service_tail - (-wait_rate * t).exp()) / difference
     };
-    (waits * both + service_tail).clamp(0.0, 1.0)
+    (wait_probability * added_by_waiting + service_tail).clamp(0.0, 1.0)
 }
 
 #[cfg(test)]

@@ -16,8 +16,7 @@ pub(crate) struct Surge {
     /// Since when the sum has been above zero, which is the best guess for the time of the jump.
     jump_at: Option<Instant>,
     log_likelihood: f64,
-    /// Arrivals since then.
-    count: f64,
+    arrivals_since_jump: f64,
 }
 
 impl Surge {
@@ -37,6 +36,7 @@ impl Surge {
         start_delay: Duration,
     ) -> Option<f64> {
         let last = self.last_observed.replace(now)?;
+        // The floor of one task per second keeps rare arrivals at an idle layer from adding up to a surge.
         let expected = load.rate(0, 0.0).max(1.0) * now.since(last).as_secs_f64();
         self.log_likelihood +=
             arrivals as f64 * Self::JUMP_FACTOR.ln() - (Self::JUMP_FACTOR - 1.0) * expected;
@@ -50,13 +50,15 @@ impl Surge {
             return None;
         }
 
-        self.count += arrivals as f64;
+        self.arrivals_since_jump += arrivals as f64;
         // A few tasks at once would otherwise be an enormous rate. Slow starts cause such clumps, by stalling the scheduler,
         // and the sets for one would come long after it.
         let min_elapsed = (start_delay / 4).clamp(interval / 4, interval);
-        let elapsed = now.since(*self.jump_at.get_or_insert(last)).max(min_elapsed);
+        let jump_at = *self.jump_at.get_or_insert(last);
+        let elapsed = now.since(jump_at).max(min_elapsed);
         // A count that crosses a threshold is biased upwards, so half a standard deviation is taken off.
-        let rate = (self.count - self.count.sqrt() / 2.0) / elapsed.as_secs_f64();
+        let rate = (self.arrivals_since_jump - self.arrivals_since_jump.sqrt() / 2.0) / elapsed.as_secs_f64();
+        // Arrivals that are burstier than a Poisson process need more evidence.
         (self.log_likelihood > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)
     }
 }

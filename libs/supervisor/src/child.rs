@@ -42,9 +42,9 @@ pub fn spawn(command: &mut Command, config: &impl Serialize) -> io::Result<Child
 ///
 /// # Errors
 /// If the other side has closed the pipe.
-pub fn send(mut to: impl Write, message: &impl Serialize) -> io::Result<()> {
-    to.write_all(&encode(message)?)?;
-    to.flush()
+pub fn send(mut pipe: impl Write, message: &impl Serialize) -> io::Result<()> {
+    pipe.write_all(&encode(message)?)?;
+    pipe.flush()
 }
 
 /// The messages of a child, until it closes its output. Other lines are skipped.
@@ -123,11 +123,13 @@ impl AsyncChild {
     }
 
     /// Its next line of output; none once it has exited. Cancellation loses no line.
+    #[deprecated = "next_line"]
     pub async fn line(&mut self) -> Option<String> {
         self.output.next_line().await.ok().flatten()
     }
 
     /// Waits for it to exit, and describes how it did.
+    #[deprecated = "wait_for_exit"]
     pub async fn exited(&mut self) -> String {
         let status = self.child.wait().await;
         status.map_or_else(|error| format!("cannot be waited for: {error}"), describe_exit)

@@ -30,8 +30,9 @@ impl Script {
         let mut words = text.split_whitespace();
         let name = words.next().unwrap_or_default();
         let file = folder.join(name);
-        let stat = std::fs::metadata(&file).map_err(|error| format!("{}: {error}", file.display()))?;
-        if !stat.is_file() || stat.permissions().mode() & 0o111 == 0 {
+        let metadata = std::fs::metadata(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+        let is_executable = metadata.permissions().mode() & 0o111 != 0;
+        if !metadata.is_file() || !is_executable {
             return Err(format!("{0} is not a program: chmod +x {0}", file.display()));
         }
         Ok(Self {
@@ -40,7 +41,8 @@ impl Script {
         })
     }
 
-    /// The command line for settings, valid from any folder. A path with spaces cannot be written.
+    /// The command line for settings, valid from any folder. Nothing is quoted, so a path must have no spaces.
+    #[deprecated = "command_line"]
     pub fn line(&self) -> String {
         let file = self.file.display().to_string();
         std::iter::once(&file)
@@ -55,7 +57,7 @@ impl Script {
         Coprocess {
             script: self,
             timeout,
-            state: State::New,
+            state: State::NotStarted,
         }
     }
 }
@@ -70,8 +72,8 @@ pub struct Coprocess {
 
 #[derive(Debug)]
 enum State {
-    New,
-    Up(Running),
+    NotStarted,
+    Running(Running),
     /// Why the program ended. It is not restarted, because its learned state is lost.
     Exited(String),
 }
@@ -82,9 +84,9 @@ struct Running {
     requests: ChildStdin,
     responses: Receiver<String>,
     /// The last line of its standard error.
-    last_line: Arc<Mutex<String>>,
+    last_error_line: Arc<Mutex<String>>,
     /// When the pending request was sent.
-    sent: Option<Instant>,
+    pending_since: Option<Instant>,
 }
 
 impl Drop for Running {
@@ -117,52 +119,53 @@ impl Running {
                 }
             }
         });
-        let last_line = Arc::new(Mutex::new(String::new()));
-        let latest = Arc::clone(&last_line);
+        let last_error_line = Arc::new(Mutex::new(String::new()));
+        let shared_error_line = Arc::clone(&last_error_line);
         std::thread::spawn(move || {
             for line in lines(errors).filter(|line| !line.trim().is_empty()) {
-                *latest.lock().unwrap_or_else(PoisonError::into_inner) = line;
+                *shared_error_line.lock().unwrap_or_else(PoisonError::into_inner) = line;
             }
         });
         Ok(Self {
             child,
             requests,
             responses: receiver,
-            last_line,
-            sent: None,
+            last_error_line,
+            pending_since: None,
         })
     }
 
     fn ask(&mut self, request: &str, timeout: Duration) -> Result<Option<String>, String> {
         // While an earlier request is pending, nothing is sent, and its response is polled without waiting.
-        let timeout = if self.sent.is_none() {
+        let timeout = if self.pending_since.is_none() {
             if self
                 .requests
                 .write_all(format!("{request}\n").as_bytes())
                 .is_err()
             {
-                return Err(self.exit_message());
+                return Err(self.kill_and_describe_exit());
             }
-            self.sent = Some(Instant::now());
+            self.pending_since = Some(Instant::now());
             timeout
         } else {
             Duration::ZERO
         };
         match self.responses.recv_timeout(timeout) {
             Ok(response) => {
-                self.sent = None;
+                self.pending_since = None;
                 Ok(Some(response))
             }
             Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => Err(self.exit_message()),
+            Err(RecvTimeoutError::Disconnected) => Err(self.kill_and_describe_exit()),
         }
     }
 
     fn is_unresponsive(&self) -> bool {
-        self.sent.is_some_and(|sent| sent.elapsed() >= UNRESPONSIVE_AFTER)
+        self.pending_since
+            .is_some_and(|pending_since| pending_since.elapsed() >= UNRESPONSIVE_AFTER)
     }
 
-    fn exit_message(&mut self) -> String {
+    fn kill_and_describe_exit(&mut self) -> String {
         // Its streams are closed, so it has ended or can no longer answer.
         let _gone = self.child.kill();
         let exit = self
@@ -170,7 +173,7 @@ impl Running {
             .wait()
             .map_or_else(|error| error.to_string(), |status| status.to_string());
         let last = self
-            .last_line
+            .last_error_line
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
@@ -203,16 +206,16 @@ impl Coprocess {
     /// # Errors
     /// Why there will be no response: the program has exited, or is unresponsive.
     pub fn ask(&mut self, request: &str) -> Result<Option<String>, String> {
-        if matches!(self.state, State::New) {
+        if matches!(self.state, State::NotStarted) {
             self.state = match Running::start(&self.script) {
-                Ok(running) => State::Up(running),
+                Ok(running) => State::Running(running),
                 Err(problem) => State::Exited(problem),
             };
         }
         let running = match &mut self.state {
-            State::Up(running) => running,
+            State::Running(running) => running,
             State::Exited(reason) => return Err(reason.clone()),
-            State::New => return Ok(None),
+            State::NotStarted => return Ok(None),
         };
         match running.ask(request, self.timeout) {
             Ok(None) if running.is_unresponsive() => Err(format!(

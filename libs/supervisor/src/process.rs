@@ -26,6 +26,7 @@ pub struct Process {
     /// The kernel's state letter: `T` is stopped, `Z` is a zombie.
     pub state: char,
     /// Its start time in clock ticks since boot, which distinguishes processes with a reused id.
+    #[deprecated = "start_ticks"]
     pub started: u64,
     /// The thread through which `/proc` shows it: the main thread, unless that has exited while others run.
     thread: u32,
@@ -59,23 +60,25 @@ impl Process {
     /// `root` and its descendants, found without scanning all processes (proc_tid_children(5)); every process if the
     /// kernel cannot list children. It may miss a process whose sibling is exiting, so use it for measuring, not for
     /// signalling.
+    #[deprecated = "with_descendants"]
     pub fn family(root: u32) -> Vec<Self> {
         if !std::path::Path::new("/proc/thread-self/children").exists() {
             return Self::all();
         }
-        let (mut found, mut next) = (Vec::new(), vec![root]);
-        while let Some(id) = next.pop() {
+        let mut found = Vec::new();
+        let mut to_visit = vec![root];
+        while let Some(id) = to_visit.pop() {
             found.extend(Self::read(id));
             for thread in ids_in(&format!("/proc/{id}/task")) {
                 let children = read(&format!("/proc/{id}/task/{thread}/children"));
-                next.extend(
+                to_visit.extend(
                     children
                         .split_whitespace()
                         .filter_map(|child| child.parse::<u32>().ok()),
                 );
             }
         }
-        // A child whose thread exits meanwhile moves to another one.
+        // A child can be listed twice: if the thread that started it exits, it moves to another thread.
         found.sort_unstable_by_key(|process| process.id);
         found.dedup_by_key(|process| process.id);
         found
@@ -131,19 +134,19 @@ impl Process {
 
     /// Its resident set size, including memory shared with other processes; 0 if it is gone.
     pub fn resident_bytes(&self) -> u64 {
-        status_bytes(&self.file("status"), "VmRSS:")
+        status_bytes(&self.read_proc_file("status"), "VmRSS:")
     }
 
     /// The highest resident set size that it has had; 0 if it is gone.
     pub fn peak_resident_bytes(&self) -> u64 {
-        status_bytes(&self.file("status"), "VmHWM:")
+        status_bytes(&self.read_proc_file("status"), "VmHWM:")
     }
 
     /// Its own CPU time, and that of the children that it has reaped; 0 if it is gone.
     pub fn cpu_times(&self) -> [Duration; 2] {
         let stat = read(&format!("/proc/{}/stat", self.id));
         let fields = stat.rsplit_once(") ").unwrap_or_default().1.split(' ');
-        // User and system time, in ticks of 10 ms (`USER_HZ`).
+        // The sum of a user time and the system time in the next field, in ticks of 10 ms (`USER_HZ`).
         let ticks = |from| {
             fields
                 .clone()
@@ -157,18 +160,18 @@ impl Process {
 
     /// Its command line, not sanitised; empty if it is gone.
     pub fn arguments(&self) -> Vec<String> {
-        let line = self.file("cmdline");
+        let line = self.read_proc_file("cmdline");
         line.split_terminator('\0').map(str::to_owned).collect()
     }
 
     /// The value that an environment variable had when it started.
     pub(crate) fn env_var(&self, name: &str) -> Option<String> {
-        let environment = self.file("environ");
+        let environment = self.read_proc_file("environ");
         let mut entries = environment.split('\0');
         entries.find_map(|entry| Some(entry.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
     }
 
-    fn file(&self, name: &str) -> String {
+    fn read_proc_file(&self, name: &str) -> String {
         read(&format!("/proc/{}/{name}", self.thread))
     }
 }
@@ -209,6 +212,7 @@ fn ids_in(directory: &str) -> impl Iterator<Item = u32> + use<> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
+/// The size in a line such as `VmRSS:  1024 kB`, in bytes; 0 if there is no such line.
 fn status_bytes(status: &str, field: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib = line.and_then(|rest| rest.trim().strip_suffix(" kB")?.parse::<u64>().ok());

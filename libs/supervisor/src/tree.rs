@@ -14,7 +14,7 @@ use crate::process::{Process, has_name, signal};
 /// The environment variable that marks supervised processes with their supervisor's id. Leftovers of earlier releases have it too.
 const MARKER_ENV: &str = "TALLY_KEEPER";
 /// The process name of a supervisor. It does not match `pkill tally`, so the supervisor survives that and cleans up.
-const NAME: &CStr = c"program-keeper";
+const SUPERVISOR_NAME: &CStr = c"program-keeper";
 
 /// A command to supervise.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ impl ProcessTree {
     pub fn supervise() -> io::Result<(Self, PipeReader)> {
         rustix::process::setsid()?;
         rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
-        rustix::thread::set_name(NAME)?;
+        rustix::thread::set_name(SUPERVISOR_NAME)?;
         let (reader, output) = io::pipe()?;
         Ok((Self { output }, reader))
     }
@@ -102,7 +102,9 @@ impl ProcessTree {
                     ExitStatus::from_raw(status.as_raw()),
                 ),
                 Err(rustix::io::Errno::INTR) => {}
+                // There are children, but no further one has exited.
                 Ok(None) => return false,
+                // `ECHILD`: there are no children.
                 Err(_) => return true,
             }
         }
@@ -111,7 +113,7 @@ impl ProcessTree {
 
 /// Whether the process `id` supervises a [`ProcessTree`].
 pub fn is_supervisor(id: u32) -> bool {
-    has_name(id, NAME)
+    has_name(id, SUPERVISOR_NAME)
 }
 
 /// The processes whose supervisor was killed.
@@ -120,10 +122,10 @@ pub fn is_supervisor(id: u32) -> bool {
 /// overwrites its environment to set its title cannot be distinguished from the user's own processes.
 pub fn leftovers() -> Vec<Process> {
     let mut all = Process::all();
-    let mut gone: BTreeSet<u32> = all.iter().filter_map(supervisor_of).collect();
-    // The id of a supervisor may have been reused.
-    gone.retain(|id| !is_supervisor(*id));
-    all.retain(|process| gone.iter().any(|id| belongs_to(process, *id)));
+    let mut dead_supervisors: BTreeSet<u32> = all.iter().filter_map(supervisor_of).collect();
+    // Checks the process name, because a dead supervisor's id may have been reused.
+    dead_supervisors.retain(|id| !is_supervisor(*id));
+    all.retain(|process| dead_supervisors.iter().any(|id| belongs_to(process, *id)));
     all
 }
 
@@ -137,6 +139,7 @@ pub fn kill_leftovers(supervisor: u32) {
 }
 
 fn belongs_to(process: &Process, supervisor: u32) -> bool {
+    // A supervisor leads its own session, so the session has its id.
     let is_marked = process.session == supervisor || supervisor_of(process) == Some(supervisor);
     is_marked && process.id != supervisor && process.is_alive()
 }

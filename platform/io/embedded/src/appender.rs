@@ -17,7 +17,7 @@ pub(crate) struct Appender {
     log: Log,
     storage: Arc<Storage>,
     health: Arc<Health>,
-    checkpoint: Option<JoinHandle<Result<(), redb::Error>>>,
+    checkpoint_thread: Option<JoinHandle<Result<(), redb::Error>>>,
 }
 
 impl Appender {
@@ -26,14 +26,14 @@ impl Appender {
             log,
             storage,
             health,
-            checkpoint: None,
+            checkpoint_thread: None,
         }
     }
 
     /// Makes changes durable, then visible.
     pub(crate) fn append(&mut self, changes: Changes) -> Result<(), redb::Error> {
         while !self.log.append(&changes)? {
-            self.finish_checkpoint()?;
+            self.wait_for_checkpoint()?;
             if !self.log.switch() {
                 // The record is larger than a segment, so it goes straight to the tables, which have all earlier ones by now.
                 return self.storage.checkpoint(&changes, Some(self.log.salt()));
@@ -46,7 +46,7 @@ impl Appender {
 
     /// Checkpoints everything, so that the tables are complete without the log.
     pub(crate) fn close(mut self) -> Result<(), redb::Error> {
-        self.finish_checkpoint()?;
+        self.wait_for_checkpoint()?;
         self.storage.checkpoint(&self.storage.seal(), None)
     }
 
@@ -56,7 +56,7 @@ impl Appender {
         let sealed = storage.seal();
         let salt = self.log.salt();
         let thread = std::thread::Builder::new().name("tally-checkpoint".to_owned());
-        self.checkpoint = Some(thread.spawn(move || {
+        self.checkpoint_thread = Some(thread.spawn(move || {
             storage.checkpoint(&sealed, Some(salt)).inspect_err(|error| {
                 health.fail(error.to_string());
                 tracing::error!(%error, "a checkpoint failed; the store is broken");
@@ -65,8 +65,8 @@ impl Appender {
         Ok(())
     }
 
-    fn finish_checkpoint(&mut self) -> Result<(), redb::Error> {
-        let Some(thread) = self.checkpoint.take() else {
+    fn wait_for_checkpoint(&mut self) -> Result<(), redb::Error> {
+        let Some(thread) = self.checkpoint_thread.take() else {
             return Ok(());
         };
         thread
@@ -78,6 +78,6 @@ impl Appender {
 impl Drop for Appender {
     /// Waits for a running checkpoint, which keeps the file locked.
     fn drop(&mut self) {
-        drop(self.finish_checkpoint());
+        drop(self.wait_for_checkpoint());
     }
 }

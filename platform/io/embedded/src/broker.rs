@@ -27,6 +27,7 @@ pub(crate) struct Admitted {
 #[derive(Debug)]
 pub(crate) struct Broker {
     state: Mutex<State>,
+    /// The moment that is zero on the queues' clock.
     origin: TokioInstant,
 }
 
@@ -73,6 +74,7 @@ impl Broker {
     }
 
     /// Reserves the ids of messages that are inserted later.
+    #[deprecated = "reserve_ids"]
     pub(crate) fn reserve(&self, bodies: Vec<String>) -> Vec<(MessageId, String)> {
         let mut state = self.lock();
         bodies
@@ -125,7 +127,7 @@ impl Broker {
             // From here on no wakeup is missed.
             arrival.as_mut().enable();
 
-            let (deliveries, deadline) = self.change(queue, |queues, now| {
+            let (deliveries, deadline) = self.update_and_wake(queue, |queues, now| {
                 let deliveries = match lease {
                     Some(lease) => queues.receive_for(now, queue, limit, lease),
                     None => queues.receive(now, queue, limit),
@@ -146,12 +148,12 @@ impl Broker {
 
     /// Deletes messages; returns how many receipts were stale.
     pub(crate) fn delete(&self, queue: QueueId, receipts: &[Receipt]) -> usize {
-        self.change(queue, |queues, now| queues.delete(now, queue, receipts))
+        self.update_and_wake(queue, |queues, now| queues.delete(now, queue, receipts))
     }
 
     /// Sets new leases; returns how many receipts were stale.
     pub(crate) fn extend(&self, queue: QueueId, receipts: &[Receipt], lease: Duration) -> usize {
-        let stale = self.change(queue, |queues, now| queues.extend(now, queue, receipts, lease));
+        let stale = self.update_and_wake(queue, |queues, now| queues.extend(now, queue, receipts, lease));
         // A lease of zero releases the messages, into this queue or its dead-letter queue.
         if lease.is_zero() {
             let state = self.lock();
@@ -164,10 +166,11 @@ impl Broker {
     }
 
     pub(crate) fn message_counts(&self, queue: QueueId) -> MessageCounts {
-        self.change(queue, |queues, now| queues.message_counts(now, queue))
+        self.update_and_wake(queue, |queues, now| queues.message_counts(now, queue))
     }
 
     /// Drops durable bodies from memory if it holds too many.
+    #[deprecated = "evict_if_over_limit"]
     pub(crate) fn written(&self, ids: &[MessageId]) {
         let mut state = self.lock();
         if state.queues.held_bytes() > MAX_HELD_BYTES {
@@ -178,6 +181,7 @@ impl Broker {
     }
 
     /// For each delivery, the id of its message if the body is only in the file. Empty if all bodies are in memory.
+    #[deprecated = "evicted_ids"]
     pub(crate) fn evicted_id(&self, deliveries: &[Delivery]) -> Vec<Option<MessageId>> {
         let state = self.lock();
         if state.queues.held_bytes() == state.queues.bytes() {
@@ -198,6 +202,7 @@ impl Broker {
     }
 
     /// The queues that have messages.
+    #[deprecated = "non_empty_queues"]
     pub(crate) fn occupied(&self) -> Vec<QueueId> {
         self.lock().queues.occupied()
     }
@@ -207,20 +212,21 @@ impl Broker {
         self.lock().queues.has_changes()
     }
 
+    /// The new placement of each message that changed since the last call; `None` for a deleted one.
     pub(crate) fn take_changes(&self) -> Vec<(MessageId, Option<Placement>)> {
         self.lock().queues.take_changes()
     }
 
     /// Changes the queues and wakes receivers that would otherwise sleep too long.
-    fn change<T>(&self, queue: QueueId, f: impl FnOnce(&mut Queues, Instant) -> T) -> T {
+    fn update_and_wake<T>(&self, queue: QueueId, update: impl FnOnce(&mut Queues, Instant) -> T) -> T {
         let mut state = self.lock();
         // A change can also move messages to the dead-letter queue.
-        let watched = [Some(queue), state.queues.redrive_of(queue)];
-        let deadlines = |queues: &Queues| watched.map(|queue| queues.deadline(queue?));
+        let affected_queues = [Some(queue), state.queues.redrive_of(queue)];
+        let deadlines = |queues: &Queues| affected_queues.map(|queue| queues.deadline(queue?));
         let before = deadlines(&state.queues);
-        let result = f(&mut state.queues, self.now());
+        let result = update(&mut state.queues, self.now());
         let after = deadlines(&state.queues);
-        for ((queue, before), after) in watched.into_iter().zip(before).zip(after) {
+        for ((queue, before), after) in affected_queues.into_iter().zip(before).zip(after) {
             let is_due_earlier = after.is_some_and(|after| before.is_none_or(|before| after < before));
             if is_due_earlier && let Some(queue) = queue {
                 state.notify(queue);

@@ -19,6 +19,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// An empty set of changes at this revision.
+    #[deprecated = "empty_at"]
     pub(crate) fn after(revision: u64) -> Self {
         Self {
             revision,
@@ -31,12 +32,16 @@ impl Changes {
     }
 
     /// Moves or deletes a message. One that is deleted before the next checkpoint never reaches the tables.
+    #[deprecated = "set_placement"]
     pub(crate) fn place(&mut self, id: u64, placement: Option<(u32, u32)>) {
-        if placement.is_none() && self.messages.remove(&id).is_some() {
-            self.placements.remove(&id);
-        } else {
-            self.placements.insert(id, placement);
+        if placement.is_none() {
+            let unwritten_message = self.messages.remove(&id);
+            if unwritten_message.is_some() {
+                self.placements.remove(&id);
+                return;
+            }
         }
+        self.placements.insert(id, placement);
     }
 
     /// Adds the changes of the next commit.

@@ -72,7 +72,7 @@ pub(crate) struct Outcome {
     /// Changes for watches.
     pub(crate) changes: Vec<Committed>,
     replies: Vec<Reply>,
-    /// Messages that become receivable as soon as only a failure of the store can prevent their write.
+    /// Messages whose precondition held. They become receivable before the transaction is durable.
     admitted: Vec<Admitted>,
     /// Messages that were written.
     pub(crate) sent: Vec<MessageId>,
@@ -117,7 +117,7 @@ pub(crate) fn commit(
         ..
     } = transaction;
     admit(std::mem::take(&mut outcome.admitted));
-    // After the batch's messages, because these may have moved as well.
+    // Placements are applied last, because they may concern messages that this batch adds.
     for &(id, placement) in moved {
         changes.place(id.0, placement.map(|to| (to.queue.0, to.received)));
     }
@@ -181,6 +181,7 @@ impl Transaction<'_> {
             }
             Work::Delete { key, when, done } => {
                 let version = self.get(&key)?.map(|current| current.version);
+                // The two checks differ for a missing key: the precondition may hold, but there is nothing to delete.
                 if may_delete(when, version) {
                     self.set(key, None);
                 }

@@ -66,8 +66,8 @@ type Listener = dyn Fn(DiskEvent) + Send + Sync;
 pub struct Disk(Arc<Shared>);
 
 struct Shared {
-    /// Whether there is a fault, so that fault-free calls need not take the lock.
-    is_faulty: AtomicBool,
+    /// Whether a fault was ever injected. Until then, calls need not take the locks.
+    has_had_fault: AtomicBool,
     /// The injected fault, and when it ends.
     fault: Mutex<Option<(DiskFault, Instant)>>,
     pages: Mutex<Pages>,
@@ -107,13 +107,13 @@ enum Pages {
     /// Some are held back, at least until this instant.
     Overlay(Overlays, Instant),
     /// The power is off: the held-back pages are lost, and every read and write fails.
-    Off,
+    PowerOff,
 }
 
 impl fmt::Debug for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Disk")
-            .field("fault", &self.fault())
+            .field("fault", &self.active_fault())
             .finish_non_exhaustive()
     }
 }
@@ -128,7 +128,7 @@ impl Disk {
     /// A disk that works. `notify` is called for everything that a fault does; it should not block.
     pub fn new(notify: impl Fn(DiskEvent) + Send + Sync + 'static) -> Self {
         Self(Arc::new(Shared {
-            is_faulty: AtomicBool::new(false),
+            has_had_fault: AtomicBool::new(false),
             fault: Mutex::default(),
             pages: Mutex::default(),
             notify: Box::new(notify),
@@ -138,7 +138,7 @@ impl Disk {
     /// Injects `fault` until `until`, replacing any other fault. A loss of power has no end.
     pub fn inject(&self, fault: DiskFault, until: Instant) {
         *self.0.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some((fault, until));
-        self.0.is_faulty.store(true, Ordering::Release);
+        self.0.has_had_fault.store(true, Ordering::Release);
     }
 
     /// Cuts the power now, even in the middle of a write.
@@ -146,11 +146,11 @@ impl Disk {
         let mut pages = self.pages();
         let lost = match &*pages {
             Pages::File => 0,
-            Pages::Overlay(held, _) => held.bytes(),
-            Pages::Off => return,
+            Pages::Overlay(overlays, _) => overlays.bytes(),
+            Pages::PowerOff => return,
         };
-        *pages = Pages::Off;
-        self.0.is_faulty.store(true, Ordering::Release);
+        *pages = Pages::PowerOff;
+        self.0.has_had_fault.store(true, Ordering::Release);
         (self.0.notify)(DiskEvent::Outage(lost));
     }
 
@@ -158,20 +158,19 @@ impl Disk {
         self.0.pages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_faulty(&self) -> bool {
-        self.0.is_faulty.load(Ordering::Acquire)
+    fn has_had_fault(&self) -> bool {
+        self.0.has_had_fault.load(Ordering::Acquire)
     }
 
     fn check_power(&self) -> IoResult<()> {
-        if self.is_faulty() && matches!(*self.pages(), Pages::Off) {
+        if self.has_had_fault() && matches!(*self.pages(), Pages::PowerOff) {
             return Err(power_off_error());
         }
         Ok(())
     }
 
-    /// The active fault.
-    fn fault(&self) -> Option<DiskFault> {
-        if !self.is_faulty() {
+    fn active_fault(&self) -> Option<DiskFault> {
+        if !self.has_had_fault() {
             return None;
         }
         let (fault, until) = (*self.0.fault.lock().unwrap_or_else(PoisonError::into_inner))?;
@@ -201,23 +200,28 @@ impl DiskFile {
     fn sync_before_outage(&self, cache: Duration, seed: u64) -> IoResult<()> {
         let mut pages = self.disk.pages();
         match &mut *pages {
-            Pages::Off => Err(power_off_error()),
+            Pages::PowerOff => Err(power_off_error()),
             // From here on the files stay as of this sync; later writes are held back.
             Pages::File if !cache.is_zero() => {
                 self.file.sync_data()?;
                 *pages = Pages::Overlay(Overlays::default(), Instant::now() + cache);
                 Ok(())
             }
+            // Nothing was written since the fault began, so the outage waits for a later sync.
             Pages::File => self.file.sync_data(),
             // The disk confirms the sync although the data is only in its cache.
-            Pages::Overlay(held, until) if Instant::now() < *until && held.bytes() < MAX_HELD_BYTES => Ok(()),
-            Pages::Overlay(held, _) => {
-                let mut lost = held.bytes();
+            Pages::Overlay(overlays, until)
+                if Instant::now() < *until && overlays.bytes() < MAX_HELD_BYTES =>
+            {
+                Ok(())
+            }
+            Pages::Overlay(overlays, _) => {
+                let mut lost = overlays.bytes();
                 // An honest disk is interrupted in the middle of this sync, so a part of the data survives.
                 if cache.is_zero() {
-                    lost -= held.for_file(self)?.write_random_sectors(&self.file, seed)?;
+                    lost -= overlays.for_file(self)?.write_random_sectors(&self.file, seed)?;
                 }
-                *pages = Pages::Off;
+                *pages = Pages::PowerOff;
                 (self.disk.0.notify)(DiskEvent::Outage(lost));
                 Err(power_off_error())
             }
@@ -231,36 +235,36 @@ fn power_off_error() -> IoError {
 
 impl StorageBackend for DiskFile {
     fn len(&self) -> IoResult<u64> {
-        if self.disk.is_faulty() {
+        if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
-                Pages::Overlay(held, _) => return Ok(held.for_file(self)?.len()),
-                Pages::Off => return Err(power_off_error()),
+                Pages::Overlay(overlays, _) => return Ok(overlays.for_file(self)?.len()),
+                Pages::PowerOff => return Err(power_off_error()),
             }
         }
         self.file.len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> IoResult<()> {
-        if self.disk.is_faulty() {
+        if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
-                Pages::Overlay(held, _) => return held.for_file(self)?.read(&self.file, offset, out),
-                Pages::Off => return Err(power_off_error()),
+                Pages::Overlay(overlays, _) => return overlays.for_file(self)?.read(&self.file, offset, out),
+                Pages::PowerOff => return Err(power_off_error()),
             }
         }
         self.file.read(offset, out)
     }
 
     fn set_len(&self, len: u64) -> IoResult<()> {
-        if self.disk.is_faulty() {
+        if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
-                Pages::Overlay(held, _) => {
-                    held.for_file(self)?.set_len(len);
+                Pages::Overlay(overlays, _) => {
+                    overlays.for_file(self)?.set_len(len);
                     return Ok(());
                 }
-                Pages::Off => return Err(power_off_error()),
+                Pages::PowerOff => return Err(power_off_error()),
             }
         }
         self.file.set_len(len)
@@ -268,7 +272,7 @@ impl StorageBackend for DiskFile {
 
     fn sync_data(&self) -> IoResult<()> {
         self.disk.check_power()?;
-        match self.disk.fault() {
+        match self.disk.active_fault() {
             None | Some(DiskFault::Full) => self.file.sync_data(),
             Some(DiskFault::Slow(delay)) => {
                 (self.disk.0.notify)(DiskEvent::Delayed);
@@ -285,20 +289,23 @@ impl StorageBackend for DiskFile {
 
     fn write(&self, offset: u64, data: &[u8]) -> IoResult<()> {
         self.disk.check_power()?;
-        match self.disk.fault() {
+        match self.disk.active_fault() {
             Some(DiskFault::Full) => {
                 (self.disk.0.notify)(DiskEvent::Refused);
                 return Err(IoError::from_raw_os_error(ENOSPC));
             }
             Some(DiskFault::PowerLoss { cache, .. }) => {
                 let mut pages = self.disk.pages();
+                // An honest disk holds writes back only until the next sync, during which the power fails.
                 if matches!(*pages, Pages::File) && cache.is_zero() {
                     *pages = Pages::Overlay(Overlays::default(), Instant::now());
                 }
                 match &mut *pages {
                     Pages::File => {}
-                    Pages::Overlay(held, _) => return held.for_file(self)?.write(&self.file, offset, data),
-                    Pages::Off => return Err(power_off_error()),
+                    Pages::Overlay(overlays, _) => {
+                        return overlays.for_file(self)?.write(&self.file, offset, data);
+                    }
+                    Pages::PowerOff => return Err(power_off_error()),
                 }
             }
             None | Some(DiskFault::Slow(_) | DiskFault::Fail) => {}

@@ -80,11 +80,13 @@ impl Embedded {
         self.0.writer.submit(0, work, || ()).await
     }
 
+    #[deprecated = "check_health"]
     pub(crate) fn check(&self) -> Result<(), Error> {
         self.0.parts.health.check()
     }
 
     /// Writes deletes and receive counts with the next commit, or soon.
+    #[deprecated = "schedule_flush"]
     pub(crate) fn flush_changes(&self) {
         if self.0.parts.broker.has_changes() {
             self.0.writer.flush_soon();
@@ -95,13 +97,16 @@ impl Embedded {
 impl AtomicPutSend for Embedded {
     fn put_and_send(&self, entry: Entry) -> JointPut<'_> {
         Box::pin(async move {
-            let sizes = [
+            let size_checks = [
                 check_size("key", entry.key.len(), KEY_LIMIT),
                 check_size("value", entry.value.len(), VALUE_LIMIT),
                 check_size("body", entry.body.len(), BODY_LIMIT),
             ];
             let boxed = |error| Box::new(error) as Box<dyn Failure>;
-            sizes.into_iter().collect::<Result<(), _>>().map_err(boxed)?;
+            size_checks
+                .into_iter()
+                .collect::<Result<(), _>>()
+                .map_err(boxed)?;
             let bytes = entry.key.len() + entry.value.len() + entry.body.len();
             let message = self.0.parts.broker.reserve(vec![entry.body]).pop();
             let work = |done| Work::PutAndSend {

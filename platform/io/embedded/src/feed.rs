@@ -26,7 +26,7 @@ pub(crate) type Pending = BTreeMap<String, (u64, Option<Versioned>)>;
 #[derive(Debug)]
 pub(crate) struct Feed {
     prefix: String,
-    /// `None` once there were too many.
+    /// The changes that the watch has not taken yet; `None` once there were too many.
     pending: Mutex<Option<Pending>>,
     changed: Notify,
 }
@@ -41,10 +41,12 @@ impl Feed {
         loop {
             let changed = self.changed.notified();
             tokio::pin!(changed);
+            // Registers before the check, so that no wakeup is missed.
             changed.as_mut().enable();
             {
                 let mut pending = self.lock();
-                if pending.as_ref().is_none_or(|pending| !pending.is_empty()) {
+                let has_overflowed = pending.is_none();
+                if has_overflowed || pending.as_ref().is_some_and(|changes| !changes.is_empty()) {
                     return pending.replace(Pending::new());
                 }
             }

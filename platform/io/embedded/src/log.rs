@@ -15,8 +15,8 @@ use crate::changes::Changes;
 use crate::limits::SEGMENT_BYTES;
 
 const FILE_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
-const SECTOR: usize = 512;
-const PAGE: usize = 4096;
+const SECTOR_BYTES: usize = 512;
+const PAGE_BYTES: usize = 4096;
 const HEADER_BYTES: usize = 8 + 8 + blake3::OUT_LEN;
 
 /// The end of the log, where the writer appends.
@@ -25,9 +25,9 @@ pub(crate) struct Log {
     file: Box<dyn StorageBackend>,
     salt: u64,
     /// Bytes used of the current segment.
-    end: usize,
-    /// Records since the store was opened.
-    count: u64,
+    used_bytes: usize,
+    /// Counts from 0 each time the store is opened.
+    next_record_number: u64,
     buffer: Vec<u8>,
 }
 
@@ -36,10 +36,10 @@ impl Log {
     pub(crate) fn new(file: impl StorageBackend) -> Self {
         Self {
             file: Box::new(file),
-            // Even, to begin in the first segment, and far from an overflow.
+            // The shifts clear the lowest bit, to begin in the first segment, and the highest, to rule out an overflow.
             salt: RandomState::new().hash_one(0) >> 2 << 1,
-            count: 0,
-            end: 0,
+            next_record_number: 0,
+            used_bytes: 0,
             buffer: vec![0; SEGMENT_BYTES],
         }
     }
@@ -47,8 +47,8 @@ impl Log {
     /// Gives the file all its blocks, so that a later sync has no metadata of the file system to write.
     pub(crate) fn allocate(&self) -> std::io::Result<()> {
         self.file.set_len(FILE_BYTES)?;
-        for offset in (0..FILE_BYTES).step_by(PAGE) {
-            self.file.write(offset, &[0; PAGE])?;
+        for offset in (0..FILE_BYTES).step_by(PAGE_BYTES) {
+            self.file.write(offset, &[0; PAGE_BYTES])?;
         }
         self.file.sync_data()
     }
@@ -58,24 +58,27 @@ impl Log {
     }
 
     /// Switches to the other segment, whose records must be in the tables; false if the current one is still empty.
+    #[deprecated = "try_switch_segment"]
     pub(crate) const fn switch(&mut self) -> bool {
-        let is_used = self.end > 0;
+        let is_used = self.used_bytes > 0;
         if is_used {
             self.salt += 1;
-            self.end = 0;
+            self.used_bytes = 0;
         }
         is_used
     }
 
     /// Writes a record durably; false if the segment has no room for it.
+    #[deprecated = "try_append"]
     pub(crate) fn append(&mut self, changes: &Changes) -> std::io::Result<bool> {
-        let Some((header, room)) = self.buffer[..SEGMENT_BYTES - self.end].split_at_mut_checked(HEADER_BYTES)
+        let Some((header, room)) =
+            self.buffer[..SEGMENT_BYTES - self.used_bytes].split_at_mut_checked(HEADER_BYTES)
         else {
             return Ok(false);
         };
         let mut json = Cursor::new(&mut *room);
         // Writing fails if the JSON does not fit into the rest of the segment.
-        if serde_json::to_writer(&mut json, &(self.count, changes)).is_err() {
+        if serde_json::to_writer(&mut json, &(self.next_record_number, changes)).is_err() {
             return Ok(false);
         }
 
@@ -86,12 +89,14 @@ impl Log {
         header[16..].copy_from_slice(blake3::hash(json).as_bytes());
 
         let bytes = HEADER_BYTES + json.len();
-        self.file
-            .write(segment_offset(self.salt) + self.end as u64, &self.buffer[..bytes])?;
+        self.file.write(
+            segment_offset(self.salt) + self.used_bytes as u64,
+            &self.buffer[..bytes],
+        )?;
         self.file.sync_data()?;
 
-        self.end += bytes.next_multiple_of(SECTOR);
-        self.count += 1;
+        self.used_bytes += bytes.next_multiple_of(SECTOR_BYTES);
+        self.next_record_number += 1;
         Ok(true)
     }
 
@@ -101,8 +106,8 @@ impl Log {
             return Err(damaged("has its last writes, but is missing or incomplete"));
         }
 
-        let first = self.read(salt)?;
-        let second = self.read(salt.wrapping_add(1))?;
+        let first = self.read_segment(salt)?;
+        let second = self.read_segment(salt.wrapping_add(1))?;
         // The second segment must continue the numbering of the first, or records are missing in between.
         if let Some((next, _)) = second.first()
             && first.last().is_none_or(|(last, _)| last + 1 != *next)
@@ -118,20 +123,20 @@ impl Log {
     }
 
     /// The records of one segment, each with its number.
-    fn read(&mut self, salt: u64) -> Result<Vec<(u64, Changes)>, redb::Error> {
+    fn read_segment(&mut self, salt: u64) -> Result<Vec<(u64, Changes)>, redb::Error> {
         self.file.read(segment_offset(salt), &mut self.buffer)?;
         let mut records = Vec::new();
         let mut end = 0;
-        while let Some(json) = record(&self.buffer[end..], salt) {
+        while let Some(json) = record_json(&self.buffer[end..], salt) {
             records
                 .push(serde_json::from_slice(json).map_err(|_| damaged("has a record of another layout"))?);
-            end += (HEADER_BYTES + json.len()).next_multiple_of(SECTOR);
+            end += (HEADER_BYTES + json.len()).next_multiple_of(SECTOR_BYTES);
         }
 
         // A torn write can only be the last one. A whole record after the unreadable one means that the file is damaged.
         if (end..SEGMENT_BYTES)
-            .step_by(SECTOR)
-            .any(|later| record(&self.buffer[later..], salt).is_some())
+            .step_by(SECTOR_BYTES)
+            .any(|later| record_json(&self.buffer[later..], salt).is_some())
         {
             return Err(damaged(&format!(
                 "is damaged at byte {}",
@@ -152,7 +157,7 @@ fn damaged(why: &str) -> redb::Error {
 }
 
 /// The JSON of the record at the beginning of `bytes`, if it is whole and has this salt.
-fn record(bytes: &[u8], salt: u64) -> Option<&[u8]> {
+fn record_json(bytes: &[u8], salt: u64) -> Option<&[u8]> {
     let (length, rest) = bytes.strip_prefix(&salt.to_le_bytes())?.split_first_chunk()?;
     let (hash, rest) = rest.split_first_chunk::<{ blake3::OUT_LEN }>()?;
     let json = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;

@@ -128,6 +128,7 @@ impl Watch for MemoryWatch {
         loop {
             let changed = self.shared.changed.notified();
             tokio::pin!(changed);
+            // Registers before the check, so that no wakeup is missed.
             changed.as_mut().enable();
             let changes = self.shared.store().changes(self.id);
             if let Some(changes) = changes {

@@ -38,7 +38,8 @@ impl MetadataStore for Embedded {
     }
 
     async fn list(&self, prefix: &str, limit: usize) -> Result<Vec<(String, Versioned)>, Error> {
-        Ok(self.snapshot(prefix, limit).await?.1)
+        let (_revision, entries) = self.snapshot(prefix, limit).await?;
+        Ok(entries)
     }
 
     async fn put(&self, key: &str, value: String, when: Precondition) -> Result<Put, Error> {
@@ -69,7 +70,7 @@ impl MetadataStore for Embedded {
             feed: self.0.parts.feeds.open(prefix),
             prefix: prefix.to_owned(),
             store: self.clone(),
-            started: false,
+            has_listed: false,
             snapshot_revision: None,
             reported: BTreeMap::new(),
         })
@@ -83,7 +84,7 @@ pub struct EmbeddedWatch {
     prefix: String,
     feed: Arc<Feed>,
     /// Whether the first list was returned.
-    started: bool,
+    has_listed: bool,
     /// The revision of the last list, which has all changes up to it; `None` if keys have to be listed.
     snapshot_revision: Option<u64>,
     /// The version of each key that was reported, to find deleted keys in a new list.
@@ -92,21 +93,22 @@ pub struct EmbeddedWatch {
 
 impl EmbeddedWatch {
     /// The differences between a new list and what was reported.
-    async fn list(&mut self) -> Result<Vec<Change>, Error> {
+    async fn list_differences(&mut self) -> Result<Vec<Change>, Error> {
         let (revision, entries) = self.store.snapshot(&self.prefix, usize::MAX).await?;
         self.snapshot_revision = Some(revision);
-        let mut deleted = std::mem::take(&mut self.reported);
+        let mut not_seen_again = std::mem::take(&mut self.reported);
         let mut changes = Vec::new();
         for (key, value) in entries {
             self.reported.insert(key.clone(), value.version);
-            if deleted.remove(&key) != Some(value.version) {
+            let reported_version = not_seen_again.remove(&key);
+            if reported_version != Some(value.version) {
                 changes.push(Change {
                     key,
                     value: Some(value),
                 });
             }
         }
-        changes.extend(deleted.into_keys().map(|key| Change { key, value: None }));
+        changes.extend(not_seen_again.into_keys().map(|key| Change { key, value: None }));
         Ok(changes)
     }
 }
@@ -117,9 +119,11 @@ impl Watch for EmbeddedWatch {
     async fn next(&mut self) -> Result<Vec<Change>, Error> {
         loop {
             let Some(snapshot_revision) = self.snapshot_revision else {
-                let changes = self.list().await?;
-                let first = !std::mem::replace(&mut self.started, true);
-                if first || !changes.is_empty() {
+                let changes = self.list_differences().await?;
+                // The first list is returned even if it is empty, so that the caller learns the initial state.
+                let is_first = !self.has_listed;
+                self.has_listed = true;
+                if is_first || !changes.is_empty() {
                     return Ok(changes);
                 }
                 continue;
@@ -130,7 +134,7 @@ impl Watch for EmbeddedWatch {
                 error = self.store.broken() => return Err(error),
             };
             let Some(pending) = pending else {
-                // Stored before the next wait, so that a cancelled call loses nothing.
+                // The feed overflowed. The need to list again is stored at once, so that a cancelled call loses nothing.
                 self.snapshot_revision = None;
                 continue;
             };

@@ -17,12 +17,12 @@ use crate::tables::{CLOSED, COUNTERS, FORMAT_KEY, LOGGED, OPENINGS_KEY, SALT_KEY
 use crate::{Disk, Error};
 
 /// Name of the file in a data directory.
-const FILE: &str = "tally.redb";
+const DEFAULT_FILE_NAME: &str = "tally.redb";
 
 /// The file that a path means: itself, or `tally.redb` in it if it is a directory.
 pub(crate) fn database_path(path: &Path) -> PathBuf {
     if path.is_dir() {
-        path.join(FILE)
+        path.join(DEFAULT_FILE_NAME)
     } else {
         path.to_owned()
     }
@@ -37,7 +37,7 @@ fn log_path(file: &Path) -> PathBuf {
 
 /// Opens or creates the file and loads its queues, every undeleted message visible.
 pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Storage, Log, Queues), Error> {
-    let io = |error: std::io::Error| Error::Io {
+    let io_error = |error: std::io::Error| Error::Io {
         path: file.to_owned(),
         detail: error.to_string(),
     };
@@ -45,20 +45,20 @@ pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Stor
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),
     };
-    fs::create_dir_all(directory).map_err(io)?;
+    fs::create_dir_all(directory).map_err(io_error)?;
 
     // redb trusts its checksums, but a damaged file can still lead it to an assertion.
     let opened = catch_unwind(AssertUnwindSafe(|| {
-        let database = create(file, disk)?;
-        let log = log_path(file);
-        let log = open_file(&log, FileKind::Log, disk).map_err(|error| Error::Io {
-            path: log,
+        let database = open_database(file, disk)?;
+        let log_file = log_path(file);
+        let log = open_file(&log_file, FileKind::Log, disk).map_err(|error| Error::Io {
+            path: log_file,
             detail: error.to_string(),
         })?;
         // The directory has to be synced too, or a new file may vanish in a crash.
         File::open(directory)
             .and_then(|directory| directory.sync_all())
-            .map_err(io)?;
+            .map_err(io_error)?;
         load(database, Log::new(log), settings).map_err(|error| open_error(file, &error))
     }));
     opened.unwrap_or_else(|_| Err(corrupt(file, &"its pages contradict each other")))
@@ -74,7 +74,7 @@ fn open_file(path: &Path, kind: FileKind, disk: &Disk) -> Result<DiskFile, Datab
     DiskFile::new(options.open(path)?, kind, disk.clone())
 }
 
-fn create(path: &Path, disk: &Disk) -> Result<Database, Error> {
+fn open_database(path: &Path, disk: &Disk) -> Result<Database, Error> {
     open_file(path, FileKind::Tables, disk)
         .and_then(|file| {
             Database::builder()
@@ -85,6 +85,7 @@ fn create(path: &Path, disk: &Disk) -> Result<Database, Error> {
             DatabaseError::DatabaseAlreadyOpen | DatabaseError::LockProtocolMismatch => Error::InUse {
                 path: path.to_owned(),
             },
+            // The two excluded kinds mean wrong or truncated contents, not a failing disk.
             DatabaseError::Storage(StorageError::Io(error))
                 if !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) =>
             {
@@ -120,7 +121,7 @@ fn corrupt(file: &Path, detail: &dyn std::fmt::Display) -> Error {
 fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage, Log, Queues), redb::Error> {
     let mut transaction = database.begin_write()?;
     let (queues, is_large) = {
-        let openings = count_opening(&transaction)?;
+        let openings = next_opening_number(&transaction)?;
         let mut tables = Tables::open(&transaction)?;
         if tables.counter(FORMAT_KEY)? == LOGGED {
             for changes in log.recover(tables.counter(SALT_KEY)?)? {
@@ -147,9 +148,9 @@ fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage
     Ok((Storage::new(database)?, log, queues))
 }
 
-/// Increments and returns the count of openings. Refuses an unknown layout before any other table is opened, because its tables
+/// The count of openings, including this one. Refuses an unknown layout before any other table is opened, because its tables
 /// may have other types.
-fn count_opening(transaction: &WriteTransaction) -> Result<u64, redb::Error> {
+fn next_opening_number(transaction: &WriteTransaction) -> Result<u64, redb::Error> {
     let counters = transaction.open_table(COUNTERS)?;
     let counter = |key| Ok::<_, redb::Error>(counters.get(key)?.map_or(0, |value| value.value()));
     let openings = counter(OPENINGS_KEY)? + 1;

@@ -96,24 +96,25 @@ impl Embedded {
             error = self.broken() => return Err(error),
         };
 
-        let on_disk = self.0.parts.broker.evicted_id(&deliveries);
-        if on_disk.iter().any(Option::is_some) {
-            deliveries = self.load_bodies(deliveries, on_disk).await?;
+        let evicted_ids = self.0.parts.broker.evicted_id(&deliveries);
+        if evicted_ids.iter().any(Option::is_some) {
+            deliveries = self.load_bodies(deliveries, evicted_ids).await?;
         }
         self.flush_changes();
         Ok(deliveries)
     }
 
-    /// Reads bodies that are only in the file, which are those of earlier processes. One of them may have crashed its
+    /// Reads bodies that are only in the file, such as those of earlier processes. One of them may have crashed its
     /// receiver, so the receive is counted durably before the message is delivered. Otherwise it could crash one process
     /// after the other without ever being dead-lettered.
     async fn load_bodies(
         &self,
         deliveries: Vec<Delivery>,
-        on_disk: Vec<Option<MessageId>>,
+        evicted_ids: Vec<Option<MessageId>>,
     ) -> Result<Vec<Delivery>, Error> {
         // An empty send waits for the next commit, which includes the receive counts.
         let empty_send = |done| Work::Send {
+            // Any queue will do.
             queue: QueueId::from(QueueName::Dead),
             messages: Vec::new(),
             deferrable: false,
@@ -122,7 +123,7 @@ impl Embedded {
         self.0.writer.submit(0, empty_send, || ()).await?;
 
         let storage = Arc::clone(&self.0.parts.storage);
-        let ids: Vec<MessageId> = on_disk.iter().flatten().copied().collect();
+        let ids: Vec<MessageId> = evicted_ids.iter().flatten().copied().collect();
         let read = tokio::task::spawn_blocking(move || {
             let bodies = ids.into_iter().map(|id| storage.body(id));
             bodies.collect::<Result<Vec<_>, _>>().map_err(Error::read)
@@ -134,7 +135,7 @@ impl Embedded {
         let mut bodies = bodies.into_iter();
         let filled = deliveries
             .into_iter()
-            .zip(on_disk)
+            .zip(evicted_ids)
             .filter_map(|(mut delivery, id)| {
                 if id.is_some() {
                     // A message that was received without a lease may have been deleted by now.

@@ -72,6 +72,7 @@ impl Storage {
         let view = self.view();
         let tables = Arc::clone(&view.tables);
         let revision = view.logged.revision;
+        // Oldest first, so that newer rows overwrite older ones below.
         let logged: Vec<_> = view
             .newest_first()
             .rev()
@@ -86,7 +87,7 @@ impl Storage {
             .collect();
         drop(view);
 
-        // Each deletion in the log may hide a row of the tables, so that many more rows are read.
+        // Each deletion in the log may hide a row of the tables, so one more row is read for each.
         let deleted = logged.iter().filter(|(_, row)| row.is_none()).count();
         let mut listed = BTreeMap::from_iter(tables.list(prefix, limit.saturating_add(deleted))?);
         for (key, row) in logged {
@@ -105,7 +106,8 @@ impl Storage {
             if let Some((_, body)) = changes.messages.get(&id.0) {
                 return Ok(Some(body.clone()));
             }
-            if changes.placements.get(&id.0) == Some(&None) {
+            let is_deleted = changes.placements.get(&id.0) == Some(&None);
+            if is_deleted {
                 return Ok(None);
             }
         }
@@ -139,6 +141,7 @@ impl Storage {
         transaction.commit()?;
         let tables = Arc::new(Snapshot::of(&self.database)?);
         let mut view = self.view_mut();
+        // The tables are ahead if a record was too large for the log and went straight to them.
         view.logged.revision = view.logged.revision.max(tables.revision);
         view.tables = tables;
         view.sealed = Arc::default();

@@ -37,6 +37,7 @@ pub(crate) struct Parts {
 /// A handle to the thread. Dropping it flushes pending work and joins the thread.
 #[derive(Debug)]
 pub(crate) struct Writer {
+    /// `None` only while the handle is dropped: closing the channel ends the thread.
     requests: Option<SyncSender<Request>>,
     permits: Arc<Semaphore>,
     is_flush_queued: Arc<AtomicBool>,
@@ -50,7 +51,7 @@ impl Writer {
         let (requests, receiver) = sync_channel(MAX_PERMITS + 1);
         let is_flush_queued = Arc::new(AtomicBool::new(false));
         let health = Arc::clone(&parts.health);
-        let work = Thread {
+        let writer = Thread {
             appender: Appender::new(log, Arc::clone(&parts.storage), Arc::clone(&health)),
             parts,
             receiver,
@@ -58,7 +59,7 @@ impl Writer {
         };
         let thread = std::thread::Builder::new()
             .name("tally-writer".to_owned())
-            .spawn(move || work.run())?;
+            .spawn(move || writer.run())?;
 
         let permits = Arc::new(Semaphore::new(MAX_PERMITS));
         Ok(Self {
@@ -71,7 +72,7 @@ impl Writer {
     }
 
     /// Waits for room, then until the work is durable. If the caller is cancelled, the work may still be done.
-    /// `on_enqueued` is called as soon as only a failure of the store can prevent the write.
+    /// `on_enqueued` is called once the work is queued; from then on it is written unless the store fails.
     pub(crate) async fn submit<T>(
         &self,
         bytes: usize,
@@ -149,16 +150,16 @@ impl Thread {
 
             // Cleared before the changes are taken, so that a later change requests another flush.
             self.is_flush_queued.store(false, Ordering::Release);
-            // Taken before the rest of the batch. A message can be deleted as soon as it was handed over, so these changes
-            // only concern messages that are written already or wait here.
+            // A message can be received and deleted as soon as its send is queued. Taking the changes before draining the
+            // channel ensures that no change is written before the message that it concerns.
             let moved = self.parts.broker.take_changes();
             batch.extend(self.receiver.try_iter());
-            if !self.write(batch, &moved) {
+            if !self.commit_batch(batch, &moved) {
                 return;
             }
         }
 
-        guard.clean_exit = self.write(Vec::new(), &self.parts.broker.take_changes());
+        guard.clean_exit = self.commit_batch(Vec::new(), &self.parts.broker.take_changes());
         if guard.clean_exit
             && let Err(error) = self.appender.close()
         {
@@ -167,7 +168,7 @@ impl Thread {
     }
 
     /// One durable commit; false if it failed, and then nothing may ever be written again.
-    fn write(&mut self, batch: Vec<Request>, moved: &[(MessageId, Option<Placement>)]) -> bool {
+    fn commit_batch(&mut self, batch: Vec<Request>, moved: &[(MessageId, Option<Placement>)]) -> bool {
         if moved.is_empty() && batch.iter().all(|request| matches!(request.work, Work::Flush)) {
             return true;
         }

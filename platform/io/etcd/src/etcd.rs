@@ -24,7 +24,7 @@ const GROUP_COMMIT_PACING: Pacing = Pacing {
     is_awaited: true,
 };
 
-/// The result for each write is the revision at which it was applied, if it was.
+/// Collects concurrent writes into batches. The result for each write is the revision at which it was applied, if it was.
 pub(crate) type GroupCommit = Coalescer<ConditionalWrite, Option<u64>, Error>;
 
 /// A put or a delete, and a condition on the same key.
@@ -41,7 +41,7 @@ pub struct Etcd(pub(crate) Arc<Inner>);
 pub(crate) struct Inner {
     pub(crate) channel: Channel,
     pub(crate) config: EtcdConfig,
-    calls: Semaphore,
+    call_permits: Semaphore,
     pub(crate) group_commit: GroupCommit,
     pub(crate) large_writes: Mutex<LargeWrites>,
 }
@@ -79,7 +79,7 @@ impl Etcd {
         let etcd = Self(Arc::new(Inner {
             channel,
             config,
-            calls: Semaphore::new(MAX_CONCURRENT_CALLS),
+            call_permits: Semaphore::new(MAX_CONCURRENT_CALLS),
             group_commit: GroupCommit::new(GROUP_COMMIT_PACING),
             large_writes: Mutex::default(),
         }));
@@ -115,7 +115,7 @@ impl Etcd {
         name: &'static str,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Error> {
-        let permit = tokio::time::timeout(self.0.config.timeout, self.0.calls.acquire()).await;
+        let permit = tokio::time::timeout(self.0.config.timeout, self.0.call_permits.acquire()).await;
         let _permit = permit.map_err(|_| Error::Timeout { call: name })?;
         match tokio::time::timeout(self.0.config.timeout, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
@@ -127,13 +127,15 @@ impl Etcd {
 
 /// The endpoint of a member, connected on first use. An address without a scheme means HTTP.
 pub(crate) fn endpoint(address: &str, timeout: Duration) -> Result<Endpoint, Error> {
-    let refused = |why: String| Error::Config(format!("endpoint {address:?}: {why}"));
+    let config_error = |why: String| Error::Config(format!("endpoint {address:?}: {why}"));
     if address.starts_with("https://") {
-        return Err(refused("etcd is reached without TLS: use http://".to_owned()));
+        return Err(config_error(
+            "etcd is reached without TLS: use http://".to_owned(),
+        ));
     }
     let scheme = if address.contains("://") { "" } else { "http://" };
-    let endpoint =
-        Endpoint::from_shared(format!("{scheme}{address}")).map_err(|error| refused(error.to_string()))?;
+    let endpoint = Endpoint::from_shared(format!("{scheme}{address}"))
+        .map_err(|error| config_error(error.to_string()))?;
     // No timeout for calls here: it would also end long-running ones, such as watches.
     Ok(endpoint
         .connect_timeout(timeout)

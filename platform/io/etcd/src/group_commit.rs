@@ -13,7 +13,7 @@ use crate::etcd::{ConditionalWrite, revision_of};
 use crate::{Error, Etcd};
 
 /// Half of etcd's default `--max-txn-ops`.
-const MAX_WRITES: usize = 64;
+const MAX_WRITES_PER_TRANSACTION: usize = 64;
 /// Larger values are written alone, so that a transaction stays below etcd's default `--max-request-bytes` of 1.5 MiB.
 pub(crate) const MAX_GROUPED_BYTES: usize = 8 << 10;
 
@@ -28,10 +28,10 @@ impl Etcd {
 
     async fn commit_all(self, writes: Vec<ConditionalWrite>) -> Result<Vec<Option<u64>>, Error> {
         let mut revisions = Vec::with_capacity(writes.len());
-        for group in writes.chunks(MAX_WRITES) {
+        for group in writes.chunks(MAX_WRITES_PER_TRANSACTION) {
             let revision = match self.commit(group).await {
                 Ok(revision) => revision,
-                // etcd rejected the transaction. Each writer learns alone whether it was the cause.
+                // etcd rejected the transaction. Each writer retries alone, so only the one at fault gets the error.
                 Err(error) if !error.is_transient() => None,
                 Err(error) => return Err(error),
             };
@@ -43,7 +43,8 @@ impl Etcd {
     async fn commit(&self, group: &[ConditionalWrite]) -> Result<Option<u64>, Error> {
         // All conditions are checked before the first write, so two writers of one key would both win.
         let mut keys = BTreeSet::new();
-        if !group.iter().all(|write| keys.insert(&write.condition.key)) {
+        let are_keys_distinct = group.iter().all(|write| keys.insert(&write.condition.key));
+        if !are_keys_distinct {
             return Ok(None);
         }
 

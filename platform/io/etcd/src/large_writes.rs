@@ -17,7 +17,7 @@ use crate::{Error, Etcd};
 
 /// The limit on the average entry size. With the `--snapshot-count` of deploy/base/store/etcd.yaml the log has 110 MiB.
 const BYTES_PER_ENTRY: usize = 16 << 10;
-/// The history holds between one and two times so many bytes of large writes.
+/// The history holds between one and two times this many bytes of large writes.
 const BYTES_PER_COMPACTION: usize = 64 << 20;
 /// A key that is never written. Deleting it adds an entry to the log, but no revision.
 const ABSENT_KEY: &str = "absent";
@@ -35,9 +35,9 @@ impl Etcd {
             calls.spawn(self.clone().add_empty_entry());
         }
         if let Put::Written(revision) = put
-            && let Some(earlier) = self.compaction_due(bytes, *revision)
+            && let Some(oldest_kept_revision) = self.count_towards_compaction(bytes, *revision)
         {
-            calls.spawn(self.clone().compact_before(earlier));
+            calls.spawn(self.clone().compact_before(oldest_kept_revision));
         }
 
         if let Some(error) = calls.join_all().await.into_iter().find_map(Result::err) {
@@ -47,7 +47,7 @@ impl Etcd {
 
     /// Counts a write. If a compaction is due, returns the revision up to which to compact: the one at which the previous
     /// compaction fell due, because readers may still use newer revisions.
-    fn compaction_due(&self, bytes: usize, revision: u64) -> Option<u64> {
+    fn count_towards_compaction(&self, bytes: usize, revision: u64) -> Option<u64> {
         let mut writes = self.0.large_writes.lock().unwrap_or_else(PoisonError::into_inner);
         writes.bytes += bytes;
         if writes.bytes < BYTES_PER_COMPACTION {

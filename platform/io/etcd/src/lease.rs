@@ -33,14 +33,14 @@ impl Etcd {
         let granted = self
             .call_with_timeout("lease grant", client.lease_grant(request))
             .await?;
-        let (lost_tx, lost) = watch::channel(false);
+        let (lost_sender, lost) = watch::channel(false);
         let id = granted.id;
         // etcd grants at least the time that it needs to elect a leader.
         let ttl = Duration::from_secs(granted.ttl.max(1) as u64);
         let keep_alive_task = tokio::spawn(async move {
             keep_alive(client, id, ttl).await;
             // There may be no receiver.
-            let _ = lost_tx.send(true);
+            let _ = lost_sender.send(true);
         });
         Ok(Lease {
             id,
@@ -91,9 +91,9 @@ async fn keep_alive(mut client: LeaseClient<Channel>, id: i64, ttl: Duration) {
     let mut expires_at = Instant::now() + ttl;
     while Instant::now() < expires_at {
         tokio::time::sleep(interval).await;
-        let requested = Instant::now();
-        // One call per renewal: it ends when `_open` is dropped, and a new call reconnects after a lost connection.
-        let (_open, requests) = request_stream(LeaseKeepAliveRequest { id });
+        let requested_at = Instant::now();
+        // One call per renewal: it ends when `_sender` is dropped, and a new call reconnects after a lost connection.
+        let (_sender, requests) = request_stream(LeaseKeepAliveRequest { id });
         let renewal = async {
             client
                 .lease_keep_alive(requests)
@@ -103,11 +103,11 @@ async fn keep_alive(mut client: LeaseClient<Channel>, id: i64, ttl: Duration) {
                 .await
         };
         match tokio::time::timeout_at(expires_at, renewal).await {
-            Ok(Ok(Some(renewed))) if renewed.ttl > 0 => expires_at = requested + ttl,
+            Ok(Ok(Some(renewed))) if renewed.ttl > 0 => expires_at = requested_at + ttl,
             Ok(Ok(Some(_))) => return, // etcd no longer knows it
             Ok(Ok(None)) => tracing::debug!("a lease was not renewed; trying again"),
             Ok(Err(error)) => tracing::debug!(%error, "a lease was not renewed; trying again"),
-            Err(_) => return,
+            Err(_elapsed) => return,
         }
     }
 }

@@ -27,15 +27,15 @@ impl Etcd {
             keys: Vec::new(),
         };
         loop {
-            let page = PAGE_SIZE.min(limit - snapshot.keys.len());
-            if page == 0 {
+            let page_size = PAGE_SIZE.min(limit - snapshot.keys.len());
+            if page_size == 0 {
                 return Ok(snapshot);
             }
-            // The first page chooses the revision.
+            // Revision 0 asks for the newest. Later pages use the revision that the first one was read at.
             let request = RangeRequest {
                 key: from,
                 range_end: end.clone(),
-                limit: page as i64,
+                limit: page_size as i64,
                 revision: snapshot.revision,
                 sort_order: SortOrder::Ascend.into(),
                 keys_only: false,
@@ -73,7 +73,7 @@ pub(crate) fn versioned(kv: &KeyValue) -> Option<Versioned> {
     })
 }
 
-/// The first key that does not begin with a prefix; `[0]`, which means "no end", where there is none.
+/// The first key after all those with a prefix: `ab` gives `ac`. If there is none, `[0]`, which etcd reads as "no end".
 pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {

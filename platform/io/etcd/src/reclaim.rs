@@ -32,7 +32,8 @@ impl Etcd {
     /// If a call to etcd fails.
     pub async fn reclaim(&self, root: &str) -> Result<(), Error> {
         let own_prefix = self.0.config.prefix.as_bytes();
-        let (root, own_end) = (root.as_bytes(), prefix_end(own_prefix));
+        let root = root.as_bytes();
+        let own_end = prefix_end(own_prefix);
         let mut deleted = 0;
         // The keys under `root` that sort before those of this platform, then the keys that sort after them.
         for (key, range_end) in [
@@ -44,16 +45,16 @@ impl Etcd {
         if deleted > 0 {
             tracing::info!(keys = deleted, "what earlier platforms left in etcd was removed");
         }
-        let full = self.full_members().await?;
-        if !full.is_empty() {
-            self.reclaim_space(full).await?;
+        let full_members = self.full_members().await?;
+        if !full_members.is_empty() {
+            self.reclaim_space(full_members).await?;
         }
         Ok(())
     }
 
     /// Deletes a range; returns the number of its keys.
     async fn delete_in_pages(&self, from: &[u8], end: &[u8]) -> Result<i64, Error> {
-        let delete = async |range_end: Vec<u8>| {
+        let delete_up_to = async |range_end: Vec<u8>| {
             let request = DeleteRangeRequest {
                 key: from.to_vec(),
                 range_end,
@@ -78,31 +79,32 @@ impl Etcd {
             let Some(last) = page.kvs.pop() else {
                 break;
             };
-            deleted += delete(last.key).await?;
+            // The end of a range is exclusive, so the last key starts the next page.
+            deleted += delete_up_to(last.key).await?;
             tokio::time::sleep(COMMIT_PAUSE).await;
         }
-        delete(end.to_vec()).await.map(|rest| deleted + rest)
+        delete_up_to(end.to_vec()).await.map(|rest| deleted + rest)
     }
 
     /// The members that have raised the alarm.
     async fn full_members(&self) -> Result<Vec<u64>, Error> {
         let reported = self.alarm(AlarmAction::Get, AlarmType::None, 0).await?;
-        let full = reported
+        let full_members = reported
             .alarms
             .iter()
             .filter(|alarm| alarm.alarm() == AlarmType::Nospace);
-        Ok(full.map(|alarm| alarm.member_id).collect())
+        Ok(full_members.map(|alarm| alarm.member_id).collect())
     }
 
     /// Compacts the history, defragments every member, and disarms the alarm.
-    async fn reclaim_space(&self, full: Vec<u64>) -> Result<(), Error> {
+    async fn reclaim_space(&self, full_members: Vec<u64>) -> Result<(), Error> {
         let current_revision = self.snapshot("", 1).await?.revision;
         let compaction = CompactionRequest {
             revision: current_revision,
             physical: true,
         };
         match maintenance_call("compact", self.kv().compact(compaction)).await {
-            // Another client has done it already.
+            // etcd refuses the call if another client has already compacted this far.
             Ok(_) | Err(Error::Call { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -111,7 +113,7 @@ impl Etcd {
             let mut member = MaintenanceClient::new(member);
             maintenance_call("defragment", member.defragment(DefragmentRequest {})).await?;
         }
-        for member in full {
+        for member in full_members {
             self.alarm(AlarmAction::Deactivate, AlarmType::Nospace, member)
                 .await?;
         }

@@ -46,6 +46,7 @@ impl MetadataStore for Etcd {
                 self.call_with_timeout("delete", kv.delete_range(request)).await?;
                 Ok(true)
             }
+            // Nothing is deleted: either the key is missing, or the precondition fails.
             Precondition::Absent => Ok(self.get(key).await?.is_none()),
             Precondition::Version(version) => {
                 let write = ConditionalWrite {
@@ -55,6 +56,7 @@ impl MetadataStore for Etcd {
                 if self.try_in_group(write.clone()).await?.is_some() {
                     return Ok(true);
                 }
+                // The group may have failed because of another write, so this one is repeated alone.
                 let txn = TxnRequest {
                     compare: vec![write.condition],
                     success: vec![write.operation],
@@ -96,10 +98,11 @@ impl Etcd {
         let request = PutRequest {
             key: self.key(key).into_bytes(),
             value: value.into_bytes(),
+            // To etcd, 0 means no lease.
             lease: lease.unwrap_or(0),
         };
         let mut kv = self.kv();
-        let expected = match when {
+        let expected_version = match when {
             Precondition::Any => {
                 let response = self.call_with_timeout("put", kv.put(request)).await?;
                 return revision_of(response.header).map(Put::Written);
@@ -109,7 +112,7 @@ impl Etcd {
             Precondition::Version(version) => version,
         };
         let write = ConditionalWrite {
-            condition: self.version_equals(key, expected),
+            condition: self.version_equals(key, expected_version),
             operation: operation(Request::RequestPut(request)),
         };
         if can_be_grouped && let Some(revision) = self.try_in_group(write.clone()).await? {

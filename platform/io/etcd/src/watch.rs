@@ -27,7 +27,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// The state of a watch.
 enum State {
     /// It must list: at the start, and when changes were missed.
-    List,
+    NeedsList,
     /// Disconnected; it resumes at this revision.
     Disconnected(i64),
     /// Connected, and following from this revision.
@@ -37,7 +37,7 @@ enum State {
 /// The responses of a watch call, and the sender that keeps the call open.
 struct Stream {
     responses: Streaming<WatchResponse>,
-    _open: mpsc::Sender<WatchRequest>,
+    _sender: mpsc::Sender<WatchRequest>,
 }
 
 /// A watch of [`Etcd`].
@@ -45,7 +45,7 @@ pub struct EtcdWatch {
     store: Etcd,
     prefix: String,
     state: State,
-    started: bool,
+    has_listed: bool,
     backoff: Duration,
     /// The version of each key that was reported, to find deleted keys in a new list.
     reported: BTreeMap<String, u64>,
@@ -74,8 +74,8 @@ impl Watch for EtcdWatch {
                 Ok(None) => {}
                 Err(error) if error.is_transient() => {
                     tracing::debug!(%error, prefix = self.prefix, "a watch is opened again");
-                    if let State::Open(from, _) = self.state {
-                        self.state = State::Disconnected(from);
+                    if let State::Open(next_revision, _) = self.state {
+                        self.state = State::Disconnected(next_revision);
                     }
                     tokio::time::sleep(self.backoff).await;
                     self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
@@ -91,8 +91,8 @@ impl EtcdWatch {
         Self {
             store,
             prefix: prefix.to_owned(),
-            state: State::List,
-            started: false,
+            state: State::NeedsList,
+            has_listed: false,
             backoff: MIN_BACKOFF,
             reported: BTreeMap::new(),
         }
@@ -101,15 +101,17 @@ impl EtcdWatch {
     /// Advances the watch by one step; `None` if that gave no changes.
     async fn step(&mut self) -> Result<Option<Vec<Change>>, Error> {
         match &mut self.state {
-            State::List => {
-                let changes = self.list().await?;
-                let first = !std::mem::replace(&mut self.started, true);
-                Ok((first || !changes.is_empty()).then_some(changes))
+            State::NeedsList => {
+                let changes = self.list_differences().await?;
+                // The first list is returned even if it is empty, so that the caller learns the initial state.
+                let is_first = !self.has_listed;
+                self.has_listed = true;
+                Ok((is_first || !changes.is_empty()).then_some(changes))
             }
-            State::Disconnected(from) => {
-                let from = *from;
-                let stream = self.open(from).await?;
-                self.state = State::Open(from, Box::new(stream));
+            State::Disconnected(next_revision) => {
+                let next_revision = *next_revision;
+                let stream = self.open(next_revision).await?;
+                self.state = State::Open(next_revision, Box::new(stream));
                 Ok(None)
             }
             State::Open(_, stream) => {
@@ -124,31 +126,32 @@ impl EtcdWatch {
     }
 
     /// The differences between a new list and what was reported.
-    async fn list(&mut self) -> Result<Vec<Change>, Error> {
+    async fn list_differences(&mut self) -> Result<Vec<Change>, Error> {
         let snapshot = self.store.snapshot(&self.prefix, usize::MAX).await?;
         self.state = State::Disconnected(snapshot.revision + 1);
-        let mut deleted = std::mem::take(&mut self.reported);
+        let mut not_seen_again = std::mem::take(&mut self.reported);
         let mut changes = Vec::new();
         for (key, value) in snapshot.keys {
             self.reported.insert(key.clone(), value.version);
-            if deleted.remove(&key) != Some(value.version) {
+            let reported_version = not_seen_again.remove(&key);
+            if reported_version != Some(value.version) {
                 changes.push(Change {
                     key,
                     value: Some(value),
                 });
             }
         }
-        changes.extend(deleted.into_keys().map(|key| Change { key, value: None }));
+        changes.extend(not_seen_again.into_keys().map(|key| Change { key, value: None }));
         Ok(changes)
     }
 
-    async fn open(&self, from: i64) -> Result<Stream, Error> {
+    async fn open(&self, next_revision: i64) -> Result<Stream, Error> {
         let prefix = self.store.key(&self.prefix).into_bytes();
-        let (open, requests) = request_stream(WatchRequest {
+        let (sender, requests) = request_stream(WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest {
                 range_end: prefix_end(&prefix),
                 key: prefix,
-                start_revision: from,
+                start_revision: next_revision,
                 progress_notify: true,
             })),
         });
@@ -159,37 +162,38 @@ impl EtcdWatch {
             .await?;
         Ok(Stream {
             responses,
-            _open: open,
+            _sender: sender,
         })
     }
 
     /// Takes one message of the stream.
     fn on_response(&mut self, message: &WatchResponse) -> Result<Option<Vec<Change>>, Error> {
-        let State::Open(from, _) = &mut self.state else {
+        let State::Open(next_revision, _) = &mut self.state else {
             return Ok(None);
         };
 
         let revision = message.header.map_or(0, |header| header.revision);
         // The server is behind a revision that this watch has seen, for example after a restore from a backup.
-        let rolled_back = message.created && revision + 1 < *from;
-        if message.compact_revision > 0 || rolled_back {
+        let rolled_back = message.created && revision + 1 < *next_revision;
+        let was_compacted = message.compact_revision > 0;
+        if was_compacted || rolled_back {
             tracing::warn!(
                 prefix = self.prefix,
-                from,
+                from = next_revision,
                 revision,
                 "changes were missed; listing again"
             );
-            self.state = State::List;
+            self.state = State::NeedsList;
             return Ok(None);
         }
         if message.canceled {
             return Err(stream_ended());
         }
 
-        let mut newest = BTreeMap::new();
+        let mut newest_by_key = BTreeMap::new();
         for event in &message.events {
             let Some(kv) = &event.kv else { continue };
-            *from = (*from).max(kv.mod_revision + 1);
+            *next_revision = (*next_revision).max(kv.mod_revision + 1);
             let Some(key) = self.store.strip_prefix(&kv.key) else {
                 continue;
             };
@@ -197,21 +201,21 @@ impl EtcdWatch {
                 EventType::Put => versioned(kv),
                 EventType::Delete => None,
             };
-            newest.insert(key.to_owned(), value);
+            newest_by_key.insert(key.to_owned(), value);
         }
         if message.events.is_empty() && !message.created {
             // A progress report: all changes up to this revision were delivered.
-            *from = (*from).max(revision + 1);
+            *next_revision = (*next_revision).max(revision + 1);
         }
 
-        for (key, value) in &newest {
+        for (key, value) in &newest_by_key {
             match value {
                 Some(value) => drop(self.reported.insert(key.clone(), value.version)),
                 None => drop(self.reported.remove(key)),
             }
         }
 
-        let changes: Vec<Change> = newest
+        let changes: Vec<Change> = newest_by_key
             .into_iter()
             .map(|(key, value)| Change { key, value })
             .collect();

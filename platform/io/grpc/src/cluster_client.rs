@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_model::{Pod, PodEvent, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster, Source};
-use tally_wire::services::cluster_client::ClusterClient as Wire;
+use tally_wire::services::cluster_client::ClusterClient as WireClient;
 use tally_wire::services::{CreatePodRequest, ListRequest, NameRequest, PodList};
 use tonic::transport::{Channel, Endpoint};
 
@@ -19,8 +19,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Calls a cluster service; reconnects by itself.
 #[derive(Clone, Debug)]
 pub struct ClusterClient {
-    calls: Wire<Channel>,
-    watches: Wire<Channel>,
+    call_client: WireClient<Channel>,
+    watch_client: WireClient<Channel>,
 }
 
 impl ClusterClient {
@@ -36,9 +36,12 @@ impl ClusterClient {
             })?
             .connect_timeout(Duration::from_secs(2));
         // A watch is meant to last; only calls have a time limit.
-        let watches = Wire::new(endpoint.connect_lazy());
-        let calls = Wire::new(endpoint.timeout(CALL_TIMEOUT).connect_lazy());
-        Ok(Self { calls, watches })
+        let watch_client = WireClient::new(endpoint.connect_lazy());
+        let call_client = WireClient::new(endpoint.timeout(CALL_TIMEOUT).connect_lazy());
+        Ok(Self {
+            call_client,
+            watch_client,
+        })
     }
 }
 
@@ -66,7 +69,7 @@ fn decode_optional_reply<W, T>(
     }
 }
 
-fn pods(list: PodList) -> Result<Vec<Pod>, String> {
+fn pods_from_wire(list: PodList) -> Result<Vec<Pod>, String> {
     list.pods.into_iter().map(pod_from_wire).collect()
 }
 
@@ -83,49 +86,53 @@ impl Cluster for ClusterClient {
             incarnation: spec.incarnation,
             config: spec.config.clone(),
         };
-        let reply = self.calls.clone().create_pod(request).await;
+        let reply = self.call_client.clone().create_pod(request).await;
         decode_reply("CreatePod", reply, pod_from_wire)
     }
 
     async fn get_pod(&self, name: &str) -> Result<Option<Pod>, Error> {
-        let reply = self.calls.clone().get_pod(name_request(name)).await;
+        let reply = self.call_client.clone().get_pod(name_request(name)).await;
         decode_optional_reply("GetPod", reply, pod_from_wire)
     }
 
     async fn list_pods(&self) -> Result<Vec<Pod>, Error> {
-        let reply = self.calls.clone().list_pods(ListRequest {}).await;
-        decode_reply("ListPods", reply, pods)
+        let reply = self.call_client.clone().list_pods(ListRequest {}).await;
+        decode_reply("ListPods", reply, pods_from_wire)
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), Error> {
-        let reply = self.calls.clone().delete_pod(name_request(name)).await;
+        let reply = self.call_client.clone().delete_pod(name_request(name)).await;
         reply.map(drop).map_err(Error::call("DeletePod"))
     }
 
     async fn create_service(&self, service: &Service) -> Result<(), Error> {
-        let reply = self.calls.clone().create_service(service_to_wire(service)).await;
+        let reply = self
+            .call_client
+            .clone()
+            .create_service(service_to_wire(service))
+            .await;
         reply.map(drop).map_err(Error::call("CreateService"))
     }
 
     async fn get_service(&self, name: &str) -> Result<Option<Service>, Error> {
-        let reply = self.calls.clone().get_service(name_request(name)).await;
+        let reply = self.call_client.clone().get_service(name_request(name)).await;
         decode_optional_reply("GetService", reply, service_from_wire)
     }
 
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
-        let reply = self.calls.clone().list_services(ListRequest {}).await;
+        let reply = self.call_client.clone().list_services(ListRequest {}).await;
         decode_reply("ListServices", reply, |list| {
             list.services.into_iter().map(service_from_wire).collect()
         })
     }
 
     async fn delete_service(&self, name: &str) -> Result<(), Error> {
-        let reply = self.calls.clone().delete_service(name_request(name)).await;
+        let reply = self.call_client.clone().delete_service(name_request(name)).await;
         reply.map(drop).map_err(Error::call("DeleteService"))
     }
 
     async fn watch_pods(&self) -> Result<BoxSource<PodEvent>, Error> {
-        let reply = self.watches.clone().watch_pods(ListRequest {}).await;
+        let reply = self.watch_client.clone().watch_pods(ListRequest {}).await;
         let stream = reply.map_err(Error::call("WatchPods"))?.into_inner();
         Ok(Box::new(PodStream(stream)))
     }
@@ -137,7 +144,7 @@ impl Source<PodEvent> for PodStream {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Vec<PodEvent>>> + Send + '_>> {
         Box::pin(async move {
             match self.0.message().await {
-                Ok(Some(list)) => match pods(list) {
+                Ok(Some(list)) => match pods_from_wire(list) {
                     Ok(pods) => Some(pods.into_iter().map(|pod| PodEvent { pod }).collect()),
                     Err(what) => {
                         let call = "WatchPods";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::Stream;
 use tally_model::PodSpec;
 use tally_ports::{BoxSource, Cluster, Failure, Source};
-use tally_wire::services::cluster_server::{Cluster as ClusterService, ClusterServer as Wire};
+use tally_wire::services::cluster_server::{Cluster as ClusterService, ClusterServer as WireServer};
 use tally_wire::services::{
     CreatePodRequest, Empty, ListRequest, NameRequest, Pod, PodList, Service, ServiceList,
 };
@@ -25,9 +25,14 @@ pub struct ClusterServer<C> {
 
 impl<C: Cluster> ClusterServer<C> {
     /// A tonic service over `cluster`.
-    pub fn service(cluster: Arc<C>) -> Wire<Self> {
-        Wire::new(Self { cluster })
+    pub fn service(cluster: Arc<C>) -> WireServer<Self> {
+        WireServer::new(Self { cluster })
     }
+}
+
+/// The `Cluster` trait does not tell how a pod's process ended, so that field stays empty.
+fn encode_pod(pod: &tally_model::Pod) -> Pod {
+    pod_to_wire(pod, String::new())
 }
 
 fn to_status(error: impl Failure) -> Status {
@@ -38,11 +43,11 @@ fn to_status(error: impl Failure) -> Status {
     }
 }
 
-fn missing(kind: &str, name: &str) -> Status {
+fn not_found(kind: &str, name: &str) -> Status {
     Status::not_found(format!("there is no {kind} `{name}`"))
 }
 
-fn spec(request: CreatePodRequest) -> Result<PodSpec, Status> {
+fn spec_from_wire(request: CreatePodRequest) -> Result<PodSpec, Status> {
     let node = request
         .node
         .parse()
@@ -57,9 +62,9 @@ fn spec(request: CreatePodRequest) -> Result<PodSpec, Status> {
 #[tonic::async_trait]
 impl<C: Cluster> ClusterService for ClusterServer<C> {
     async fn create_pod(&self, request: Request<CreatePodRequest>) -> Result<Response<Pod>, Status> {
-        let spec = spec(request.into_inner())?;
+        let spec = spec_from_wire(request.into_inner())?;
         let pod = self.cluster.create_pod(&spec).await.map_err(to_status)?;
-        Ok(Response::new(pod_to_wire(&pod, String::new())))
+        Ok(Response::new(encode_pod(&pod)))
     }
 
     async fn get_pod(&self, request: Request<NameRequest>) -> Result<Response<Pod>, Status> {
@@ -69,13 +74,13 @@ impl<C: Cluster> ClusterService for ClusterServer<C> {
             .get_pod(&name)
             .await
             .map_err(to_status)?
-            .ok_or_else(|| missing("pod", &name))?;
-        Ok(Response::new(pod_to_wire(&pod, String::new())))
+            .ok_or_else(|| not_found("pod", &name))?;
+        Ok(Response::new(encode_pod(&pod)))
     }
 
     async fn list_pods(&self, _: Request<ListRequest>) -> Result<Response<PodList>, Status> {
         let pods = self.cluster.list_pods().await.map_err(to_status)?;
-        let pods = pods.iter().map(|pod| pod_to_wire(pod, String::new())).collect();
+        let pods = pods.iter().map(encode_pod).collect();
         Ok(Response::new(PodList { pods }))
     }
 
@@ -96,7 +101,7 @@ impl<C: Cluster> ClusterService for ClusterServer<C> {
     async fn get_service(&self, request: Request<NameRequest>) -> Result<Response<Service>, Status> {
         let name = request.into_inner().name;
         let service = self.cluster.get_service(&name).await.map_err(to_status)?;
-        let service = service.ok_or_else(|| missing("service", &name))?;
+        let service = service.ok_or_else(|| not_found("service", &name))?;
         Ok(Response::new(service_to_wire(&service)))
     }
 
@@ -121,10 +126,7 @@ impl<C: Cluster> ClusterService for ClusterServer<C> {
         let source = self.cluster.watch_pods().await.map_err(to_status)?;
         let stream = futures::stream::unfold(source, |mut source: BoxSource<_>| async move {
             let events: Vec<tally_model::PodEvent> = Source::next(source.as_mut()).await?;
-            let pods = events
-                .iter()
-                .map(|event| pod_to_wire(&event.pod, String::new()))
-                .collect();
+            let pods = events.iter().map(|event| encode_pod(&event.pod)).collect();
             Some((Ok(PodList { pods }), source))
         });
         Ok(Response::new(Box::pin(stream)))

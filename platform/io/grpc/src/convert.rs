@@ -41,6 +41,7 @@ pub fn pod_from_wire(pod: wire::Pod) -> Result<Pod, String> {
         name: pod.name,
         incarnation: pod.incarnation,
         phase,
+        // On the wire, an empty address and process 0 stand for none.
         address: Some(pod.address).filter(|address| !address.is_empty()),
         process: Some(pod.process).filter(|process| *process != 0),
     })

@@ -38,6 +38,7 @@ pub enum Error {
 }
 
 impl Error {
+    /// For `map_err`: wraps a status with the name of the call that failed.
     pub(crate) fn call(call: &'static str) -> impl FnOnce(tonic::Status) -> Self {
         move |status| Self::Call {
             call,

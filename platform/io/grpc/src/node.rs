@@ -11,7 +11,7 @@ use futures::Stream;
 use tally_model::NodeId;
 use tally_wire::services::harm::What;
 use tally_wire::services::node_client::NodeClient;
-use tally_wire::services::node_server::{Node, NodeServer as Wire};
+use tally_wire::services::node_server::{Node, NodeServer as WireServer};
 use tally_wire::services::{DescribeReply, DescribeRequest, Frame, Harm, HarmCount, HarmReply, HarmRequest};
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status, Streaming};
@@ -61,13 +61,13 @@ impl NodeServer {
         identity: Identity,
         streams: Streams,
         byzantine: Option<Arc<dyn ByzantineSwitch>>,
-    ) -> Wire<Self> {
+    ) -> WireServer<Self> {
         let server = Self {
             identity,
             streams,
             byzantine,
         };
-        Wire::new(server).max_decoding_message_size(FRAME_BYTES)
+        WireServer::new(server).max_decoding_message_size(FRAME_BYTES)
     }
 }
 
@@ -146,12 +146,16 @@ pub async fn send_faults(
     secret: Option<&str>,
     request: HarmRequest,
 ) -> Result<HarmReply, Status> {
-    let unreachable = |error: tonic::transport::Error| Status::unavailable(format!("{address}: {error}"));
+    let to_unavailable = |error: tonic::transport::Error| Status::unavailable(format!("{address}: {error}"));
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(unreachable)?
+        .map_err(to_unavailable)?
         .connect_timeout(FAULT_TIMEOUT)
         .timeout(FAULT_TIMEOUT);
-    let mut client = NodeClient::new(crate::transport::connect(&endpoint).await.map_err(unreachable)?);
+    let mut client = NodeClient::new(
+        crate::transport::connect(&endpoint)
+            .await
+            .map_err(to_unavailable)?,
+    );
     let reply = client.harm(authenticated_request(request, secret)).await?;
     Ok(reply.into_inner())
 }

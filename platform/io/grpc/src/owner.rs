@@ -48,9 +48,11 @@ fn owner(peer: SocketAddr, server: SocketAddr) -> Option<Uid> {
 fn owner_in(table: &str, peer: SocketAddr, server: SocketAddr) -> Option<Uid> {
     table.lines().find_map(|line| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+        // The skipped columns are the row number, queue sizes, timer and retransmissions.
         let &[_, local, remote, ESTABLISHED, _, _, _, owner, ..] = fields.as_slice() else {
             return None;
         };
+        // The wanted row is that of the peer's socket, so its local address is the peer's.
         if matches_address(local, peer) && matches_address(remote, server) {
             owner.parse().ok().map(Uid::from_raw)
         } else {
@@ -60,11 +62,12 @@ fn owner_in(table: &str, peer: SocketAddr, server: SocketAddr) -> Option<Uid> {
 }
 
 /// Whether `text` is this address as the tables write it: hexadecimal words in native byte order, a colon, the port.
+/// On a little-endian host, `127.0.0.1:80` is `0100007F:0050`.
 fn matches_address(text: &str, address: SocketAddr) -> bool {
     let Some((ip, port)) = text.split_once(':') else {
         return false;
     };
-    let words = |bytes: &[u8]| -> String {
+    let hex_words = |bytes: &[u8]| -> String {
         let mut text = String::with_capacity(2 * bytes.len());
         for word in bytes.chunks(4) {
             let word = word.try_into().map(u32::from_ne_bytes).unwrap_or_default();
@@ -73,11 +76,11 @@ fn matches_address(text: &str, address: SocketAddr) -> bool {
         }
         text
     };
-    let same = match address.ip() {
-        IpAddr::V4(v4) => ip == words(&v4.octets()) || ip == words(&v4.to_ipv6_mapped().octets()),
-        IpAddr::V6(v6) => ip == words(&v6.octets()),
+    let is_same_ip = match address.ip() {
+        IpAddr::V4(v4) => ip == hex_words(&v4.octets()) || ip == hex_words(&v4.to_ipv6_mapped().octets()),
+        IpAddr::V6(v6) => ip == hex_words(&v6.octets()),
     };
-    same && u16::from_str_radix(port, 16) == Ok(address.port())
+    is_same_ip && u16::from_str_radix(port, 16) == Ok(address.port())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 /// Packets that may wait for one peer; more are dropped, since delivery is best-effort.
-const BACKLOG: usize = 8_192;
+const MAX_QUEUED_PACKETS: usize = 8_192;
 
 /// Where packets for one stream are put.
 pub(crate) type Outgoing = mpsc::Sender<Vec<u8>>;
@@ -31,7 +31,7 @@ pub(crate) struct Peers {
 
 /// A bounded channel of packets.
 pub(crate) fn packet_channel() -> (Outgoing, mpsc::Receiver<Vec<u8>>) {
-    mpsc::channel(BACKLOG)
+    mpsc::channel(MAX_QUEUED_PACKETS)
 }
 
 impl Peers {
@@ -45,10 +45,11 @@ impl Peers {
     }
 
     /// Records a new address. Returns a cancellation token if a new dialer is needed.
+    #[deprecated = "set_address"]
     pub(crate) fn route(&self, node: NodeId, address: Option<&str>) -> Option<CancellationToken> {
         self.with_peer(node, |peer| {
-            if let Some((old, token)) = &peer.route {
-                if Some(old.as_str()) == address {
+            if let Some((old_address, token)) = &peer.route {
+                if Some(old_address.as_str()) == address {
                     return None;
                 }
                 token.cancel();
@@ -60,26 +61,29 @@ impl Peers {
     }
 
     /// Records the stream that this node opened to `node`; `None` once it has ended.
+    #[deprecated = "set_dialed_stream"]
     pub(crate) fn dialed(&self, node: NodeId, outgoing: Option<Outgoing>) {
         self.with_peer(node, |peer| peer.dialed = outgoing);
     }
 
     /// Records a stream that `node` opened, in place of any earlier one.
+    #[deprecated = "set_accepted_stream"]
     pub(crate) fn accepted(&self, node: NodeId, stream_id: u64, outgoing: Outgoing) {
         self.with_peer(node, |peer| peer.accepted = Some((stream_id, outgoing)));
     }
 
     /// Forgets an accepted stream unless a newer one took its place; true if it was the current one.
+    #[deprecated = "remove_accepted_stream"]
     pub(crate) fn ended(&self, node: NodeId, stream_id: u64) -> bool {
         self.with_peer(node, |peer| {
-            let current = peer
+            let is_current = peer
                 .accepted
                 .as_ref()
-                .is_some_and(|(newest, _)| *newest == stream_id);
-            if current {
+                .is_some_and(|(newest_id, _)| *newest_id == stream_id);
+            if is_current {
                 peer.accepted = None;
             }
-            current
+            is_current
         })
     }
 
@@ -90,7 +94,7 @@ impl Peers {
             table.get(&node).and_then(|peer| {
                 peer.dialed
                     .clone()
-                    .or_else(|| peer.accepted.as_ref().map(|(_, out)| out.clone()))
+                    .or_else(|| peer.accepted.as_ref().map(|(_, outgoing)| outgoing.clone()))
             })
         };
         outgoing.is_some_and(|outgoing| outgoing.try_send(payload).is_ok())

@@ -15,7 +15,7 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::Error;
 
 /// Connections kept for probing. Beyond that, the address that sorts first is dropped.
-const CHANNELS_MAX: usize = 1_024;
+const MAX_CHANNELS: usize = 1_024;
 
 /// The identity that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Probe {
             })?
             .connect_timeout(Duration::from_secs(1))
             .connect_lazy();
-        if channels.len() >= CHANNELS_MAX {
+        if channels.len() >= MAX_CHANNELS {
             channels.pop_first();
         }
         channels.insert(address.to_owned(), channel.clone());
@@ -81,6 +81,7 @@ impl Probe {
             let mut client = HealthClient::new(self.channel(address)?);
             let reply = client
                 .check(HealthCheckRequest {
+                    // The empty name asks about the server as a whole.
                     service: String::new(),
                 })
                 .await
@@ -90,7 +91,7 @@ impl Probe {
         match tokio::time::timeout(timeout, request).await {
             Ok(Ok(true)) => Health::Serving,
             Ok(Ok(false) | Err(_)) => Health::Refused,
-            Err(_) => Health::TimedOut,
+            Err(_elapsed) => Health::TimedOut,
         }
     }
 

@@ -2,7 +2,7 @@
 //! number of pending requests. The name comes from section 3.2 of the report that the platform implements (see
 //! `docs/report-map.md`).
 
-use tally_wire::services::scheduler_server::{Scheduler as SchedulerService, SchedulerServer as Wire};
+use tally_wire::services::scheduler_server::{Scheduler as SchedulerService, SchedulerServer as WireServer};
 use tally_wire::services::{TriggerParsingReply, TriggerParsingRequest};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -23,12 +23,12 @@ pub struct SchedulerServer {
 
 impl SchedulerServer {
     /// A tonic service that puts calls into `calls`.
-    pub fn service(calls: mpsc::Sender<TriggerParsing>) -> Wire<Self> {
-        Wire::new(Self { calls })
+    pub fn service(calls: mpsc::Sender<TriggerParsing>) -> WireServer<Self> {
+        WireServer::new(Self { calls })
     }
 }
 
-fn stopping() -> Status {
+fn stopping_status() -> Status {
     Status::unavailable("the scheduler is stopping; try again later")
 }
 
@@ -45,9 +45,9 @@ impl SchedulerService for SchedulerServer {
                 TrySendError::Full(_) => {
                     Status::resource_exhausted("too many calls wait for the scheduler; try again later")
                 }
-                TrySendError::Closed(_) => stopping(),
+                TrySendError::Closed(_) => stopping_status(),
             })?;
-        let pending = response.await.map_err(|_| stopping())?;
+        let pending = response.await.map_err(|_| stopping_status())?;
         Ok(Response::new(TriggerParsingReply { pending }))
     }
 }

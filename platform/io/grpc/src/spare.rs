@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Sends on the node id and incarnation that a `Describe` call assigns to the spare.
+/// Forwards the node id and incarnation that a `Describe` call assigns to the spare.
 struct Spare(mpsc::Sender<(NodeId, u32)>);
 
 fn not_a_member<T>() -> Result<T, Status> {
@@ -48,6 +48,7 @@ impl Node for Spare {
 /// # Errors
 /// If the listener cannot be used.
 pub async fn await_identity(listener: TcpListener) -> io::Result<((NodeId, u32), TcpListener)> {
+    // Only a standard listener can be cloned. The temporary server consumes the clone.
     let listener = listener.into_std()?;
     let incoming = crate::incoming(TcpListener::from_std(listener.try_clone()?)?);
     let (sender, mut identities) = mpsc::channel(1);

@@ -33,6 +33,7 @@ const REDIAL_MAX: Duration = Duration::from_millis(500);
 /// The header that carries the secret of a platform's members.
 const SECRET_HEADER: &str = "tally-member";
 /// Largest frame.
+#[deprecated = "MAX_FRAME_BYTES"]
 pub(crate) const FRAME_BYTES: usize = 8 * 1024 * 1024;
 
 /// Events of the transport.
@@ -99,7 +100,7 @@ impl Streams {
     /// that a header can have.
     pub fn with_secret(self, secret: &str) -> Self {
         if let Some(secret) = sensitive_header(secret) {
-            let _known = self.shared.secret.set(secret);
+            let _already_set = self.shared.secret.set(secret);
         }
         self
     }
@@ -127,7 +128,9 @@ impl Streams {
                 return;
             };
             receive(&mut incoming, node, &shared).await;
-            if shared.peers.ended(node, stream_id) {
+            // The peer is not lost if it has opened a newer stream meanwhile.
+            let was_current = shared.peers.ended(node, stream_id);
+            if was_current {
                 let _ = shared.events.send(StreamEvent::Lost(node)).await;
             }
         });
@@ -139,7 +142,8 @@ impl Streams {
         let mut backoff = REDIAL_MIN;
         loop {
             let attempt = async {
-                if self.exchange(node, &address).await {
+                let was_up = self.exchange(node, &address).await;
+                if was_up {
                     backoff = REDIAL_MIN;
                 }
                 self.shared.peers.dialed(node, None);
@@ -252,8 +256,8 @@ pub(crate) fn authenticated_request<T>(message: T, secret: Option<&str>) -> Requ
 fn constant_time_eq(presented: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
     let presented = presented.as_encoded_bytes();
     let secret = secret.as_encoded_bytes();
-    let differing = presented.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
-    presented.len() == secret.len() && differing == 0
+    let differing_bits = presented.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
+    presented.len() == secret.len() && differing_bits == 0
 }
 
 /// Waits for the first frame, which identifies the peer.
@@ -315,9 +319,9 @@ fn frames<T: FromFrame>(
     me: NodeId,
     packets: mpsc::Receiver<Vec<u8>>,
 ) -> impl Stream<Item = T> + Send + use<T> {
-    let hello = Some(me.to_string());
-    futures::stream::unfold((hello, packets), |(hello, mut packets)| async move {
-        if let Some(from) = hello {
+    let unsent_name = Some(me.to_string());
+    futures::stream::unfold((unsent_name, packets), |(unsent_name, mut packets)| async move {
+        if let Some(from) = unsent_name {
             let frame = Frame {
                 from,
                 packets: Vec::new(),

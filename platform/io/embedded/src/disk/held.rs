@@ -8,9 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use redb::StorageBackend;
 
 /// Bytes of a block of the overlay; one page.
-const BLOCK: usize = 4096;
+const BLOCK_BYTES: usize = 4096;
 /// Bytes that a disk writes atomically.
-const SECTOR: usize = 512;
+const SECTOR_BYTES: usize = 512;
 
 /// Blocks that differ from the file, and the length that it should have.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Overlay {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        (self.blocks.len() * BLOCK) as u64
+        (self.blocks.len() * BLOCK_BYTES) as u64
     }
 
     pub(super) const fn len(&self) -> u64 {
@@ -43,10 +43,10 @@ impl Overlay {
     pub(super) fn set_len(&mut self, len: u64) {
         self.len = len;
         self.valid_len = self.valid_len.min(len);
-        self.blocks.retain(|block, _| *block < len);
-        let last = len - len % BLOCK as u64;
-        if let Some(bytes) = self.blocks.get_mut(&last) {
-            bytes[(len - last) as usize..].fill(0);
+        self.blocks.retain(|block_offset, _| *block_offset < len);
+        let last_block_offset = len - len % BLOCK_BYTES as u64;
+        if let Some(bytes) = self.blocks.get_mut(&last_block_offset) {
+            bytes[(len - last_block_offset) as usize..].fill(0);
         }
     }
 
@@ -57,16 +57,16 @@ impl Overlay {
         }
 
         let available = self.valid_len.saturating_sub(offset).min(out.len() as u64) as usize;
-        let (old, zeroed) = out.split_at_mut(available);
+        let (from_file, zeroed) = out.split_at_mut(available);
         if available > 0 {
-            file.read(offset, old)?;
+            file.read(offset, from_file)?;
         }
         zeroed.fill(0);
 
-        let first = offset - offset % BLOCK as u64;
-        for (block_offset, bytes) in self.blocks.range(first..end) {
+        let first_block_offset = offset - offset % BLOCK_BYTES as u64;
+        for (block_offset, bytes) in self.blocks.range(first_block_offset..end) {
             let overlap_start = offset.max(*block_offset);
-            let overlap_end = end.min(block_offset + BLOCK as u64);
+            let overlap_end = end.min(block_offset + BLOCK_BYTES as u64);
             out[(overlap_start - offset) as usize..(overlap_end - offset) as usize].copy_from_slice(
                 &bytes[(overlap_start - block_offset) as usize..(overlap_end - block_offset) as usize],
             );
@@ -78,23 +78,24 @@ impl Overlay {
         let end = offset + data.len() as u64;
         self.len = self.len.max(end);
 
-        let mut block_offset = offset - offset % BLOCK as u64;
+        let mut block_offset = offset - offset % BLOCK_BYTES as u64;
         while block_offset < end {
+            // A new block starts as a copy of the file, because the write may cover only a part of it.
             if !self.blocks.contains_key(&block_offset) {
-                let mut bytes = vec![0; BLOCK];
-                let available = (self.len - block_offset).min(BLOCK as u64) as usize;
+                let mut bytes = vec![0; BLOCK_BYTES];
+                let available = (self.len - block_offset).min(BLOCK_BYTES as u64) as usize;
                 self.read(file, block_offset, &mut bytes[..available])?;
                 self.blocks.insert(block_offset, bytes);
             }
             if let Some(bytes) = self.blocks.get_mut(&block_offset) {
                 let overlap_start = offset.max(block_offset);
-                let overlap_end = end.min(block_offset + BLOCK as u64);
+                let overlap_end = end.min(block_offset + BLOCK_BYTES as u64);
                 bytes[(overlap_start - block_offset) as usize..(overlap_end - block_offset) as usize]
                     .copy_from_slice(
                         &data[(overlap_start - offset) as usize..(overlap_end - offset) as usize],
                     );
             }
-            block_offset += BLOCK as u64;
+            block_offset += BLOCK_BYTES as u64;
         }
         Ok(())
     }
@@ -103,11 +104,11 @@ impl Overlay {
     pub(super) fn write_random_sectors(&self, file: &impl StorageBackend, seed: u64) -> IoResult<u64> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut survived = 0;
-        for (block, bytes) in &self.blocks {
-            for (index, sector) in bytes.chunks(SECTOR).enumerate() {
-                let at = block + (index * SECTOR) as u64;
-                if at < self.len && random.random_bool(0.5) {
-                    file.write(at, sector)?;
+        for (block_offset, bytes) in &self.blocks {
+            for (index, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
+                let sector_offset = block_offset + (index * SECTOR_BYTES) as u64;
+                if sector_offset < self.len && random.random_bool(0.5) {
+                    file.write(sector_offset, sector)?;
                     survived += sector.len() as u64;
                 }
             }
