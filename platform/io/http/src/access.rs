@@ -35,12 +35,12 @@ pub(crate) fn authorize(headers: &HeaderMap, token: Option<&str>, is_loopback: b
     Err(ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", message))
 }
 
-/// Whether this value of `Authorization` has the token.
+/// Whether this value of `Authorization` is `Bearer TOKEN`.
 pub(crate) fn bears_token(authorization: &HeaderValue, token: &str) -> bool {
     let Some((scheme, given)) = authorization.to_str().ok().and_then(|text| text.split_once(' ')) else {
         return false;
     };
-    // Hashes are compared in constant time.
+    // Hashes are compared in constant time, so the timing reveals nothing about the token.
     scheme.eq_ignore_ascii_case("bearer")
         && blake3::hash(given.trim().as_bytes()) == blake3::hash(token.as_bytes())
 }

@@ -29,31 +29,37 @@ impl Default for StatusCounters {
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
     /// Answers with a value.
+    #[deprecated = "value_answers"]
     pub(crate) values: AtomicU64,
     /// Answers with a failure, in the order of `Failure::ALL`.
+    #[deprecated = "failure_answers"]
     pub(crate) failures: [AtomicU64; Failure::ALL.len()],
     /// The latency histogram, not cumulative. The last bucket has no upper bound.
+    #[deprecated = "latency_buckets"]
     pub(crate) buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     /// The sum of all latencies.
+    #[deprecated = "latency_sum_micros"]
     pub(crate) latency_micros: AtomicU64,
     statuses: StatusCounters,
     /// Requests in a handler now.
+    #[deprecated = "active_requests"]
     pub(crate) active: AtomicUsize,
-    /// The peak of `active`.
+    /// The most requests that were in handlers at once.
     pub(crate) peak_active: AtomicUsize,
 }
 
 impl Metrics {
     /// Counts an answer that is stored at `now`.
+    #[deprecated = "record_answer"]
     pub(crate) fn answered(&self, answer: &AnswerMessage, now: Instant) {
-        match &answer.outcome.value() {
+        let outcome_counter = match &answer.outcome.value() {
             Ok(_) => &self.values,
             Err(failure) => {
                 let index = Failure::ALL.iter().position(|f| f == failure).unwrap_or(0);
                 &self.failures[index]
             }
-        }
-        .fetch_add(1, Ordering::Relaxed);
+        };
+        outcome_counter.fetch_add(1, Ordering::Relaxed);
         let latency = now.since(answer.accepted);
         let bucket = LATENCY_BOUNDS.partition_point(|bound| *bound < latency.as_secs_f64());
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
@@ -62,6 +68,7 @@ impl Metrics {
     }
 
     /// Counts a response.
+    #[deprecated = "record_response"]
     pub(crate) fn responded(&self, status: u16) {
         if let Some(counter) = self.statuses.0.get(usize::from(status)) {
             counter.fetch_add(1, Ordering::Relaxed);
@@ -81,6 +88,7 @@ impl Metrics {
     }
 
     /// Counts a request that enters a handler.
+    #[deprecated = "record_request_start"]
     pub(crate) fn begin(&self) {
         let active = self.active.fetch_add(1, Ordering::AcqRel) + 1;
         self.peak_active.fetch_max(active, Ordering::AcqRel);

@@ -6,11 +6,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tally_model::AnswerMessage;
 use tally_model::function::LogEntry;
 
-/// Bytes of one function's log.
+/// Size limit of one function's log; the oldest entries are dropped first.
 const MAX_LOG_BYTES: usize = 64 << 10;
-/// Functions that have a log. The one that has been silent for longest loses it first.
+/// The most functions that have a log. The one that has been silent for longest loses it first.
 const MAX_LOGS: usize = 256;
 
+/// The logs by function name.
 #[derive(Debug, Default)]
 pub(crate) struct FunctionLogs(Mutex<BTreeMap<String, Log>>);
 
@@ -30,6 +31,7 @@ impl FunctionLogs {
     pub(crate) fn append(&self, answer: &AnswerMessage) {
         for call in answer.output.iter().flat_map(|output| &output.logs) {
             let entry = LogEntry {
+                // The time at which the answer was completed.
                 at: answer.folded,
                 request: answer.id,
                 text: call.text.clone(),

@@ -21,8 +21,9 @@ pub(crate) struct FunctionMetrics(Mutex<BTreeMap<String, Counts>>);
 #[derive(Debug, Default)]
 struct Counts {
     errors: u64,
-    buckets: [u64; LATENCY_BOUNDS.len() + 1],
-    duration: Duration,
+    /// A histogram of the calls, not cumulative. The last bucket has no upper bound.
+    duration_buckets: [u64; LATENCY_BOUNDS.len() + 1],
+    total_duration: Duration,
 }
 
 impl FunctionMetrics {
@@ -51,14 +52,14 @@ impl FunctionMetrics {
 
     fn record_call(&self, function: &str, duration: Duration, is_error: bool) {
         let mut by_function = self.counts();
-        let labels = by_function.len() - usize::from(by_function.contains_key(OVERFLOW_LABEL));
-        let has_label = labels < MAX_LABELS || by_function.contains_key(function);
+        let labelled_functions = by_function.len() - usize::from(by_function.contains_key(OVERFLOW_LABEL));
+        let has_label = labelled_functions < MAX_LABELS || by_function.contains_key(function);
         let label = if has_label { function } else { OVERFLOW_LABEL };
 
         let counts = by_function.entry(label.to_owned()).or_default();
         counts.errors += u64::from(is_error);
-        counts.buckets[LATENCY_BOUNDS.partition_point(|bound| *bound < duration.as_secs_f64())] += 1;
-        counts.duration += duration;
+        counts.duration_buckets[LATENCY_BOUNDS.partition_point(|bound| *bound < duration.as_secs_f64())] += 1;
+        counts.total_duration += duration;
     }
 
     /// Frees the label of a function.
@@ -72,7 +73,7 @@ impl FunctionMetrics {
         writeln!(text, "# HELP tally_function_calls Calls of a function.")?;
         writeln!(text, "# TYPE tally_function_calls counter")?;
         for (name, counts) in by_function.iter() {
-            let calls: u64 = counts.buckets.iter().sum();
+            let calls: u64 = counts.duration_buckets.iter().sum();
             writeln!(text, "tally_function_calls_total{{function=\"{name}\"}} {calls}")?;
         }
 
@@ -100,19 +101,19 @@ impl FunctionMetrics {
                 .iter()
                 .map(|bound| format!("{bound:?}"))
                 .chain(["+Inf".to_owned()]);
-            let mut count = 0;
-            for (bound, bucket) in bounds.zip(counts.buckets) {
-                count += bucket;
+            let mut cumulative = 0;
+            for (bound, bucket) in bounds.zip(counts.duration_buckets) {
+                cumulative += bucket;
                 writeln!(
                     text,
-                    "{DURATION}_bucket{{function=\"{name}\",le=\"{bound}\"}} {count}"
+                    "{DURATION}_bucket{{function=\"{name}\",le=\"{bound}\"}} {cumulative}"
                 )?;
             }
-            writeln!(text, "{DURATION}_count{{function=\"{name}\"}} {count}")?;
+            writeln!(text, "{DURATION}_count{{function=\"{name}\"}} {cumulative}")?;
             writeln!(
                 text,
                 "{DURATION}_sum{{function=\"{name}\"}} {}",
-                counts.duration.as_secs_f64()
+                counts.total_duration.as_secs_f64()
             )?;
         }
         Ok(())

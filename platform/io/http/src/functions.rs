@@ -24,7 +24,7 @@ use crate::{access, input, read, submit};
 /// `NAME=VALUE`, percent-encoded. It is a header because proxies log queries.
 const VARIABLE_HEADER: HeaderName = HeaderName::from_static("tally-variable");
 
-type Name = Result<Path<String>, PathRejection>;
+type NameInPath = Result<Path<String>, PathRejection>;
 
 /// `GET /v1/functions`.
 pub(crate) async fn list(State(app): State<App>) -> Result<Json<Vec<Function>>, ApiError> {
@@ -32,7 +32,7 @@ pub(crate) async fn list(State(app): State<App>) -> Result<Json<Vec<Function>>, 
 }
 
 /// `GET /v1/functions/{name}`.
-pub(crate) async fn get(State(app): State<App>, name: Name) -> Result<Json<Function>, ApiError> {
+pub(crate) async fn get(State(app): State<App>, name: NameInPath) -> Result<Json<Function>, ApiError> {
     let name = validated_name(name)?;
     let function = app.handle.registry()?.get(&name).await?;
     function.map(Json).ok_or_else(|| not_found(&name))
@@ -41,14 +41,14 @@ pub(crate) async fn get(State(app): State<App>, name: Name) -> Result<Json<Funct
 /// `PUT /v1/functions/{name}?http=true`.
 pub(crate) async fn deploy(
     State(app): State<App>,
-    name: Name,
+    name: NameInPath,
     uri: Uri,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Function>, ApiError> {
-    let mut http = false;
+    let mut serves_http = false;
     for (parameter, value) in read::query_parameters(&uri)? {
-        http = match (parameter.as_str(), value.as_str()) {
+        serves_http = match (parameter.as_str(), value.as_str()) {
             ("http", "true") => true,
             ("http", "false") => false,
             _ => {
@@ -62,16 +62,16 @@ pub(crate) async fn deploy(
     let (registry, name) = authorized_registry(&app, &headers, name)?;
     let variables = variables_from_headers(&headers)?;
 
-    let _upload = app.handle.inner.uploads.acquire().await;
+    let _upload_permit = app.handle.inner.uploads.acquire().await;
     let module = input::read_body(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
-    // After the upload, because a client that is still sending would miss the reason.
+    // Checked only after the upload, because a client that is still sending would miss the reason.
     if app.handle.is_synthetic(&name) {
         let message = format!("`{name}` is a synthetic function of this platform: choose another name");
         return Err(ApiError::bad_request(message));
     }
     let deployment = Deployment {
         module: module.into(),
-        http,
+        http: serves_http,
         variables,
     };
     Ok(Json(registry.deploy(&name, deployment).await?))
@@ -94,7 +94,7 @@ fn variables_from_headers(headers: &HeaderMap) -> Result<Variables, ApiError> {
 /// `POST /v1/functions/{name}/rollback`.
 pub(crate) async fn roll_back(
     State(app): State<App>,
-    name: Name,
+    name: NameInPath,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
     let (registry, name) = authorized_registry(&app, &headers, name)?;
@@ -102,10 +102,10 @@ pub(crate) async fn roll_back(
     function.map(Json).ok_or_else(|| not_found(&name))
 }
 
-/// `POST /v1/functions/{name}/log`. A page could read it with a GET; see [`access::authorize`].
+/// `POST /v1/functions/{name}/log`. It is not a GET, because a web page could then read the log; see [`access::authorize`].
 pub(crate) async fn log(
     State(app): State<App>,
-    name: Name,
+    name: NameInPath,
     headers: HeaderMap,
 ) -> Result<Json<Vec<LogEntry>>, ApiError> {
     let (registry, name) = authorized_registry(&app, &headers, name)?;
@@ -116,7 +116,7 @@ pub(crate) async fn log(
 /// `DELETE /v1/functions/{name}`.
 pub(crate) async fn remove(
     State(app): State<App>,
-    name: Name,
+    name: NameInPath,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
     let (registry, name) = authorized_registry(&app, &headers, name)?;
@@ -129,13 +129,14 @@ pub(crate) async fn remove(
 /// `POST /v1/functions/{name}`: submits the expression `name("BODY")` and waits for its answer.
 pub(crate) async fn call(
     State(app): State<App>,
-    name: Name,
+    name: NameInPath,
     headers: HeaderMap,
     body: Body,
 ) -> Result<HttpResponse, ApiError> {
     let handle = &app.handle;
     let name = validated_name(name)?;
-    let key = input::token_header(&headers, &submit::IDEMPOTENCY_KEY_HEADER, submit::MAX_KEY_LEN)?;
+    let idempotency_key =
+        input::token_header(&headers, &submit::IDEMPOTENCY_KEY_HEADER, submit::MAX_KEY_LEN)?;
     let body = input::read_body(&handle.inner.limits, MAX_INPUT_BYTES, &headers, body).await?;
     let argument = str::from_utf8(&body).map_err(|_| ApiError::bad_request("the body is not UTF-8"))?;
 
@@ -143,7 +144,7 @@ pub(crate) async fn call(
     let Resolved { versions, wrong_kind } = submit::resolve_functions(handle, &expression).await?;
     let is_deployed = !versions.is_empty();
     let response = handle
-        .submit(expression.clone(), versions, key, None, None, None)
+        .submit(expression.clone(), versions, idempotency_key, None, None, None)
         .await;
     let id = match response.map_err(|_| read::gateway_unavailable(handle))? {
         Response::Accepted { id } => id,
@@ -151,6 +152,7 @@ pub(crate) async fn call(
         Response::Refused { .. } if !is_deployed => {
             return Err(wrong_kind.unwrap_or_else(|| not_found(&name)));
         }
+        // The function exists, so only the diagnostics can say why the call was refused.
         Response::Refused { failure, diagnostics } if handle.is_synthetic(&name) => {
             return Err(submit::invalid_expression_error(
                 &expression,
@@ -162,6 +164,7 @@ pub(crate) async fn call(
         other => return read::to_http_response(other, false),
     };
 
+    // `wait` caps the timeout at the platform's limit.
     if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
         return Ok(call_response(&answer));
     }
@@ -188,7 +191,7 @@ fn call_response(answer: &AnswerMessage) -> HttpResponse {
     with_answer_headers(answer.id, ApiError::new(status, failure.name(), message))
 }
 
-/// Adds the location of the answer and its certificate, and stops browsers from rendering a guest's text as a page.
+/// Adds the location of the answer and its certificate, and stops browsers from rendering a function's output as a page.
 fn with_answer_headers(id: RequestId, response: impl IntoResponse) -> HttpResponse {
     let headers = [
         (header::LOCATION, format!("/v1/expressions/{id}")),
@@ -201,7 +204,7 @@ fn with_answer_headers(id: RequestId, response: impl IntoResponse) -> HttpRespon
 fn authorized_registry<'a>(
     app: &'a App,
     headers: &HeaderMap,
-    name: Name,
+    name: NameInPath,
 ) -> Result<(&'a dyn Registry, String), ApiError> {
     // The registry comes first: until it is open, the token is not known.
     let registry = app.handle.registry()?;
@@ -209,7 +212,7 @@ fn authorized_registry<'a>(
     Ok((registry, validated_name(name)?))
 }
 
-fn validated_name(name: Name) -> Result<String, ApiError> {
+fn validated_name(name: NameInPath) -> Result<String, ApiError> {
     match name {
         Ok(Path(name)) if is_name(&name) => Ok(name),
         _ => Err(ApiError::bad_request(NAME_RULE)),

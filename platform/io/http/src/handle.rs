@@ -55,25 +55,36 @@ pub struct GatewayHandle {
 pub(crate) struct Inner {
     pub(crate) limits: Limits,
     pub(crate) now: Now,
+    #[deprecated = "status_source"]
     pub(crate) source: Arc<dyn StatusSource>,
     pub(crate) subscribers: Subscribers,
     pub(crate) journal: Journal,
     pub(crate) metrics: Metrics,
     pub(crate) connections: Arc<Connections>,
+    #[deprecated = "upload_permits"]
     pub(crate) uploads: Semaphore,
+    #[deprecated = "large_request_permits"]
     pub(crate) large_requests: Semaphore,
+    #[deprecated = "large_response_permits"]
     pub(crate) large_responses: Arc<Semaphore>,
     pub(crate) function_logs: FunctionLogs,
     pub(crate) function_metrics: FunctionMetrics,
-    /// The registry, and the token that changes need.
-    functions: OnceLock<(Box<dyn Registry>, Option<String>)>,
+    functions: OnceLock<ServedFunctions>,
     synthetic_functions: OnceLock<BTreeSet<String>>,
+    /// The counts that the gateway last reported.
     gauge: RwLock<Gauge>,
+    /// Sends to the gateway's driver.
     events: mpsc::Sender<GatewayEvent>,
-    calls: Mutex<HashMap<CallId, oneshot::Sender<Response>>>,
+    pending_calls: Mutex<HashMap<CallId, oneshot::Sender<Response>>>,
     next_call_id: AtomicU64,
     /// Why calls are refused; `None` while they are accepted.
-    closed: RwLock<Option<String>>,
+    closed_reason: RwLock<Option<String>>,
+}
+
+struct ServedFunctions {
+    registry: Box<dyn Registry>,
+    /// The token that a client needs to change functions.
+    deploy_token: Option<String>,
 }
 
 impl fmt::Debug for GatewayHandle {
@@ -114,9 +125,9 @@ impl GatewayHandle {
             synthetic_functions: OnceLock::new(),
             gauge: RwLock::default(),
             events,
-            calls: Mutex::default(),
+            pending_calls: Mutex::default(),
             next_call_id: AtomicU64::new(1),
-            closed: RwLock::default(),
+            closed_reason: RwLock::default(),
         };
         let inner = Arc::new(inner);
         (Self { inner }, receiver)
@@ -125,10 +136,13 @@ impl GatewayHandle {
     /// Serves the functions of `registry` from now on. Without a token they can be changed only if the server listens on
     /// loopback.
     pub fn serve_functions(&self, registry: Box<dyn Registry>, token: Option<String>) {
-        self.inner.functions.get_or_init(|| (registry, token));
+        self.inner.functions.get_or_init(|| ServedFunctions {
+            registry,
+            deploy_token: token,
+        });
     }
 
-    /// Reserves the names of the platform's synthetic functions, so that no module is deployed under them.
+    /// Reserves the names of the platform's synthetic (configured, not deployed) functions, so that no module is deployed under them.
     pub fn reserve_synthetic(&self, names: BTreeSet<String>) {
         self.inner.synthetic_functions.get_or_init(|| names);
     }
@@ -141,16 +155,15 @@ impl GatewayHandle {
     }
 
     pub(crate) fn registry(&self) -> Result<&dyn Registry, RegistryError> {
-        let registry = self.inner.functions.get().map(|(registry, _)| &**registry);
+        let registry = self.inner.functions.get().map(|functions| &*functions.registry);
         registry.ok_or_else(|| RegistryError::Unavailable("the store of functions is not open".into()))
     }
 
     pub(crate) fn deploy_token(&self) -> Option<&str> {
-        let (_, token) = self.inner.functions.get()?;
-        token.as_deref()
+        self.inner.functions.get()?.deploy_token.as_deref()
     }
 
-    /// Carries out a command of the gateway, or returns it if it is for a port.
+    /// Carries out a command of the gateway, or returns it if it is for a port (the queues or the store).
     pub fn execute(&self, command: GatewayCommand) -> Option<PortCommand> {
         match command {
             GatewayCommand::Port(command) => return Some(command),
@@ -164,25 +177,34 @@ impl GatewayHandle {
 
     /// Answers all waiting calls, and all new ones until [`GatewayHandle::open`], with 503 and this reason.
     pub fn close(&self, reason: String) {
-        *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        *self
+            .inner
+            .closed_reason
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = Some(reason);
         // Dropping the senders wakes the waiting handlers with an error.
-        self.calls().clear();
+        self.pending_calls().clear();
     }
 
     /// Passes calls to the gateway again.
     pub fn open(&self) {
-        *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = None;
+        *self
+            .inner
+            .closed_reason
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     /// Why the server is closed, if it is.
+    #[deprecated = "closed_reason"]
     pub(crate) fn closed(&self) -> Option<String> {
-        let closed = self.inner.closed.read();
+        let closed = self.inner.closed_reason.read();
         closed.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Completes a call; one whose client went away is ignored.
     pub fn respond(&self, call: CallId, response: Response) {
-        let sender = self.calls().remove(&call);
+        let sender = self.pending_calls().remove(&call);
         if let Some(sender) = sender {
             // The client may have just disconnected.
             let _gone = sender.send(response);
@@ -203,6 +225,7 @@ impl GatewayHandle {
     }
 
     /// Stores the gateway's newest gauge values.
+    #[deprecated = "set_gauge"]
     pub fn report(&self, gauge: Gauge) {
         *self.inner.gauge.write().unwrap_or_else(PoisonError::into_inner) = gauge;
     }
@@ -217,16 +240,19 @@ impl GatewayHandle {
         self.inner.metrics.peak_active.load(Ordering::Acquire)
     }
 
-    fn calls(&self) -> std::sync::MutexGuard<'_, HashMap<CallId, oneshot::Sender<Response>>> {
-        self.inner.calls.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending_calls(&self) -> std::sync::MutexGuard<'_, HashMap<CallId, oneshot::Sender<Response>>> {
+        self.inner
+            .pending_calls
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Submits; returns when the request is accepted or refused.
+    /// Submits a request; returns when it is accepted or refused. `http` is set for a request to an HTTP function.
     pub(crate) async fn submit(
         &self,
         expression: String,
         functions: Versions,
-        key: Option<String>,
+        idempotency_key: Option<String>,
         tag: Option<String>,
         work_key: Option<u64>,
         http: Option<Box<HttpRequest>>,
@@ -236,7 +262,7 @@ impl GatewayHandle {
                 call,
                 expression,
                 functions,
-                key,
+                key: idempotency_key,
                 tag,
                 work_key,
                 entropy: rand::random(),
@@ -268,34 +294,35 @@ impl GatewayHandle {
     ) -> Result<Response, GatewayUnavailable> {
         let id = self.inner.next_call_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        self.calls().insert(id, sender);
-        let call = Call {
+        self.pending_calls().insert(id, sender);
+        let call = CallGuard {
             handle: self,
             id,
-            done: AtomicBool::new(false),
+            is_finished: AtomicBool::new(false),
         };
         // Checked after the call is registered, so that a concurrent `close` either drops it or is seen here.
         if self.closed().is_some() || self.inner.events.try_send(event(id)).is_err() {
-            call.done.store(true, Ordering::Relaxed);
-            self.calls().remove(&id);
+            call.is_finished.store(true, Ordering::Relaxed);
+            self.pending_calls().remove(&id);
             return Err(GatewayUnavailable);
         }
         let response = receiver.await;
-        call.done.store(true, Ordering::Relaxed);
+        call.is_finished.store(true, Ordering::Relaxed);
         response.map_err(|_| GatewayUnavailable)
     }
 }
 
 /// An open call. If it is dropped before its response, the gateway learns that the client went away.
-struct Call<'a> {
+struct CallGuard<'a> {
     handle: &'a GatewayHandle,
     id: CallId,
-    done: AtomicBool,
+    is_finished: AtomicBool,
 }
 
-impl Drop for Call<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        if !self.done.load(Ordering::Relaxed) && self.handle.calls().remove(&self.id).is_some() {
+        if !self.is_finished.load(Ordering::Relaxed) && self.handle.pending_calls().remove(&self.id).is_some()
+        {
             // If the queue is full, the call runs to completion; its wait is bounded.
             let _full = self
                 .handle

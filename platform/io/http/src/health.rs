@@ -49,14 +49,14 @@ pub async fn serve_health(
         limits,
         connections: Arc::new(Connections::default()),
         refusal: AT_CAP_RESPONSE,
-        ambiguous,
+        ambiguous: ambiguous_length_response,
         stop: CancellationToken::new(),
     };
     tally_listen::serve(listener, listen, shutdown).await;
 }
 
 /// The response to a request whose body length is ambiguous.
-fn ambiguous() -> Response<Body> {
+fn ambiguous_length_response() -> Response<Body> {
     let close = [(axum::http::header::CONNECTION, "close")];
     (StatusCode::BAD_REQUEST, close).into_response()
 }

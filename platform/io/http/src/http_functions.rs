@@ -24,7 +24,7 @@ use crate::handle::{App, GatewayHandle};
 use crate::problem::ApiError;
 use crate::{access, functions, input, read, submit};
 
-/// Where the request and its response are, with their certificate.
+/// Gives the path from which to fetch the request and its response, with their certificate.
 const CERTIFICATE_HEADER: HeaderName = HeaderName::from_static("tally-certificate");
 /// Every connection may hold a body of this size. Larger ones need a permit, so that all fit the gateway's memory.
 const SMALL_BODY_BYTES: usize = 16 << 10;
@@ -42,6 +42,7 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
         other => return read::to_http_response(other, false),
     };
 
+    // `wait` caps the timeout at the platform's limit.
     if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
         return Ok(respond(handle, &answer));
     }
@@ -55,7 +56,7 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
 async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
     let (head, mut body) = request.into_parts();
     let name = function_name(&head)?;
-    let key = input::token_header(
+    let idempotency_key = input::token_header(
         &head.headers,
         &submit::IDEMPOTENCY_KEY_HEADER,
         submit::MAX_KEY_LEN,
@@ -98,7 +99,7 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
     let response = handle.submit(
         format!("{name}()"),
         versions,
-        key,
+        idempotency_key,
         None,
         None,
         Some(Box::new(request)),
@@ -117,11 +118,13 @@ fn function_name(head: &Parts) -> Result<&str, ApiError> {
     let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
     let name = below_prefix.split('/').next().unwrap_or_default();
     if !is_name(name) {
+        // An invalid name may be of any length, so only its start is quoted.
         return Err(functions::not_found(&format!("{name:.64}")));
     }
 
-    // A service worker controls the folder of its script, which here would be that of all functions.
-    if name == below_prefix && head.headers.contains_key("service-worker") {
+    // A service worker controls the folder of its script, which for `/fn/name` is that of all functions.
+    let is_outside_own_folder = name == below_prefix;
+    if is_outside_own_folder && head.headers.contains_key("service-worker") {
         let message = format!("a service worker must be below {PATH_PREFIX}{name}/");
         return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message));
     }
@@ -130,26 +133,28 @@ fn function_name(head: &Parts) -> Result<&str, ApiError> {
 
 /// The headers that a function gets.
 fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
+    // The headers that `Connection` names apply to this hop only.
     let connection = head.headers.get_all(header::CONNECTION).iter();
-    let connection_options: Vec<&str> = connection
+    let named_in_connection: Vec<&str> = connection
         .flat_map(|value| value.to_str().unwrap_or_default().split(','))
         .map(str::trim)
         .collect();
     let forwarded = head.headers.iter().filter(|(name, value)| {
         let name = name.as_str();
-        // As a variable, `X_User` could pass for `X-User`, and `Proxy` for the setting `HTTP_PROXY`.
-        let is_ambiguous = name == "proxy"
+        // Functions get headers as environment variables, where
+        // `X_User` could pass for `X-User`, and `Proxy` for the setting `HTTP_PROXY`.
+        let can_spoof = name == "proxy"
             || !name
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         let is_framing = HOP_BY_HOP_HEADERS.contains(&name)
-            || connection_options
+            || named_in_connection
                 .iter()
                 .any(|option| option.eq_ignore_ascii_case(name))
             || matches!(name, "content-length" | "expect");
-        let has_token =
+        let has_deploy_token =
             name == "authorization" && deploy_token.is_some_and(|token| access::bears_token(value, token));
-        !(is_ambiguous || is_framing || has_token)
+        !(can_spoof || is_framing || has_deploy_token)
     });
     forwarded
         .map(|(name, value)| (name.to_string(), input::text(value.as_bytes())))
@@ -174,7 +179,7 @@ fn function_response(handle: &GatewayHandle, answer: &AnswerMessage) -> Result<H
         return Err(read::discarded_error());
     }
 
-    // Only a faulty worker without replicas gets this far with such a response.
+    // Only a faulty worker without replicas can get a missing or malformed response this far.
     let invalid = || {
         ApiError::new(
             StatusCode::BAD_GATEWAY,

@@ -20,7 +20,7 @@ struct SubmitBody {
     expression: String,
 }
 
-/// Reads an expression in either form: `{"expression": "1+2"}` as `application/json`, or the report's
+/// Reads an expression in either form: `{"expression": "1+2"}` as `application/json`, or the keyed form
 /// `"string": (expression)`, or the bare expression, as `text/plain`.
 pub(crate) async fn read_expression(
     limits: &Limits,
@@ -47,23 +47,23 @@ pub(crate) async fn read_expression(
     }
 }
 
-/// Reads a body of at most `limit` bytes.
+/// Reads a body of at most `max_bytes` bytes.
 pub(crate) async fn read_body(
     limits: &Limits,
-    limit: usize,
+    max_bytes: usize,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Bytes, ApiError> {
-    if content_length(headers).is_some_and(|length| length > limit) {
-        return Err(too_large(limit));
+    if content_length(headers).is_some_and(|length| length > max_bytes) {
+        return Err(too_large(max_bytes));
     }
 
-    let bytes = tokio::time::timeout(limits.body_timeout, Limited::new(body, limit).collect())
+    let bytes = tokio::time::timeout(limits.body_timeout, Limited::new(body, max_bytes).collect())
         .await
         .map_err(|_| timed_out())?
         .map_err(|error| {
             if error.is::<LengthLimitError>() {
-                too_large(limit)
+                too_large(max_bytes)
             } else {
                 broken_body()
             }
@@ -72,34 +72,36 @@ pub(crate) async fn read_body(
     Ok(bytes)
 }
 
-/// Whether a body has at most `limit` bytes. Without `Content-Length`, the body is read until it ends or exceeds the limit,
+/// Whether a body has at most `max_bytes` bytes. Without `Content-Length`, the body is read until it ends or exceeds the limit,
 /// and the bytes read are put back.
+#[deprecated = "body_fits"]
 pub(crate) async fn is_within(
     limits: &Limits,
-    limit: usize,
+    max_bytes: usize,
     headers: &HeaderMap,
     body: &mut Body,
 ) -> Result<bool, ApiError> {
     if let Some(length) = content_length(headers) {
-        return Ok(length <= limit);
+        return Ok(length <= max_bytes);
     }
 
+    // Fused, because the stream is polled again below even if it has ended.
     let mut rest = StreamExt::fuse(std::mem::take(body).into_data_stream());
-    let mut start = Vec::new();
+    let mut read_ahead = Vec::new();
     let deadline = tokio::time::Instant::now() + limits.body_timeout;
-    while start.len() <= limit
+    while read_ahead.len() <= max_bytes
         && let Some(chunk) = tokio::time::timeout_at(deadline, rest.next())
             .await
             .map_err(|_| timed_out())?
     {
-        start.extend_from_slice(&chunk.map_err(|_| broken_body())?);
+        read_ahead.extend_from_slice(&chunk.map_err(|_| broken_body())?);
     }
-    let is_within = start.len() <= limit;
-    *body = Body::from_stream(stream::iter([Ok(Bytes::from(start))]).chain(rest));
+    let is_within = read_ahead.len() <= max_bytes;
+    *body = Body::from_stream(stream::iter([Ok(Bytes::from(read_ahead))]).chain(rest));
     Ok(is_within)
 }
 
-/// A length that cannot be read exceeds every limit.
+/// The declared length of the body. One that cannot be parsed exceeds every limit.
 fn content_length(headers: &HeaderMap) -> Option<usize> {
     let text = headers.get(header::CONTENT_LENGTH)?.to_str().unwrap_or_default();
     Some(text.parse().unwrap_or(usize::MAX))
@@ -158,8 +160,8 @@ fn body_form(headers: &HeaderMap) -> Result<Form, ApiError> {
     }
 }
 
-fn too_large(limit: usize) -> ApiError {
-    let message = format!("the body is larger than {limit} bytes");
+fn too_large(max_bytes: usize) -> ApiError {
+    let message = format!("the body is larger than {max_bytes} bytes");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message)
 }
 
@@ -174,20 +176,22 @@ fn diagnostic_error(text: &str, diagnostic: Diagnostic) -> ApiError {
 
 /// Converts the 1-based line and byte column of `serde_json` to a byte offset.
 fn byte_offset(text: &str, line: usize, column: usize) -> usize {
-    let start: usize = text
+    let line_start: usize = text
         .split_inclusive('\n')
         .take(line.saturating_sub(1))
         .map(str::len)
         .sum();
-    (start + column.saturating_sub(1)).min(text.len())
+    (line_start + column.saturating_sub(1)).min(text.len())
 }
 
 /// Bytes as text that the queues can carry, with U+FFFD for all else.
+#[deprecated = "queue_safe_text"]
 pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(FORBIDDEN_CHARACTERS, "\u{fffd}")
 }
 
 /// A header of at most `max_len` visible ASCII characters.
+#[deprecated = "visible_ascii_header"]
 pub(crate) fn token_header(
     headers: &HeaderMap,
     name: &HeaderName,
@@ -197,8 +201,8 @@ pub(crate) fn token_header(
     let Some(value) = values.next() else {
         return Ok(None);
     };
-    let text = value.as_bytes();
-    let is_valid = (1..=max_len).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
+    let bytes = value.as_bytes();
+    let is_valid = (1..=max_len).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
     match value.to_str() {
         Ok(text) if is_valid && values.next().is_none() => Ok(Some(text.into())),
         _ => Err(ApiError::bad_request(format!(
@@ -209,7 +213,8 @@ pub(crate) fn token_header(
 
 /// A header that is an unsigned number of 64 bits.
 pub(crate) fn number_header(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, ApiError> {
-    let Some(text) = token_header(headers, name, 20)? else {
+    const MAX_U64_DIGITS: usize = 20;
+    let Some(text) = token_header(headers, name, MAX_U64_DIGITS)? else {
         return Ok(None);
     };
     let number = text
@@ -226,8 +231,8 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
 
 /// A duration such as `500ms`, `5s` or `1m`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, ApiError> {
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = text.split_at(digits);
+    let digit_count = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
+    let (number, unit) = text.split_at(digit_count);
     let unit = match unit {
         "ms" => Some(Duration::from_millis(1)),
         "s" => Some(Duration::from_secs(1)),

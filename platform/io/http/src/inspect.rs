@@ -55,8 +55,8 @@ pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, ApiEr
 /// `GET /metrics`.
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
     app.handle.inner.source.refresh().await;
-    let (kind, page) = tally_listen::exposition(&headers, metrics::page(&app.handle));
-    ([(header::CONTENT_TYPE, kind)], page)
+    let (media_type, page) = tally_listen::exposition(&headers, metrics::page(&app.handle));
+    ([(header::CONTENT_TYPE, media_type)], page)
 }
 
 /// `GET /v1/status`.
@@ -97,6 +97,7 @@ pub(crate) async fn keys(State(app): State<App>) -> Json<PublicKeys> {
     let source = &app.handle.inner.source;
     let status = source.status();
     let mut config = status.config.unwrap_or_default();
+    // The forecast is as long as the experiment, and verifying a signature does not need it.
     config.scaling.forecast = None;
 
     Json(PublicKeys {

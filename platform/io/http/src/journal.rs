@@ -33,7 +33,7 @@ struct Ring {
 /// Entries from a position on.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Page {
-    /// How many entries before the first are gone.
+    /// How many of the requested entries have already been dropped.
     pub(crate) lost: u64,
     /// Number of the first entry.
     pub(crate) first: u64,
@@ -65,30 +65,33 @@ impl Journal {
         let next = ring.first + ring.entries.len() as u64;
         drop(ring);
         // Two appends may get here in either order; the number only ever grows.
-        self.next.send_if_modified(|seen| {
-            let newer = next > *seen;
-            *seen = next.max(*seen);
+        self.next.send_if_modified(|announced| {
+            let newer = next > *announced;
+            *announced = next.max(*announced);
             newer
         });
     }
 
     /// The number the next entry will have.
+    #[deprecated = "next_number"]
     pub(crate) fn end(&self) -> u64 {
         let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         ring.first + ring.entries.len() as u64
     }
 
     /// Waits for entries at or after `from`, and returns a page of them.
+    #[deprecated = "wait_for_page"]
     pub(crate) async fn page(&self, from: u64) -> Page {
         let mut next = self.next.subscribe();
         // The sender lives in `self`, so waiting cannot fail.
-        let _alive = next.wait_for(|next| *next > from).await;
+        let _infallible = next.wait_for(|next| *next > from).await;
         let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         let lost = ring.first.saturating_sub(from);
-        let skip = (from.max(ring.first) - ring.first) as usize;
+        let first = from.max(ring.first);
+        let skip = (first - ring.first) as usize;
         Page {
             lost,
-            first: from.max(ring.first),
+            first,
             entries: ring.entries.iter().skip(skip).take(PAGE_SIZE).cloned().collect(),
         }
     }

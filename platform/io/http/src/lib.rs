@@ -4,7 +4,7 @@
 //! [`tally_model::Limits`]. The accept loop (`tally-listen`) limits connections, and each connection has one request at a
 //! time.
 //!
-//! # The glue
+//! # Connecting a gateway
 //!
 //! A [`GatewayHandle`] is shared by the handlers and by the gateway's driver. The driver does this:
 //!
@@ -28,7 +28,7 @@
 //!
 //! let mut gateway = Gateway::new(limits, Timing::default());
 //! let mut out = Vec::new();
-//! gateway.wake(clock(), &mut out); // its first deadline is due at once: it starts to collect
+//! gateway.wake(clock(), &mut out); // its first deadline is due at once: it starts to receive answers
 //! while let Some(event) = events.recv().await {
 //!     // and, in the same select: GatewayEvent::Port(event) from the ports, gateway.wake at gateway.deadline()
 //!     gateway.handle(clock(), event, &mut out);

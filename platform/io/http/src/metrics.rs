@@ -16,7 +16,7 @@ pub(crate) fn page(handle: &GatewayHandle) -> String {
     // Writing to a String cannot fail.
     let _infallible = write_answers(&mut text, metrics)
         .and_then(|()| write_latency(&mut text, metrics))
-        .and_then(|()| gateway_metrics(&mut text, handle))
+        .and_then(|()| write_gateway(&mut text, handle))
         .and_then(|()| handle.inner.function_metrics.write(&mut text))
         .and_then(|()| write_layers(&mut text, handle));
     text.push_str("# EOF\n");
@@ -54,16 +54,19 @@ fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
 fn write_latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(text, "# HELP tally_latency_seconds From accepted to stored.")?;
     writeln!(text, "# TYPE tally_latency_seconds histogram")?;
-    let mut count = 0;
+    let mut cumulative = 0;
     for (index, bucket) in metrics.buckets.iter().enumerate() {
-        count += counter_value(bucket);
+        cumulative += counter_value(bucket);
         let bound = LATENCY_BOUNDS
             .get(index)
-            .map_or_else(|| "+Inf".into(), |b| format!("{b:?}"));
-        writeln!(text, "tally_latency_seconds_bucket{{le=\"{bound}\"}} {count}")?;
+            .map_or_else(|| "+Inf".into(), |bound| format!("{bound:?}"));
+        writeln!(
+            text,
+            "tally_latency_seconds_bucket{{le=\"{bound}\"}} {cumulative}"
+        )?;
     }
     let sum = Duration::from_micros(counter_value(&metrics.latency_micros)).as_secs_f64();
-    writeln!(text, "tally_latency_seconds_count {count}")?;
+    writeln!(text, "tally_latency_seconds_count {cumulative}")?;
     writeln!(text, "tally_latency_seconds_sum {sum}")
 }
 
@@ -78,7 +81,7 @@ fn write_counter(text: &mut String, name: &str, help: &str, value: u64) -> std::
     )
 }
 
-fn gateway_metrics(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
+fn write_gateway(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
     let metrics = &handle.inner.metrics;
     let gauge = handle.gauge();
     let load = |value: &AtomicUsize| value.load(Ordering::Relaxed) as u64;

@@ -17,7 +17,7 @@ pub(crate) struct ApiError {
     message: String,
     diagnostics: Vec<Value>,
     retry_after: Option<Duration>,
-    close: bool,
+    closes_connection: bool,
 }
 
 impl ApiError {
@@ -29,7 +29,7 @@ impl ApiError {
             message: sanitize(&message.into()),
             diagnostics: Vec::new(),
             retry_after: None,
-            close: false,
+            closes_connection: false,
         }
     }
 
@@ -44,18 +44,21 @@ impl ApiError {
     }
 
     /// Sets the time after which the client may retry.
+    #[deprecated = "with_retry_after"]
     pub(crate) const fn retry(mut self, after: Duration) -> Self {
         self.retry_after = Some(after);
         self
     }
 
     /// Closes the connection, because the rest of the body was not read.
+    #[deprecated = "closing_connection"]
     pub(crate) const fn closing(mut self) -> Self {
-        self.close = true;
+        self.closes_connection = true;
         self
     }
 
-    /// Adds positions in `text`; lines and columns count from 1, columns in characters.
+    /// Adds diagnostics with their positions in `text`; lines and columns count from 1, columns in characters.
+    #[deprecated = "with_diagnostics"]
     pub(crate) fn diagnose(mut self, text: &str, diagnostics: &[Diagnostic]) -> Self {
         self.diagnostics = diagnostics.iter().map(|d| diagnostic_json(text, d)).collect();
         self
@@ -89,7 +92,7 @@ impl IntoResponse for ApiError {
         if self.status == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
-        if self.close {
+        if self.closes_connection {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         response
@@ -104,11 +107,11 @@ fn diagnostic_json(text: &str, diagnostic: &Diagnostic) -> Value {
         "help": diagnostic.help.as_deref().map(sanitize),
     });
     if let Some(span) = diagnostic.span {
-        let before = text.get(..span.start).unwrap_or(text);
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+        let before_span = text.get(..span.start).unwrap_or(text);
+        let line_start = before_span.rfind('\n').map_or(0, |at| at + 1);
         value["span"] = json!({"start": span.start, "end": span.end});
-        value["line"] = json!(before.matches('\n').count() + 1);
-        value["column"] = json!(before[line_start..].chars().count() + 1);
+        value["line"] = json!(before_span.matches('\n').count() + 1);
+        value["column"] = json!(before_span[line_start..].chars().count() + 1);
     }
     value
 }

@@ -29,12 +29,12 @@ pub(crate) async fn read(
 ) -> Result<HttpResponse, ApiError> {
     let id = id_from_path(path)?;
     let mut wait = None;
-    let mut certificate = false;
+    let mut with_certificate = false;
     for (name, value) in query_parameters(&uri)? {
         match (name.as_str(), value.as_str()) {
             ("wait", text) => wait = Some(input::parse_duration(text)?),
-            ("certificate", "true") => certificate = true,
-            ("certificate", "false") => certificate = false,
+            ("certificate", "true") => with_certificate = true,
+            ("certificate", "false") => with_certificate = false,
             _ => return Err(unknown_parameter_error(&name, "`wait=5s` and `certificate=true`")),
         }
     }
@@ -44,10 +44,10 @@ pub(crate) async fn read(
         Some(wait) => app.handle.wait(id, wait).await,
     };
     let response = response.map_err(|_| gateway_unavailable(&app.handle))?;
-    if certificate && let Response::Answered { answer } = &response {
+    if with_certificate && let Response::Answered { answer } = &response {
         check_may_see_request(answer, &headers)?;
     }
-    to_http_response(response, certificate)
+    to_http_response(response, with_certificate)
 }
 
 /// The certificate of an HTTP request contains its credentials, so only a client that has them already gets it.
@@ -59,10 +59,10 @@ fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<
         return Ok(());
     };
 
-    // Hashes are compared in constant time.
+    // Hashes are compared in constant time, so the timing reveals nothing about the credentials.
     let is_presented = |(name, value): &(String, String)| {
-        let mut presented = headers.get_all(name.as_str()).iter();
-        presented.any(|presented| {
+        let mut values = headers.get_all(name.as_str()).iter();
+        values.any(|presented| {
             blake3::hash(input::text(presented.as_bytes()).as_bytes()) == blake3::hash(value.as_bytes())
         })
     };
@@ -96,10 +96,11 @@ pub(crate) fn query_parameters(uri: &Uri) -> Result<Vec<(String, String)>, ApiEr
 }
 
 /// The error for an unknown query parameter.
-pub(crate) fn unknown_parameter_error(name: &str, known: &str) -> ApiError {
+pub(crate) fn unknown_parameter_error(name: &str, known_parameters: &str) -> ApiError {
+    // The name may be of any length, so only its start is quoted.
     let name: String = name.chars().take(40).collect();
     ApiError::bad_request(format!(
-        "`{name}` is not a parameter with such a value here; there are {known}"
+        "`{name}` is not a parameter with such a value here; there are {known_parameters}"
     ))
 }
 
@@ -116,9 +117,9 @@ pub(crate) fn busy_error(message: &str, retry_after: Duration) -> ApiError {
 }
 
 /// Turns the gateway's response to a lookup into an HTTP response.
-pub(crate) fn to_http_response(response: Response, certificate: bool) -> Result<HttpResponse, ApiError> {
+pub(crate) fn to_http_response(response: Response, with_certificate: bool) -> Result<HttpResponse, ApiError> {
     match response {
-        Response::Answered { answer } => Ok(Json(answer_json(&answer, certificate)).into_response()),
+        Response::Answered { answer } => Ok(Json(answer_json(&answer, with_certificate)).into_response()),
         Response::Pending { id } | Response::Accepted { id } => {
             Ok(Json(json!({"id": id, "status": "pending"})).into_response())
         }
@@ -152,8 +153,8 @@ pub(crate) fn to_http_response(response: Response, certificate: bool) -> Result<
     }
 }
 
-/// An answer as clients see it.
-pub(crate) fn answer_json(answer: &AnswerMessage, certificate: bool) -> Value {
+/// An answer as clients see it. Its certificate is the signed results of its tasks.
+pub(crate) fn answer_json(answer: &AnswerMessage, with_certificate: bool) -> Value {
     let mut value = json!({
         "id": answer.id,
         "status": "done",
@@ -167,7 +168,7 @@ pub(crate) fn answer_json(answer: &AnswerMessage, certificate: bool) -> Value {
             value["error"] = json!({"code": failure, "message": answer.detail.as_deref().map(sanitize)});
         }
     }
-    if certificate {
+    if with_certificate {
         value["tasks"] = json!(answer.tasks);
         if let Some(response) = answer.response() {
             value["response"] = json!(response);

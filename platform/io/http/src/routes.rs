@@ -63,11 +63,13 @@ pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
 /// Wraps a route that takes no query parameters. A request with any is rejected, because its author expects
 /// them to have an effect.
 fn without_query(handler: MethodRouter<App>) -> MethodRouter<App> {
-    async fn refuse(request: Request, next: Next) -> Response {
+    async fn refuse_parameters(request: Request, next: Next) -> Response {
         match read::query_parameters(request.uri()) {
             Ok(pairs) if pairs.is_empty() => next.run(request).await,
             Ok(pairs) => {
-                let name: String = pairs[0].0.chars().take(40).collect();
+                let (first_name, _) = &pairs[0];
+                // The name may be of any length, so only its start is quoted.
+                let name: String = first_name.chars().take(40).collect();
                 let message = format!(
                     "`{name}` is not a parameter of this path, which has none; `GET /v1/expressions/{{id}}?wait=5s` waits for an answer"
                 );
@@ -76,7 +78,7 @@ fn without_query(handler: MethodRouter<App>) -> MethodRouter<App> {
             Err(error) => error.into_response(),
         }
     }
-    handler.layer(from_fn(refuse))
+    handler.layer(from_fn(refuse_parameters))
 }
 
 /// The router. It has no limits of its own: a `ConcurrencyLimitLayer` is cloned per connection, so each clone would count

@@ -33,14 +33,14 @@ pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl 
         limits: handle.inner.limits,
         connections: Arc::clone(&handle.inner.connections),
         refusal: AT_CAP_RESPONSE,
-        ambiguous,
+        ambiguous: ambiguous_length_response,
         stop,
     };
     tally_listen::serve(listener, listen, shutdown).await;
 }
 
 /// The response to a request whose body length is ambiguous.
-fn ambiguous() -> Response<Body> {
+fn ambiguous_length_response() -> Response<Body> {
     let message = "Content-Length together with Transfer-Encoding, or a pipelined chunked request";
     ApiError::bad_request(message).closing().into_response()
 }

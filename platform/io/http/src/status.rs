@@ -13,20 +13,21 @@ use tally_model::{Layer, PlatformConfig, SetRecord};
 pub struct LayerStatus {
     /// Which layer.
     pub operation: Layer,
-    /// Tasks that wait.
+    /// Tasks that wait in the queue.
     pub visible: u64,
     /// Tasks that were received and are not done.
     pub in_flight: u64,
     /// Sets that take tasks.
     pub ready: u32,
-    /// Sets that start.
+    /// Sets that are still starting.
     pub starting: u32,
 }
 
 /// The platform as of now.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct PlatformStatus {
-    /// The layers, in the order of [`PlatformConfig::layers`]; those on demand only while they have sets.
+    /// The layers, in the order of [`PlatformConfig::layers`]; one that is started on demand is listed only
+    /// while it has sets.
     pub layers: Vec<LayerStatus>,
     /// Sets that exist, in any state.
     pub sets: u32,
@@ -51,6 +52,6 @@ pub trait StatusSource: Send + Sync + 'static {
 
     /// The platform as of now.
     fn status(&self) -> PlatformStatus;
-    /// Every record of every set seen since the start, all epochs, oldest first; a bounded history is fine.
+    /// Every record of every set seen since the start, outdated ones included, oldest first; a bounded history is fine.
     fn sets(&self) -> Vec<SetRecord>;
 }

@@ -27,8 +27,8 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 fn event_stream_response(events: impl Stream<Item = Event> + Send + 'static) -> HttpResponse {
     let hello = stream::once(async { Event::default().comment("listening") });
     let events = hello.chain(events).map(Ok::<Event, Infallible>);
-    let alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL).text("keep-alive");
-    Sse::new(events).keep_alive(alive).into_response()
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL).text("keep-alive");
+    Sse::new(events).keep_alive(keep_alive).into_response()
 }
 
 /// `GET /v1/expressions/{id}/events`: `accepted`, then `done`, then the end of the stream.
@@ -37,19 +37,19 @@ pub(crate) async fn events(
     path: Result<Path<String>, PathRejection>,
 ) -> Result<HttpResponse, ApiError> {
     let id = read::id_from_path(path)?;
-    let known = app
+    let lookup = app
         .handle
         .lookup(id)
         .await
         .map_err(|_| read::gateway_unavailable(&app.handle))?;
-    if !matches!(known, Response::Pending { .. } | Response::Answered { .. }) {
-        return read::to_http_response(known, false);
+    if !matches!(lookup, Response::Pending { .. } | Response::Answered { .. }) {
+        return read::to_http_response(lookup, false);
     }
 
     let accepted = Event::default()
         .event("accepted")
         .data(json!({"id": id}).to_string());
-    let done = stream::once(done_event(app, id, known)).filter_map(|event| async { event });
+    let done = stream::once(done_event(app, id, lookup)).filter_map(|event| async { event });
     Ok(event_stream_response(
         stream::once(async { accepted }).chain(done),
     ))
@@ -75,6 +75,7 @@ async fn done_event(app: App, id: RequestId, mut response: Response) -> Option<E
     }
 }
 
+/// Tells a slow client how many events it missed.
 fn lost_event(count: u64) -> Event {
     Event::default()
         .event("lost")
@@ -85,10 +86,10 @@ fn lost_event(count: u64) -> Event {
 pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResponse, ApiError> {
     let mut tag = None;
     for (name, value) in read::query_parameters(&uri)? {
-        let is_valid =
+        let is_valid_tag =
             (1..=MAX_TAG_LEN).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_graphic());
         match name.as_str() {
-            "tag" if is_valid => tag = Some(value),
+            "tag" if is_valid_tag => tag = Some(value),
             _ => {
                 return Err(read::unknown_parameter_error(
                     &name,
@@ -127,9 +128,9 @@ pub(crate) async fn observations(
             _ => return Err(read::unknown_parameter_error(&name, "`since=NUMBER`")),
         }
     }
-    let last = headers.get("last-event-id").and_then(|value| value.to_str().ok());
-    if let Some(last) = last.and_then(|text| text.parse::<u64>().ok()) {
-        from = last.saturating_add(1);
+    let last_event_id = headers.get("last-event-id").and_then(|value| value.to_str().ok());
+    if let Some(last_event_id) = last_event_id.and_then(|text| text.parse::<u64>().ok()) {
+        from = last_event_id.saturating_add(1);
     }
 
     let pages = stream::unfold((app, from), |(app, from)| async move {
@@ -139,6 +140,8 @@ pub(crate) async fn observations(
     Ok(event_stream_response(pages.flatten()))
 }
 
+/// Waits for the journal entries from number `from` on. Returns their events and the number to continue from, or `None`
+/// at shutdown.
 async fn next_observations(app: &App, from: u64, stop: &CancellationToken) -> Option<(Vec<Event>, u64)> {
     let page = tokio::select! {
         () = stop.cancelled() => return None,

@@ -34,7 +34,7 @@ pub(crate) async fn submit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<HttpResponse, ApiError> {
-    let key = input::token_header(&headers, &IDEMPOTENCY_KEY_HEADER, MAX_KEY_LEN)?;
+    let idempotency_key = input::token_header(&headers, &IDEMPOTENCY_KEY_HEADER, MAX_KEY_LEN)?;
     let tag = input::token_header(&headers, &TAG_HEADER, MAX_TAG_LEN)?;
     let work_key = input::number_header(&headers, &WORK_KEY_HEADER)?;
     let expression = input::read_expression(&app.handle.inner.limits, &headers, body).await?;
@@ -44,7 +44,7 @@ pub(crate) async fn submit(
     let Resolved { versions, wrong_kind } = resolve_functions(&app.handle, &expression).await?;
     let response = app
         .handle
-        .submit(expression, versions, key, tag, work_key, None)
+        .submit(expression, versions, idempotency_key, tag, work_key, None)
         .await;
 
     match response.map_err(|_| read::gateway_unavailable(&app.handle))? {
@@ -69,6 +69,7 @@ pub(crate) struct Resolved {
     /// The current version of each function.
     pub(crate) versions: Versions,
     /// The error to give if the gateway refuses; set if the expression calls a function that is deployed for HTTP.
+    #[deprecated = "http_only_error"]
     pub(crate) wrong_kind: Option<ApiError>,
 }
 
@@ -88,7 +89,7 @@ pub(crate) async fn resolve_functions(handle: &GatewayHandle, text: &str) -> Res
         }
         let deployed = handle.registry()?.get(name).await?;
         if handle.is_synthetic(name) {
-            // The gateway refuses any other version as ambiguous.
+            // If a module is deployed under the same name, its version makes the gateway refuse the call as ambiguous.
             let version = deployed.map_or(Version::SYNTHETIC, |function| function.version);
             resolved.versions.insert(name.to_owned(), version);
             continue;

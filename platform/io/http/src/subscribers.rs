@@ -10,10 +10,10 @@ use tokio::sync::mpsc;
 
 /// Answers that may wait for a subscriber.
 const MAX_BUFFERED_ANSWERS: usize = 4096;
-/// Bytes of answers that may wait for a subscriber while there is room for all.
-const BUFFER_BYTES: usize = 8 << 20;
+/// Bytes of answers that may wait for a subscriber while the total is within its limit.
+const MAX_SUBSCRIBER_BYTES: usize = 8 << 20;
 /// Bytes of answers that may wait for all subscribers together.
-const TOTAL_BYTES: usize = 64 * BUFFER_BYTES;
+const MAX_TOTAL_BYTES: usize = 64 * MAX_SUBSCRIBER_BYTES;
 /// Bytes that every subscriber can always use, so that a fast one loses nothing because of slow ones.
 const GUARANTEED_BYTES: usize = 64 << 10;
 
@@ -36,18 +36,19 @@ struct Subscriber {
 #[derive(Debug)]
 struct Backlog {
     bytes: AtomicUsize,
+    /// Answers that were dropped since the subscriber was last told.
     lost: AtomicU64,
     /// The counter of all subscribers, which includes `bytes` until the subscription ends.
     total: Arc<AtomicUsize>,
 }
 
 impl Backlog {
-    /// Reserves room for a body; false if there is none.
+    /// Reserves room for an answer; false if there is none.
     fn try_reserve(&self, bytes: usize) -> bool {
         let already_buffered = self.bytes.fetch_add(bytes, Ordering::AcqRel);
         let total = self.total.fetch_add(bytes, Ordering::AcqRel);
-        let limit = if total + bytes <= TOTAL_BYTES {
-            BUFFER_BYTES
+        let limit = if total + bytes <= MAX_TOTAL_BYTES {
+            MAX_SUBSCRIBER_BYTES
         } else {
             GUARANTEED_BYTES
         };
@@ -112,13 +113,14 @@ impl Subscribers {
             return;
         };
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut text: Option<Arc<str>> = None;
+        // Serialized at most once, and only if the tag has a subscriber.
+        let mut serialized: Option<Arc<str>> = None;
         subscribers.retain(|subscriber| {
             if subscriber.sender.is_closed() {
                 return false;
             }
             if subscriber.tag == *tag {
-                let json = text
+                let json = serialized
                     .get_or_insert_with(|| serde_json::to_string(answer).unwrap_or_default().into())
                     .clone();
                 subscriber.offer(json);
@@ -205,7 +207,7 @@ mod tests {
         }
         let buffered_bytes = || subscribers.buffered_bytes.load(Ordering::Acquire);
         assert!(
-            buffered_bytes() <= TOTAL_BYTES + 100 * (2 << 20),
+            buffered_bytes() <= MAX_TOTAL_BYTES + 100 * (2 << 20),
             "{}",
             buffered_bytes()
         );

@@ -41,6 +41,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails.
+    #[deprecated = "patch_config_map"]
     pub fn configure<'a>(
         &'a self,
         namespace: &'a str,
@@ -122,10 +123,8 @@ impl ApiClient {
             .await?;
 
             // Forced, because an autoscaler or an earlier stop has changed the number of pods.
-            let (parameters, patch) = (
-                PatchParams::apply(PLATFORM).force(),
-                Patch::Apply(copy.of(original)),
-            );
+            let parameters = PatchParams::apply(PLATFORM).force();
+            let patch = Patch::Apply(copy.of(original));
             let request = api.patch(&copy.name, &parameters, &patch);
             in_time(format!("apply {namespace}/{}", copy.name), request)
                 .await
@@ -133,16 +132,21 @@ impl ApiClient {
         })
     }
 
-    /// Deletes a pod; succeeds if it does not exist. `grace` is the grace period in seconds: `None` uses the
+    /// Deletes a pod; succeeds if it does not exist. `grace_seconds` is the grace period in seconds: `None` uses the
     /// pod's own, and 0 removes the object without waiting for its containers to stop.
     ///
     /// # Errors
     /// If the API call fails.
-    pub fn delete_pod<'a>(&'a self, namespace: &'a str, name: &'a str, grace: Option<u32>) -> Call<'a, ()> {
+    pub fn delete_pod<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        grace_seconds: Option<u32>,
+    ) -> Call<'a, ()> {
         Box::pin(async move {
             let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
             let parameters = DeleteParams {
-                grace_period_seconds: grace,
+                grace_period_seconds: grace_seconds,
                 ..DeleteParams::default()
             };
             match in_time(
@@ -196,6 +200,7 @@ impl ApiClient {
     }
 
     /// Watches the pods of one namespace matching `labels`.
+    #[deprecated = "watch_pods_in"]
     pub fn watch_pods_of(&self, namespace: &str, labels: &str) -> Mapped<KubePod, PodSummary> {
         watch_objects(Api::namespaced(self.client.clone(), namespace), labels).map(PodSummary::read)
     }
@@ -221,7 +226,7 @@ impl ApiClient {
         Box::pin(tally_kubernetes::nodes(&self.client))
     }
 
-    /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
+    /// Calls `on_line` for every line in the log of the pod's running container, from its beginning until it ends.
     ///
     /// # Errors
     /// If the log cannot be opened, or its stream breaks.
@@ -229,7 +234,7 @@ impl ApiClient {
         &self,
         namespace: &str,
         pod: &str,
-        mut line: impl FnMut(&str) + Send,
+        mut on_line: impl FnMut(&str) + Send,
     ) -> Result<(), Error> {
         let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
         let parameters = LogParams {
@@ -244,7 +249,7 @@ impl ApiClient {
             code: None,
         });
         while let Some(text) = lines.next().await {
-            line(&text?);
+            on_line(&text?);
         }
         Ok(())
     }
@@ -277,7 +282,8 @@ impl ApiClient {
     pub fn delete_jobs<'a>(&'a self, namespace: &'a str, labels: &'a str) -> Call<'a, ()> {
         Box::pin(async move {
             let api = tally_kubernetes::jobs(self.client.clone(), namespace);
-            let (parameters, selector) = (DeleteParams::background(), ListParams::default().labels(labels));
+            let parameters = DeleteParams::background();
+            let selector = ListParams::default().labels(labels);
             let request = api.delete_collection(&parameters, &selector);
             in_time(format!("delete jobs of {namespace}"), request)
                 .await
@@ -289,6 +295,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such map.
+    #[deprecated = "config_map_value"]
     pub fn setting<'a>(&'a self, namespace: &'a str, map: &'a str, key: &'a str) -> Call<'a, Option<String>> {
         Box::pin(async move {
             let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
@@ -301,6 +308,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such Deployment.
+    #[deprecated = "deployment_image"]
     pub fn image<'a>(&'a self, namespace: &'a str, deployment: &'a str) -> Call<'a, Option<String>> {
         Box::pin(async move {
             let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
@@ -316,11 +324,12 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such service.
+    #[deprecated = "service_address"]
     pub fn service<'a>(
         &'a self,
         namespace: &'a str,
         service: &'a str,
-        port: &'a str,
+        port_name: &'a str,
     ) -> Call<'a, Option<SocketAddr>> {
         Box::pin(async move {
             let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
@@ -328,7 +337,7 @@ impl ApiClient {
             let spec = in_time(call, api.get(service)).await?.spec.unwrap_or_default();
             let ip = spec.cluster_ip.and_then(|ip| ip.parse::<IpAddr>().ok());
             let mut ports = spec.ports.into_iter().flatten();
-            let named = ports.find(|candidate| candidate.name.as_deref() == Some(port));
+            let named = ports.find(|candidate| candidate.name.as_deref() == Some(port_name));
             let number = named.and_then(|candidate| u16::try_from(candidate.port).ok());
             Ok(ip.zip(number).map(|(ip, number)| SocketAddr::new(ip, number)))
         })

@@ -147,7 +147,7 @@ impl Metric {
 /// One condition of an autoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionSummary {
-    /// `ScalingActive`.
+    /// Its type, such as `ScalingActive`.
     pub kind: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
@@ -175,10 +175,13 @@ pub struct AutoscalerSummary {
     /// Its conditions.
     pub conditions: Vec<ConditionSummary>,
     /// When it last changed the number of pods, as the server writes it.
+    #[deprecated = "last_scale_time"]
     pub last_scale: Option<String>,
     /// Its condition `ScalingActive`: whether it can read its metric; unknown before its first sync.
+    #[deprecated = "is_scaling_active"]
     pub active: Option<bool>,
     /// Reason and message of that condition: `FailedGetExternalMetric: ...`.
+    #[deprecated = "scaling_active_reason"]
     pub why: String,
 }
 
@@ -192,10 +195,10 @@ impl AutoscalerSummary {
             .flatten()
             .map(ConditionSummary::read)
             .collect();
-        let active = conditions
+        let scaling_active = conditions
             .iter()
             .find(|condition| condition.kind == "ScalingActive");
-        let scaled = status.and_then(|status| status.last_scale_time.as_ref());
+        let scaled_at = status.and_then(|status| status.last_scale_time.as_ref());
         Self {
             name: live.metadata.name.clone().unwrap_or_default(),
             operation: labels.and_then(|labels| labels.get(OPERATION)).cloned(),
@@ -206,9 +209,9 @@ impl AutoscalerSummary {
                 .max(0) as u32,
             spec: json!(live.spec),
             metrics: json!(status.and_then(|status| status.current_metrics.as_ref())),
-            last_scale: scaled.and_then(|time| json!(time).as_str().map(str::to_owned)),
-            active: active.map(|condition| condition.status == "True"),
-            why: active.map_or_else(
+            last_scale: scaled_at.and_then(|time| json!(time).as_str().map(str::to_owned)),
+            active: scaling_active.map(|condition| condition.status == "True"),
+            why: scaling_active.map_or_else(
                 || "it has not synced yet".to_owned(),
                 |condition| format!("{}: {}", condition.reason, condition.message),
             ),
@@ -238,7 +241,7 @@ impl ConditionSummary {
 #[derive(Clone, Debug)]
 pub struct Autoscalers {
     api: Api<Live>,
-    samples: Api<DynamicObject>,
+    pod_metrics: Api<DynamicObject>,
     version: &'static str,
 }
 
@@ -253,9 +256,9 @@ impl Autoscalers {
             let kind = GroupVersionKind::gvk("autoscaling", version, "HorizontalPodAutoscaler");
             let resource = ApiResource::from_gvk_with_plural(&kind, "horizontalpodautoscalers");
             let kind = GroupVersionKind::gvk("metrics.k8s.io", "v1beta1", "PodMetrics");
-            let samples = ApiResource::from_gvk_with_plural(&kind, "pods");
+            let pod_metrics = ApiResource::from_gvk_with_plural(&kind, "pods");
             Ok(Self {
-                samples: Api::namespaced_with(client.clone(), namespace, &samples),
+                pod_metrics: Api::namespaced_with(client.clone(), namespace, &pod_metrics),
                 api: Api::namespaced_with(client, namespace, &resource),
                 version,
             })
@@ -280,7 +283,8 @@ impl Autoscalers {
                 "metadata": { "name": name, "labels": { PART_OF: PLATFORM, COMPONENT: "hpa", OPERATION: autoscaler.operation.to_string() } },
                 "spec": autoscaler.spec(),
             });
-            let (parameters, patch) = (PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(&object));
+            let parameters = PatchParams::apply(FIELD_MANAGER).force();
+            let patch = Patch::Apply(&object);
             let request = self.api.patch(name, &parameters, &patch);
             in_time(format!("apply autoscaler {name}"), request).await
         })
@@ -304,11 +308,12 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If the API call fails.
+    #[deprecated = "oldest_sample_time"]
     pub fn sampled(&self, layer: Layer) -> Call<'_, Option<String>> {
         Box::pin(async move {
             let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={layer}");
-            let list = ListParams::default().labels(&labels);
-            let pods = in_time("list pod metrics".into(), self.samples.list(&list)).await?;
+            let selector = ListParams::default().labels(&labels);
+            let pods = in_time("list pod metrics".into(), self.pod_metrics.list(&selector)).await?;
             // All times have the same format and zone, so the smallest string is the oldest.
             let timestamp = |pod: &DynamicObject| pod.data["timestamp"].as_str().map(str::to_owned);
             Ok(pods.items.iter().filter_map(timestamp).min())

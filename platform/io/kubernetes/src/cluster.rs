@@ -54,12 +54,12 @@ pub struct Kubernetes {
     client: Client,
     settings: Settings,
     owner: Arc<OnceCell<Option<OwnerReference>>>,
-    starting: Arc<Semaphore>,
-    /// One lock per layer, so that only one pod of each waits for `starting`. Layers take turns, and none
+    start_permits: Arc<Semaphore>,
+    /// One lock per layer, so that only one pod of each waits for `start_permits`. Layers take turns, and none
     /// waits until another has all its pods.
     layer_locks: Arc<Mutex<BTreeMap<Layer, Arc<Mutex<()>>>>>,
     /// The number of warm spares to keep.
-    spares: u32,
+    spare_count: u32,
 }
 
 impl Debug for Kubernetes {
@@ -77,9 +77,9 @@ impl Kubernetes {
             client,
             settings,
             owner: Arc::default(),
-            starting: Arc::new(Semaphore::new(MAX_STARTING)),
+            start_permits: Arc::new(Semaphore::new(MAX_STARTING)),
             layer_locks: Arc::default(),
-            spares: 0,
+            spare_count: 0,
         }
     }
 
@@ -113,6 +113,7 @@ impl Kubernetes {
                 self.api::<ConfigMap>().get(name),
             )
             .await?;
+            // The ConfigMap owns the objects only for garbage collection; it is not their controller.
             Ok(owner.controller_owner_ref(&()).map(|reference| OwnerReference {
                 controller: None,
                 ..reference
@@ -228,12 +229,13 @@ impl Kubernetes {
                 return Ok(pod);
             }
             let desired = self.settings.template.fill(spec, self.owner().await?);
+            // Only the control node is in no set; any layer will do for its turn.
             let layer = spec.node.set().map_or(Layer::Add, |set| set.layer);
             let lock = Arc::clone(self.layer_locks.lock().await.entry(layer).or_default());
-            let guard = lock.lock().await;
+            let layer_turn = lock.lock().await;
             // The semaphore is never closed, so a permit comes eventually.
-            let permit = Arc::clone(&self.starting).acquire_owned().await.ok();
-            drop(guard);
+            let permit = Arc::clone(&self.start_permits).acquire_owned().await.ok();
+            drop(layer_turn);
             let created = self.create("pod", &spec.name(), &desired).await?;
             self.release_when_running(spec.name(), permit);
             // An admission plugin may have removed the labels, or the pod may be another owner's.
@@ -256,7 +258,7 @@ impl Kubernetes {
 
     fn get_pod_boxed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<Pod>, PortError>> {
         Box::pin(async move {
-            let (pod, _) = self.find_member(name).await?;
+            let pod = self.find_member(name).await?.pod;
             Ok(pod.and_then(|pod| read_pod(&pod, self.settings.port)))
         })
     }
@@ -279,7 +281,8 @@ impl Kubernetes {
 
     fn delete_pod_boxed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), PortError>> {
         Box::pin(async move {
-            if self.spares > 0 {
+            // The member may be a former spare, whose pod has another name.
+            if self.spare_count > 0 {
                 return Ok(self.retire(name).await?);
             }
             Ok(self.delete::<KubePod>("pod", name).await?)
@@ -301,8 +304,8 @@ impl Kubernetes {
             let Some(mut service) = found.as_ref().and_then(service::from_kube) else {
                 return Ok(None);
             };
-            // Derive the endpoints from the service's pods: this works on every Kubernetes, and the fleet may read pods. Endpoints
-            // are deprecated since 1.33, and EndpointSlices of the same version do not exist before 1.21.
+            // Derive the endpoints from the service's pods: this works on every Kubernetes, and needs no further permission.
+            // Endpoints are deprecated since 1.33, and EndpointSlices of the same version do not exist before 1.21.
             let backends = ListParams::default().labels(&service::selector(service.operation));
             let pods = in_time(call("pods of service"), self.api::<KubePod>().list(&backends)).await?;
             service.endpoints = service::addresses(&pods.items, self.settings.port);
@@ -316,6 +319,7 @@ impl Kubernetes {
                 ListParams::default().labels(&format!("{PART_OF}={PLATFORM},{COMPONENT}={LOAD_BALANCER}"));
             let list = in_time("list services".into(), self.api::<KubeService>().list(&params)).await?;
             let mut services: Vec<Service> = list.items.iter().filter_map(service::from_kube).collect();
+            // The listed services have no endpoints yet; getting each one adds them.
             for service in &mut services {
                 if let Some(found) = self.get_service_boxed(&service.name).await? {
                     *service = found;

@@ -51,7 +51,7 @@ pub struct DeploymentCopy {
     pub name: String,
     /// The layer of its workers.
     pub layer: Layer,
-    /// How many there are.
+    /// The number of workers.
     pub pods: u32,
     /// Their CPU request in millicores; none for that of the original.
     pub cpu_millis: Option<u32>,
@@ -59,8 +59,10 @@ pub struct DeploymentCopy {
 
 impl DeploymentCopy {
     /// The object to apply, without what the server added to the original's metadata and status.
+    #[deprecated = "build_from"]
     pub(crate) fn of(&self, original: Deployment) -> Deployment {
-        let (mut labels, mut spec) = (original.metadata.labels, original.spec.unwrap_or_default());
+        let mut labels = original.metadata.labels;
+        let mut spec = original.spec.unwrap_or_default();
         let pod_labels = &mut spec.template.metadata.get_or_insert_default().labels;
         for labels in [&mut labels, &mut spec.selector.match_labels, pod_labels] {
             labels

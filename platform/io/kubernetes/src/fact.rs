@@ -22,19 +22,21 @@ pub struct PodSummary {
     pub operation: Option<String>,
     /// Its address in the cluster's network, once it has one.
     pub ip: Option<String>,
-    /// The node it is on, once it is scheduled.
+    /// The Kubernetes node it is on, once it is scheduled.
     pub host: Option<String>,
     /// It passes its readiness probe.
     pub ready: bool,
     /// It is being deleted, or all of its containers have ended permanently.
     pub gone: bool,
     /// Its container's id at the container runtime, once it was started.
+    #[deprecated = "container_id"]
     pub container: Option<String>,
     /// Whether its container runs.
     pub running: bool,
     /// How often its container was restarted.
     pub restarts: u32,
     /// How its container last ended: `exit code 137 (Error)`; empty if it never did.
+    #[deprecated = "last_termination"]
     pub ended: String,
 }
 
@@ -51,7 +53,7 @@ impl PodSummary {
         let phase = status.and_then(|status| status.phase.as_deref());
         let container = status.and_then(|status| status.container_statuses.as_ref()?.first());
         let id = container.and_then(|container| container.container_id.as_deref());
-        let running = |container: &ContainerStatus| {
+        let is_running = |container: &ContainerStatus| {
             container
                 .state
                 .as_ref()
@@ -68,9 +70,9 @@ impl PodSummary {
             host: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
             ready: container.is_some_and(|container| container.ready) && meta.deletion_timestamp.is_none(),
             gone: meta.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed")),
-            // `containerd://<id>`
+            // Strips the runtime from `containerd://<id>`.
             container: id.map(|id| id.rsplit('/').next().unwrap_or(id).to_owned()),
-            running: container.is_some_and(running),
+            running: container.is_some_and(is_running),
             restarts: container.map_or(0, |container| container.restart_count as u32),
             ended: container.map(last_termination).unwrap_or_default(),
         }
@@ -79,8 +81,9 @@ impl PodSummary {
 
 /// The latest termination in a container's status.
 fn last_termination(container: &ContainerStatus) -> String {
-    let ended = |state: &Option<ContainerState>| state.as_ref().and_then(|state| state.terminated.clone());
-    let end = ended(&container.state).or_else(|| ended(&container.last_state));
+    let termination =
+        |state: &Option<ContainerState>| state.as_ref().and_then(|state| state.terminated.clone());
+    let end = termination(&container.state).or_else(|| termination(&container.last_state));
     end.map_or_else(String::new, |end| {
         format!("exit code {} ({})", end.exit_code, end.reason.unwrap_or_default())
     })

@@ -13,7 +13,7 @@ use crate::labels::{
 };
 
 /// The least time between the kubelet's probes of a replica, in seconds: Kubernetes' default. No Service selects replicas, and the
-/// admin probes them itself.
+/// control plane probes them itself.
 const REPLICA_PROBE_PERIOD: i32 = 10;
 
 /// Why a pod template cannot be used.
@@ -72,9 +72,12 @@ impl Template {
     }
 
     /// Builds a warm spare, which can become a worker or a replica.
+    #[deprecated = "spare_pod"]
     pub(crate) fn spare(&self, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
-        (pod.metadata.name, pod.metadata.generate_name) = (None, Some(format!("{SPARE}-")));
+        // The API server appends a random suffix.
+        pod.metadata.name = None;
+        pod.metadata.generate_name = Some(format!("{SPARE}-"));
         pod.metadata.owner_references = owner.map(|owner| vec![owner]);
         let labels = [
             (PART_OF, PLATFORM),
@@ -96,6 +99,7 @@ impl Template {
     }
 
     /// Builds the pod for `spec`.
+    #[deprecated = "member_pod"]
     pub(crate) fn fill(&self, spec: &PodSpec, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
         let component = component(spec.node);
@@ -105,8 +109,12 @@ impl Template {
         labels.extend(labels_of(spec));
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(NODE.to_owned(), spec.node.to_string());
-        if let (Some(pod), Some(set)) = (&mut pod.spec, spec.node.set()) {
-            pod.topology_spread_constraints
+        // Constraints in the template take precedence.
+        if let Some(kube_spec) = &mut pod.spec
+            && let Some(set) = spec.node.set()
+        {
+            kube_spec
+                .topology_spread_constraints
                 .get_or_insert_with(|| vec![spread_over_nodes(set)]);
         }
         for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
@@ -150,7 +158,7 @@ fn spread_over_nodes(set: SetId) -> TopologySpreadConstraint {
     }
 }
 
-/// The memory limit of a member that runs functions: room for its guests and its cache of modules.
+/// The memory limit of a member that runs functions: room for its running functions and its cache of modules.
 const FUNCTIONS_MEMORY: &str = "1Gi";
 
 fn variable(name: &str, value: String) -> EnvVar {
@@ -199,7 +207,7 @@ pub fn read_pod(pod: &KubePod, port: u16) -> Option<Pod> {
         Some(ip) if phase == PodPhase::Running => Some(with_port(ip, port)),
         _ => None,
     };
-    // A pod cannot be renamed, so a former spare has the name of its member only in the port.
+    // A pod cannot be renamed, so the member name of a former spare is derived from its node id and incarnation.
     let name = if pod.metadata.labels.as_ref()?.contains_key(STARTED_AS_SPARE) {
         PodSpec {
             node,

@@ -55,11 +55,13 @@ pub(crate) fn from_kube(service: &KubeService) -> Option<Service> {
 }
 
 /// The label selector of the pods behind an operation's service.
+#[deprecated = "worker_selector"]
 pub(crate) fn selector(operation: Layer) -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT}=worker,{OPERATION}={operation}")
 }
 
 /// Host and port of every pod that takes requests.
+#[deprecated = "ready_addresses"]
 pub(crate) fn addresses(pods: &[Pod], port: u16) -> Vec<String> {
     let ready = pods
         .iter()

@@ -13,6 +13,7 @@ use crate::pod::read_pod;
 #[derive(Debug)]
 pub(crate) struct PodWatch {
     pods: Objects<KubePod>,
+    /// The TCP port on which every pod listens.
     port: u16,
 }
 
@@ -21,7 +22,8 @@ impl PodWatch {
         Self { pods, port }
     }
 
-    fn read(&self, change: Change<KubePod>) -> Option<PodEvent> {
+    /// `None` if the pod is not a member of the platform.
+    fn event_for(&self, change: Change<KubePod>) -> Option<PodEvent> {
         match change {
             Change::Applied(pod) => read_pod(&pod, self.port).map(|pod| PodEvent { pod }),
             Change::Deleted(pod) => {
@@ -41,7 +43,7 @@ impl Source<PodEvent> for PodWatch {
             Some(
                 changes
                     .into_iter()
-                    .filter_map(|change| self.read(change))
+                    .filter_map(|change| self.event_for(change))
                     .collect(),
             )
         })

@@ -28,21 +28,22 @@ pub fn exposition(headers: &HeaderMap, page: String) -> (&'static str, String) {
 
 /// The client's preference for a media type, from 0 to 1 (RFC 9110, 12.5.1): an exact match takes precedence over a wildcard.
 fn quality(accepted: &str, wanted: &str) -> f64 {
-    let family = wanted.split('/').next().unwrap_or(wanted);
+    let top_level_type = wanted.split('/').next().unwrap_or(wanted);
     let mut best_specificity = 0;
     let mut best_weight = 0.0;
+    // A range looks like `text/plain;version=0.0.4;q=0.5`.
     for range in accepted.split(',') {
         let mut parts = range.split(';').map(str::trim);
         let name = parts.next().unwrap_or_default().to_ascii_lowercase();
         let specificity = match name.split_once('/') {
             _ if name == wanted => 3,
-            Some((kind, "*")) if kind == family => 2,
+            Some((kind, "*")) if kind == top_level_type => 2,
             Some(("*", "*")) => 1,
             _ => continue,
         };
         let weight = parts.find_map(|part| part.strip_prefix("q=").or_else(|| part.strip_prefix("Q=")));
         let weight = weight.map_or(1.0, |text| text.parse().unwrap_or(0.0));
-        // One type may be named several times, a version each.
+        // One type may be named several times with different versions; the highest weight counts.
         if specificity > best_specificity || (specificity == best_specificity && weight > best_weight) {
             best_specificity = specificity;
             best_weight = weight;
@@ -59,11 +60,12 @@ fn to_prometheus(page: &str) -> String {
         .collect();
     let mut text = String::with_capacity(page.len() + 8 * counters.len());
     for line in page.lines().filter(|line| *line != "# EOF") {
-        let described = ["# HELP ", "# TYPE "].into_iter().find_map(|prefix| {
+        // `# TYPE calls counter` becomes `# TYPE calls_total counter`.
+        let counter_description = ["# HELP ", "# TYPE "].into_iter().find_map(|prefix| {
             let (name, rest) = line.strip_prefix(prefix)?.split_once(' ')?;
             counters.contains(name).then_some((prefix, name, rest))
         });
-        match described {
+        match counter_description {
             Some((prefix, name, rest)) => text.extend([prefix, name, "_total ", rest]),
             None => text.push_str(line),
         }

@@ -20,8 +20,10 @@ use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 
 /// Connections at once; an API server needs a handful.
 const MAX_CONNECTIONS: usize = 64;
-/// How long a handshake, or the head of a request, may take.
+/// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the head of a request may take.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A page: its status and its JSON.
 pub type Page = (u16, String);
@@ -66,7 +68,7 @@ pub async fn serve_pages(
     shutdown: impl Future<Output = ()>,
 ) {
     crate::serve::maximize_backlog(&listener);
-    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let connection_permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut shutdown = pin!(shutdown);
     loop {
         let accepted = tokio::select! {
@@ -78,20 +80,21 @@ pub async fn serve_pages(
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+        // A connection above the cap is closed without a response.
+        let Ok(permit) = Arc::clone(&connection_permits).try_acquire_owned() else {
             continue;
         };
         let (certificate, pages) = (certificate.clone(), Arc::clone(&pages));
         tokio::spawn(async move {
-            if let Err(problem) = exchange(socket, certificate, pages).await {
+            if let Err(problem) = serve_connection(socket, certificate, pages).await {
                 tracing::debug!(problem, "a connection of the pages ended");
             }
-            drop(slot);
+            drop(permit);
         });
     }
 }
 
-async fn exchange(socket: TcpStream, certificate: Certificate, pages: Pages) -> Result<(), String> {
+async fn serve_connection(socket: TcpStream, certificate: Certificate, pages: Pages) -> Result<(), String> {
     let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, certificate.0.accept(socket)).await;
     let stream = handshake
         .map_err(|_| "the handshake took too long".to_owned())?
@@ -102,7 +105,7 @@ async fn exchange(socket: TcpStream, certificate: Certificate, pages: Pages) -> 
     });
     hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HANDSHAKE_TIMEOUT)
+        .header_read_timeout(HEAD_TIMEOUT)
         .serve_connection(TokioIo::new(stream), service)
         .await
         .map_err(|error| error.to_string())

@@ -28,6 +28,8 @@ use crate::timeouts::{ConnectionState, TimeoutSocket};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Refused connections that are sent a 503 at the same time; more are closed without a response.
 const MAX_REFUSALS: usize = 64;
+/// How many reads a refused connection gets to discard its request.
+const MAX_REFUSAL_READS: usize = 16;
 /// hyper does not accept a smaller buffer.
 const MIN_BUFFER: usize = 8192;
 
@@ -54,8 +56,10 @@ pub struct Listen<S, B> {
     /// Where connections are counted.
     pub connections: Arc<Connections>,
     /// The whole response, head included, for a connection above the cap; it must close the connection.
+    #[deprecated = "at_cap_response"]
     pub refusal: &'static [u8],
     /// The response to a request whose length is ambiguous; it must close the connection.
+    #[deprecated = "ambiguous_length_response"]
     pub ambiguous: fn() -> Response<B>,
     /// Cancelled when the server begins to shut down, so that streams can end.
     pub stop: CancellationToken,
@@ -91,9 +95,9 @@ where
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
     maximize_backlog(&listener);
-    let slots = Arc::new(Semaphore::new(listen.limits.connections));
-    let refusals = Arc::new(Semaphore::new(MAX_REFUSALS));
-    let kill = CancellationToken::new();
+    let connection_permits = Arc::new(Semaphore::new(listen.limits.connections));
+    let refusal_permits = Arc::new(Semaphore::new(MAX_REFUSALS));
+    let abort_connections = CancellationToken::new();
     let tasks = TaskTracker::new();
     let mut shutdown = pin!(shutdown);
 
@@ -112,9 +116,9 @@ where
             },
         };
 
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+        let Ok(connection_permit) = Arc::clone(&connection_permits).try_acquire_owned() else {
             listen.connections.refused.fetch_add(1, Ordering::Relaxed);
-            if let Ok(permit) = Arc::clone(&refusals).try_acquire_owned() {
+            if let Ok(permit) = Arc::clone(&refusal_permits).try_acquire_owned() {
                 let refusal = listen.refusal;
                 tasks.spawn(async move {
                     refuse(socket, refusal).await;
@@ -124,18 +128,18 @@ where
             continue;
         };
 
-        let (listen, kill) = (listen.clone(), kill.clone());
+        let (listen, abort_connections) = (listen.clone(), abort_connections.clone());
         tasks.spawn(async move {
             let connections = Arc::clone(&listen.connections);
             connections.open.fetch_add(1, Ordering::Relaxed);
             tokio::select! {
-                () = kill.cancelled() => {}
-                result = connection(socket, listen) => if let Err(error) = result {
+                () = abort_connections.cancelled() => {}
+                result = serve_connection(socket, listen) => if let Err(error) = result {
                     tracing::debug!(%error, "connection ended");
                 }
             }
             connections.open.fetch_sub(1, Ordering::Relaxed);
-            drop(slot);
+            drop(connection_permit);
         });
     }
 
@@ -143,7 +147,7 @@ where
     listen.stop.cancel();
     tasks.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, tasks.wait()).await.is_err() {
-        kill.cancel();
+        abort_connections.cancel();
         tasks.wait().await;
     }
 }
@@ -155,7 +159,7 @@ async fn refuse(mut socket: TcpStream, refusal: &[u8]) {
         socket.write_all(refusal).await?;
         socket.shutdown().await?;
         let mut ignored = [0; 1024];
-        for _ in 0..16 {
+        for _ in 0..MAX_REFUSAL_READS {
             if socket.read(&mut ignored).await? == 0 {
                 break;
             }
@@ -166,7 +170,7 @@ async fn refuse(mut socket: TcpStream, refusal: &[u8]) {
     let _best_effort = tokio::time::timeout(Duration::from_secs(1), send_and_drain).await;
 }
 
-async fn connection<S, B>(socket: TcpStream, listen: Listen<S, B>) -> Result<(), hyper::Error>
+async fn serve_connection<S, B>(socket: TcpStream, listen: Listen<S, B>) -> Result<(), hyper::Error>
 where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,

@@ -53,7 +53,9 @@ impl ConnectionState {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A request was read. False if its length is ambiguous: two proxies in a row would disagree where it ends, which
+    /// Starts the server's turn, after a request head was read.
+    ///
+    /// Returns false if its length is ambiguous: two proxies in a row would disagree where it ends, which
     /// allows request smuggling (RFC 9112, 6.3). hyper drops one of the two headers, so the head is checked as it was sent.
     /// A chunked request whose head came together with the previous request (pipelining) is refused for the same reason.
     pub(crate) fn begin_request<B>(&self, request: &Request<B>) -> bool {
@@ -62,7 +64,7 @@ impl ConnectionState {
         let head = std::mem::take(&mut state.head);
         let chunked = request.headers().contains_key(TRANSFER_ENCODING);
         let has_content_length = request.headers().contains_key(CONTENT_LENGTH);
-        !chunked || (!has_content_length && is_unambiguous(&head, request.method().as_str()))
+        !chunked || (!has_content_length && is_whole_head_without_length(&head, request.method().as_str()))
     }
 
     /// The response was handed over: the client's turn.
@@ -83,6 +85,7 @@ impl ConnectionState {
         if state.head.is_empty() {
             state.timeout_start = Instant::now();
         }
+        // This only bounds memory: hyper enforces the limit on heads, and a read may include part of the body.
         let room = (2 * self.limits.headers).saturating_sub(state.head.len());
         state.head.extend_from_slice(&bytes[..bytes.len().min(room)]);
     }
@@ -104,12 +107,14 @@ impl ConnectionState {
 }
 
 /// Whether the head is complete, is of that method, and has no length besides its chunked coding.
-fn is_unambiguous(head: &[u8], method: &str) -> bool {
+fn is_whole_head_without_length(head: &[u8], method: &str) -> bool {
+    // Empty lines may precede a request (RFC 9112, 2.2).
     let start = head
         .iter()
         .position(|b| !b"\r\n".contains(b))
         .unwrap_or(head.len());
     let head = &head[start..];
+    // Without the request line, part of the head came with the previous request and cannot be checked.
     if !head.starts_with(method.as_bytes()) || head.get(method.len()) != Some(&b' ') {
         return false;
     }
@@ -186,10 +191,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for TimeoutSocket<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let before = buffer.filled().len();
+        let already_filled = buffer.filled().len();
         let result = Pin::new(&mut this.socket).poll_read(cx, buffer);
         // Further bytes do not extend the time for a head, so that a client that sends it byte by byte is closed.
-        this.conn_state.record_read(&buffer.filled()[before..]);
+        this.conn_state.record_read(&buffer.filled()[already_filled..]);
         let Some(deadline) = this.conn_state.deadline() else {
             return result;
         };
@@ -237,7 +242,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutSocket<S> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_unambiguous;
+    use super::is_whole_head_without_length;
 
     /// Only a complete head of that method without a length passes.
     #[test]
@@ -256,7 +261,12 @@ mod tests {
             (b"", false),
         ];
         for (head, expected) in table {
-            assert_eq!(is_unambiguous(head, "POST"), expected, "{}", head.escape_ascii());
+            assert_eq!(
+                is_whole_head_without_length(head, "POST"),
+                expected,
+                "{}",
+                head.escape_ascii()
+            );
         }
     }
 }

@@ -26,8 +26,10 @@ pub struct Pacing {
     /// A call waits until this long after the start of the previous one.
     pub interval: Duration,
     /// A call with this many entries waits no longer.
+    #[deprecated = "full_batch"]
     pub full: usize,
     /// Whether a client waits for the call. It is then delayed only while entries are frequent and callers overlap.
+    #[deprecated = "delays_a_client"]
     pub is_awaited: bool,
 }
 
@@ -40,7 +42,7 @@ pub struct Coalescer<T, R, E> {
 
 #[derive(Debug)]
 struct Caller<R, E> {
-    entries: usize,
+    entry_count: usize,
     outcome: oneshot::Sender<Result<Vec<R>, E>>,
 }
 
@@ -50,7 +52,7 @@ struct State<T, R, E> {
     entries: Vec<T>,
     callers: Vec<Caller<R, E>>,
     /// Ends the wait of the next call.
-    filled: Arc<Notify>,
+    batch_full: Arc<Notify>,
     /// Calls that have begun and not ended.
     in_flight: usize,
     last_call: Option<Instant>,
@@ -60,8 +62,8 @@ struct State<T, R, E> {
 /// What recent callers suggest about the next ones.
 #[derive(Debug, Default)]
 struct Traffic {
-    /// Entries per second, as of `last_entry`.
-    rate: f64,
+    /// The estimated rate, as of `last_entry`.
+    entries_per_second: f64,
     last_entry: Option<Instant>,
     /// When a caller last came before another had its outcome.
     last_overlap: Option<Instant>,
@@ -69,20 +71,22 @@ struct Traffic {
 
 impl Traffic {
     fn record(&mut self, now: Instant, entries: usize, overlaps: bool) {
-        let elapsed = now - self.last_entry.replace(now).unwrap_or(now);
+        let elapsed = now - self.last_entry.unwrap_or(now);
+        self.last_entry = Some(now);
         // An exponentially weighted moving average.
-        self.rate *= (-elapsed.div_duration_f64(TRAFFIC_WINDOW)).exp();
-        self.rate += entries as f64 / TRAFFIC_WINDOW.as_secs_f64();
+        self.entries_per_second *= (-elapsed.div_duration_f64(TRAFFIC_WINDOW)).exp();
+        self.entries_per_second += entries as f64 / TRAFFIC_WINDOW.as_secs_f64();
         if overlaps {
             self.last_overlap = Some(now);
         }
     }
 
+    /// Whether waiting for `interval` is likely to collect more entries.
     /// A high rate is not enough: one caller that makes call after call would wait for nobody.
     fn expects_more_within(&self, now: Instant, interval: Duration) -> bool {
         self.last_overlap
             .is_some_and(|overlap| now - overlap < TRAFFIC_WINDOW)
-            && self.rate * interval.as_secs_f64() >= MIN_EXPECTED_ENTRIES
+            && self.entries_per_second * interval.as_secs_f64() >= MIN_EXPECTED_ENTRIES
     }
 }
 
@@ -96,7 +100,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
         let state = State {
             entries: Vec::new(),
             callers: Vec::new(),
-            filled: Arc::default(),
+            batch_full: Arc::default(),
             in_flight: 0,
             last_call: None,
             traffic: Traffic::default(),
@@ -107,7 +111,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
         }
     }
 
-    /// Runs `call` on these entries, possibly together with those of other callers. It may get more than [`Pacing::full`].
+    /// Runs `call` on these entries, possibly together with those of other callers. It may get more than a full batch.
     ///
     /// # Errors
     /// A transient error of the shared call, or any error of a call with these entries alone.
@@ -125,21 +129,22 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
             state.traffic.record(now, entries.len(), overlaps);
             state.entries.extend_from_slice(&entries);
             state.callers.push(Caller {
-                entries: entries.len(),
+                entry_count: entries.len(),
                 outcome: sender,
             });
 
             if is_first {
-                state.filled = Arc::default();
+                // A fresh signal, so that one left over from the previous batch cannot end this batch's wait.
+                state.batch_full = Arc::default();
                 // Spawned, so that cancelling this caller does not affect the others.
                 tokio::spawn(flush(
                     Arc::clone(&self.state),
-                    self.due(&state, now),
+                    self.next_call_time(&state, now),
                     call.clone(),
                 ));
             }
             if state.entries.len() >= self.pacing.full {
-                state.filled.notify_one();
+                state.batch_full.notify_one();
             }
         }
         match outcome.await {
@@ -150,7 +155,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
     }
 
     /// Until when the next call waits; none if it does not.
-    fn due(&self, state: &State<T, R, E>, now: Instant) -> Option<Instant> {
+    fn next_call_time(&self, state: &State<T, R, E>, now: Instant) -> Option<Instant> {
         let interval = self.pacing.interval;
         if self.pacing.is_awaited && !state.traffic.expects_more_within(now, interval) {
             return None;
@@ -170,8 +175,8 @@ async fn flush<T, R, E, F>(
     F: Future<Output = Result<Vec<R>, E>>,
 {
     if let Some(due) = due {
-        let filled = Arc::clone(&lock(&state).filled);
-        let _timed_out = tokio::time::timeout_at(due, filled.notified()).await;
+        let batch_full = Arc::clone(&lock(&state).batch_full);
+        let _timed_out = tokio::time::timeout_at(due, batch_full.notified()).await;
     }
     let (entries, callers) = {
         let mut state = lock(&state);
@@ -191,7 +196,7 @@ async fn flush<T, R, E, F>(
     }
     for caller in callers {
         let part = match &mut outcome {
-            Ok(results) => Ok(results.take(caller.entries).collect()),
+            Ok(results) => Ok(results.take(caller.entry_count).collect()),
             Err(error) => Err(error.clone()),
         };
         // A caller that has gone needs no outcome.

@@ -35,18 +35,21 @@ pub trait MetadataStore: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<(String, Versioned)>, Self::Error>> + Send;
 
-    /// Writes if `when` holds; durable when it returns `Written`.
+    /// Writes if `precondition` holds; durable when it returns `Written`.
     fn put(
         &self,
         key: &str,
         value: String,
-        when: Precondition,
+        precondition: Precondition,
     ) -> impl Future<Output = Result<Put, Self::Error>> + Send;
 
-    /// Deletes if `when` holds (`Absent` never deletes); deleting a missing key succeeds. Returns whether
-    /// `when` held.
-    fn delete(&self, key: &str, when: Precondition)
-    -> impl Future<Output = Result<bool, Self::Error>> + Send;
+    /// Deletes if `precondition` holds (`Absent` never deletes); deleting a missing key succeeds. Returns whether
+    /// `precondition` held.
+    fn delete(
+        &self,
+        key: &str,
+        precondition: Precondition,
+    ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 
     /// Watches all keys with a prefix.
     fn watch(&self, prefix: &str) -> impl Future<Output = Result<Self::Watch, Self::Error>> + Send;

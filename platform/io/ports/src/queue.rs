@@ -7,7 +7,7 @@ use tally_model::{Delivery, Depth, QueueName, Receipt};
 
 use crate::Failure;
 
-/// Seven queues and a dead-letter queue. Guarantees: once `send` has returned, a message is delivered at
+/// The platform's queues and a dead-letter queue. Guarantees: once `send` has returned, a message is delivered at
 /// least once unless deleted, in any order, to any receiver; depth is approximate. After the configured
 /// number of receives without a delete a message moves to [`QueueName::Dead`], with its body unchanged.
 pub trait Queue: Send + Sync + 'static {
@@ -21,7 +21,8 @@ pub trait Queue: Send + Sync + 'static {
         bodies: Vec<String>,
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Takes up to `limit` messages under a visibility lease; waits up to `wait` for the first one. May return fewer.
+    /// Takes up to `limit` messages and hides them from other receivers for a while (their lease).
+    /// Waits up to `wait` for the first one. May return fewer.
     fn receive(
         &self,
         queue: QueueName,

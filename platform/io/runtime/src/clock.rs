@@ -9,7 +9,9 @@ use tally_ports::Clock;
 /// The system clock. Cheap to copy; all copies agree.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
+    /// When the clock was started, on the monotonic clock.
     origin: std::time::Instant,
+    /// The same moment on the wall clock, including any offset.
     origin_unix_nanos: u64,
 }
 
@@ -20,6 +22,7 @@ impl SystemClock {
     }
 
     /// Starts a clock that is `millis` ahead of the wall clock; behind, if negative.
+    #[deprecated = "with_offset_millis"]
     pub fn ahead(millis: i64) -> Self {
         let origin_unix_nanos = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)

@@ -22,17 +22,17 @@ pub fn inbox<E>() -> (Inbox<E>, mpsc::Receiver<E>) {
 
 /// Runs `machine` until `shutdown`, or until all senders of its inbox are gone.
 ///
-/// `execute` must not block; it spawns tasks for slow work, which send their results to the inbox. `start`
+/// `execute` must not block; it spawns tasks for slow work, which send their results to the inbox. `initial_commands`
 /// holds the commands that the machine emitted before its first event.
 pub async fn drive<M: Machine>(
     mut machine: M,
-    start: Vec<M::Command>,
+    initial_commands: Vec<M::Command>,
     mut events: mpsc::Receiver<M::Event>,
     clock: SystemClock,
     mut execute: impl FnMut(M::Command),
     shutdown: CancellationToken,
 ) {
-    start.into_iter().for_each(&mut execute);
+    initial_commands.into_iter().for_each(&mut execute);
 
     let mut batch = Vec::with_capacity(MAX_BATCH);
     let mut commands = Vec::new();
@@ -48,6 +48,7 @@ pub async fn drive<M: Machine>(
             biased;
             () = shutdown.cancelled() => return,
             received = events.recv_many(&mut batch, MAX_BATCH) => {
+                // Zero means that all senders are gone.
                 if received == 0 {
                     return;
                 }

@@ -15,14 +15,14 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 /// Appends observations; clones share the destination. A full disk loses observations, never answers.
 #[derive(Clone, Debug)]
 pub struct ObservationLog {
-    lines: Arc<Mutex<Lines>>,
+    writer: Arc<Mutex<Writer>>,
 }
 
 #[derive(Debug)]
-struct Lines {
+struct Writer {
     sink: Sink,
-    /// Whether the last observation was lost; that loss has been logged.
-    lost: bool,
+    /// Remembered so that a series of lost observations is logged only once.
+    last_write_failed: bool,
 }
 
 #[derive(Debug)]
@@ -53,7 +53,10 @@ impl ObservationLog {
 
     fn new(sink: Sink) -> Self {
         Self {
-            lines: Arc::new(Mutex::new(Lines { sink, lost: false })),
+            writer: Arc::new(Mutex::new(Writer {
+                sink,
+                last_write_failed: false,
+            })),
         }
     }
 
@@ -63,10 +66,10 @@ impl ObservationLog {
             return;
         };
         line.push(b'\n');
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        let written = lines.sink.append(&line);
-        let already_warned = std::mem::replace(&mut lines.lost, written.is_err());
-        drop(lines);
+        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let written = writer.sink.append(&line);
+        let already_warned = std::mem::replace(&mut writer.last_write_failed, written.is_err());
+        drop(writer);
         if let Err(error) = written
             && !already_warned
         {

@@ -23,6 +23,7 @@ pub struct Ports<Q, M, C> {
     /// Metadata.
     pub metadata: Arc<M>,
     /// Queues and metadata together, if one service provides both.
+    #[deprecated = "atomic_put_send"]
     pub joint: Option<Arc<dyn AtomicPutSend>>,
     /// Pods and services.
     pub cluster: Arc<C>,
@@ -50,7 +51,7 @@ impl<Q, M, C> Clone for Ports<Q, M, C> {
 pub struct PortRunner<Q, M, C, E> {
     ports: Ports<Q, M, C>,
     inbox: Inbox<E>,
-    wrap: fn(PortEvent) -> E,
+    wrap_event: fn(PortEvent) -> E,
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -60,19 +61,20 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     pub fn new(
         ports: Ports<Q, M, C>,
         inbox: Inbox<E>,
-        wrap: fn(PortEvent) -> E,
+        wrap_event: fn(PortEvent) -> E,
         tasks: TaskTracker,
         shutdown: CancellationToken,
     ) -> Self {
         Self {
             ports,
             inbox,
-            wrap,
+            wrap_event,
             tasks,
             shutdown,
         }
     }
 
+    /// Runs `work` until it ends or shutdown begins, and sends its event, if any, to the inbox.
     fn spawn(&self, work: impl Future<Output = Option<PortEvent>> + Send + 'static) {
         self.spawn_boxed(Box::pin(work));
     }
@@ -80,13 +82,13 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     /// Takes a boxed future: a separate task type for each command made the build slow.
     fn spawn_boxed(&self, work: Pin<Box<dyn Future<Output = Option<PortEvent>> + Send>>) {
         let inbox = self.inbox.clone();
-        let wrap = self.wrap;
+        let wrap_event = self.wrap_event;
         let shutdown = self.shutdown.clone();
         self.tasks.spawn(async move {
             let deliver = async {
                 if let Some(event) = work.await {
                     // A closed inbox means that the machine is gone, so nobody needs the result.
-                    let _ = inbox.send(wrap(event)).await;
+                    let _ = inbox.send(wrap_event(event)).await;
                 }
             };
             tokio::select! { () = deliver => {}, () = shutdown.cancelled() => {} }
@@ -143,6 +145,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 let result = queues.depth(queue).await;
                 Some(PortEvent::Depth(queue, result.map_err(into_port_error)))
             }),
+            // `run` passes no other command here.
             _ => {}
         }
     }
@@ -183,6 +186,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 Some(PortEvent::KeyDeleted(token, result.map_err(into_port_error)))
             }),
             PortCommand::Watch { prefix } => self.watch(prefix),
+            // `run` passes no other command here.
             _ => {}
         }
     }
@@ -191,11 +195,13 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     fn watch(&self, prefix: String) {
         let store = Arc::clone(&self.ports.metadata);
         let inbox = self.inbox.clone();
-        let wrap = self.wrap;
+        let wrap_event = self.wrap_event;
         self.spawn(async move {
-            let mut known = BTreeSet::new();
+            let mut known_keys = BTreeSet::new();
             loop {
-                if let Err(error) = forward_changes(store.as_ref(), &prefix, &mut known, &inbox, wrap).await {
+                if let Err(error) =
+                    forward_changes(store.as_ref(), &prefix, &mut known_keys, &inbox, wrap_event).await
+                {
                     tracing::warn!(%error, %prefix, "a watch was lost and is opened again");
                 }
                 if inbox.is_closed() {
@@ -227,6 +233,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 }
                 None
             }),
+            // `run` passes no other command here.
             _ => {}
         }
     }
@@ -234,14 +241,14 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     fn watch_pods(&self) {
         let cluster = Arc::clone(&self.ports.cluster);
         let inbox = self.inbox.clone();
-        let wrap = self.wrap;
+        let wrap_event = self.wrap_event;
         self.spawn(async move {
             loop {
                 match cluster.watch_pods().await {
                     Ok(mut source) => {
                         while let Some(events) = Source::next(source.as_mut()).await {
                             let pods = events.into_iter().map(|event| event.pod).collect();
-                            if inbox.send(wrap(PortEvent::Pods(pods))).await.is_err() {
+                            if inbox.send(wrap_event(PortEvent::Pods(pods))).await.is_err() {
                                 return None;
                             }
                         }
@@ -273,42 +280,43 @@ async fn put_and_send<Q: Queue, M: MetadataStore, C>(
     Ok(put)
 }
 
-/// Sends the changes under `prefix` to the inbox until the watch fails or the inbox closes. `known` holds the keys that
+/// Sends the changes under `prefix` to the inbox until the watch fails or the inbox closes. `known_keys` holds the keys that
 /// exist, and outlives the watch, so that the next one can tell which were deleted in between.
 async fn forward_changes<M: MetadataStore, E>(
     store: &M,
     prefix: &str,
-    known: &mut BTreeSet<String>,
+    known_keys: &mut BTreeSet<String>,
     inbox: &Inbox<E>,
-    wrap: fn(PortEvent) -> E,
+    wrap_event: fn(PortEvent) -> E,
 ) -> Result<(), M::Error> {
     let mut watch = store.watch(prefix).await?;
-    let mut first = true;
+    let mut is_first_batch = true;
     loop {
         let mut changes = watch.next().await?;
-        if std::mem::take(&mut first) {
-            add_missed_deletions(known, &mut changes);
+        if is_first_batch {
+            is_first_batch = false;
+            add_missed_deletions(known_keys, &mut changes);
         }
 
         for change in &changes {
             if change.value.is_some() {
-                known.insert(change.key.clone());
+                known_keys.insert(change.key.clone());
             } else {
-                known.remove(&change.key);
+                known_keys.remove(&change.key);
             }
         }
 
         let event = PortEvent::Changed(prefix.to_owned(), changes);
-        if inbox.send(wrap(event)).await.is_err() {
+        if inbox.send(wrap_event(event)).await.is_err() {
             return Ok(());
         }
     }
 }
 
 /// Adds a deletion for each known key that is absent from the first `changes` of a reopened watch.
-fn add_missed_deletions(known: &BTreeSet<String>, changes: &mut Vec<Change>) {
+fn add_missed_deletions(known_keys: &BTreeSet<String>, changes: &mut Vec<Change>) {
     let present: BTreeSet<&String> = changes.iter().map(|change| &change.key).collect();
-    let missed: Vec<Change> = known
+    let missed: Vec<Change> = known_keys
         .iter()
         .filter(|key| !present.contains(key))
         .map(|key| Change {

@@ -18,19 +18,19 @@ impl Call<'_> {
         match action {
             "ChangeMessageVisibility" => run_sync(body, |input| receipts::change_one(self, input)),
             "ChangeMessageVisibilityBatch" => run_sync(body, |input| receipts::change_batch(self, input)),
-            "CreateQueue" => run(body, |input| queues::create(self, input)).await,
+            "CreateQueue" => run_async(body, |input| queues::create(self, input)).await,
             "DeleteMessage" => run_sync(body, |input| receipts::delete_one(self, input)),
             "DeleteMessageBatch" => run_sync(body, |input| receipts::delete_batch(self, input)),
-            "DeleteQueue" => run(body, |input| queues::delete(self, input)).await,
+            "DeleteQueue" => run_async(body, |input| queues::delete(self, input)).await,
             "GetQueueAttributes" => run_sync(body, |input| queues::attributes(self, input)),
             "GetQueueUrl" => run_sync(body, |input| queues::url(self, input)),
             "ListDeadLetterSourceQueues" => run_sync(body, |input| queues::sources(self, input)),
             "ListQueues" => run_sync(body, |input| queues::list(self, input)),
             "PurgeQueue" => run_sync(body, |input| queues::purge(self, input)),
-            "ReceiveMessage" => run(body, |input| messages::receive(self, input)).await,
-            "SendMessage" => run(body, |input| messages::send_one(self, input)).await,
-            "SendMessageBatch" => run(body, |input| messages::send_batch(self, input)).await,
-            "SetQueueAttributes" => run(body, |input| queues::set(self, input)).await,
+            "ReceiveMessage" => run_async(body, |input| messages::receive(self, input)).await,
+            "SendMessage" => run_async(body, |input| messages::send_one(self, input)).await,
+            "SendMessageBatch" => run_async(body, |input| messages::send_batch(self, input)).await,
+            "SetQueueAttributes" => run_async(body, |input| queues::set(self, input)).await,
             other => Err(SqsError::new(
                 ErrorKind::UnknownAction,
                 format!("The action {other} is unknown, or not offered by this server."),
@@ -39,24 +39,24 @@ impl Call<'_> {
     }
 }
 
-/// Runs a synchronous action.
+/// Parses an action's input, runs its handler, and serializes the output.
 fn run_sync<I, O>(body: &[u8], handler: impl FnOnce(I) -> Result<O, SqsError>) -> Result<String, SqsError>
 where
     I: DeserializeOwned,
     O: Serialize,
 {
-    write(&handler(input::read(body)?)?)
+    to_json(&handler(input::read(body)?)?)
 }
 
-async fn run<I, O, F>(body: &[u8], handler: impl FnOnce(I) -> F) -> Result<String, SqsError>
+async fn run_async<I, O, F>(body: &[u8], handler: impl FnOnce(I) -> F) -> Result<String, SqsError>
 where
     I: DeserializeOwned,
     O: Serialize,
     F: Future<Output = Result<O, SqsError>>,
 {
-    write(&handler(input::read(body)?).await?)
+    to_json(&handler(input::read(body)?).await?)
 }
 
-fn write(output: &impl Serialize) -> Result<String, SqsError> {
+fn to_json(output: &impl Serialize) -> Result<String, SqsError> {
     serde_json::to_string(output).map_err(|error| SqsError::new(ErrorKind::Internal, error.to_string()))
 }

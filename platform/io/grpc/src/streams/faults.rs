@@ -33,7 +33,7 @@ struct State {
     faults: NodeNetworkFaults,
     random: ChaCha8Rng,
     /// Number of messages that are being delayed. Unaffected messages must not overtake them.
-    waiting: usize,
+    delayed_count: usize,
 }
 
 /// The network faults of one node, and its delayed messages.
@@ -56,23 +56,25 @@ impl FaultInjector {
     }
 
     /// Returns the message if it passes now. Otherwise it is dropped or delayed.
+    #[deprecated = "apply_faults"]
     pub(crate) fn pass(&self, message: Message) -> Option<Message> {
         let now = self.now();
         self.with_state(|state| {
-            let copy_delays = state.pass(message.inbound, message.peer, now);
-            if copy_delays == [Duration::ZERO] && state.waiting == 0 {
+            let copy_delays = state.copy_delays(message.inbound, message.peer, now);
+            let is_unaffected = copy_delays == [Duration::ZERO];
+            if is_unaffected && state.delayed_count == 0 {
                 return Some(message);
             }
             for delay in copy_delays {
                 let sent = self.delayed.try_send((now + delay, message.clone()));
-                state.waiting += usize::from(sent.is_ok());
+                state.delayed_count += usize::from(sent.is_ok());
             }
             None
         })
     }
 
     /// Delivers delayed messages when they are due.
-    async fn run(shared: Arc<Shared>, mut delayed: mpsc::Receiver<(Instant, Message)>) {
+    async fn deliver_delayed(shared: Arc<Shared>, mut delayed: mpsc::Receiver<(Instant, Message)>) {
         let Some(injector) = shared.injector.get() else {
             return;
         };
@@ -82,7 +84,7 @@ impl FaultInjector {
             let due = event_queue
                 .next()
                 .map(|at| injector.started + at.since(Instant::ZERO));
-            let next = async {
+            let next_due = async {
                 match due {
                     Some(due) => tokio::time::sleep_until(due).await,
                     None => std::future::pending().await,
@@ -91,16 +93,17 @@ impl FaultInjector {
             tokio::select! {
                 () = shared.shutdown.cancelled() => return,
                 Some((at, message)) = delayed.recv(), if event_queue.len() < MAX_DELAYED => event_queue.push(at, message),
-                () = next => {}
+                () = next_due => {}
             }
 
             while let Some((_, message)) = event_queue.pop(injector.now()) {
                 if !message.inbound {
                     shared.send_to_peer(message);
                 } else if !shared.forward(message).await {
+                    // The node no longer receives messages.
                     return;
                 }
-                injector.with_state(|state| state.waiting -= 1);
+                injector.with_state(|state| state.delayed_count -= 1);
             }
         }
     }
@@ -108,7 +111,7 @@ impl FaultInjector {
 
 impl State {
     /// The delay of each copy of a message that arrives: no copy if it is lost, several if it is duplicated.
-    fn pass(&mut self, inbound: bool, peer: NodeId, now: Instant) -> Vec<Duration> {
+    fn copy_delays(&mut self, inbound: bool, peer: NodeId, now: Instant) -> Vec<Duration> {
         let Self { faults, random, .. } = self;
         faults.pass(inbound, peer, now, &mut || random.next_u64())
     }
@@ -122,7 +125,7 @@ impl Streams {
             state: Mutex::new(State {
                 faults: NodeNetworkFaults::default(),
                 random: ChaCha8Rng::seed_from_u64(0),
-                waiting: 0,
+                delayed_count: 0,
             }),
             delayed: sender,
             started: tokio::time::Instant::now(),
@@ -130,7 +133,7 @@ impl Streams {
         if self.shared.injector.set(injector).is_ok() {
             self.shared
                 .tasks
-                .spawn(FaultInjector::run(Arc::clone(&self.shared), delayed));
+                .spawn(FaultInjector::deliver_delayed(Arc::clone(&self.shared), delayed));
         }
         self
     }
@@ -186,9 +189,10 @@ impl Streams {
         let Some(injector) = self.shared.injector.get() else {
             return;
         };
+        // First the call, then its response. Of a duplicated message, the earliest copy counts.
         for inbound in [true, false] {
             let now = injector.now();
-            let copy_delays = injector.with_state(|state| state.pass(inbound, NodeId::Control, now));
+            let copy_delays = injector.with_state(|state| state.copy_delays(inbound, NodeId::Control, now));
             match copy_delays.into_iter().min() {
                 Some(Duration::ZERO) => {}
                 Some(delay) => tokio::time::sleep(delay).await,

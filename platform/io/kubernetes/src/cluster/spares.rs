@@ -26,6 +26,13 @@ const DELETION_DELAY: Duration = Duration::from_secs(5);
 /// A pod whose process has exited refuses a connection within one round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The result of looking for a member's pod.
+pub(super) struct MemberLookup {
+    pub(super) pod: Option<KubePod>,
+    /// All pods that were started as spares, including those that are members by now.
+    started_as_spares: Vec<KubePod>,
+}
+
 fn spare_selector() -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT}={SPARE}")
 }
@@ -34,7 +41,7 @@ impl Kubernetes {
     /// Replaces members by warm spares, of which [`Kubernetes::keep_spares`] keeps `count`.
     #[must_use]
     pub const fn with_spares(mut self, count: u32) -> Self {
-        self.spares = count;
+        self.spare_count = count;
         self
     }
 
@@ -53,9 +60,10 @@ impl Kubernetes {
         })
     }
 
+    /// Deletes the spares that have ended, and starts as many as are missing.
     async fn refill(&self) -> Result<(), Error> {
-        let mut missing = self.spares;
-        for pod in self.list(&spare_selector()).await? {
+        let mut missing = self.spare_count;
+        for pod in self.list_matching(&spare_selector()).await? {
             if !PodSummary::read(&pod).gone {
                 missing = missing.saturating_sub(1);
             } else if pod.metadata.deletion_timestamp.is_none() {
@@ -69,33 +77,38 @@ impl Kubernetes {
         Ok(())
     }
 
-    async fn list(&self, labels: &str) -> Result<Vec<KubePod>, Error> {
+    async fn list_matching(&self, labels: &str) -> Result<Vec<KubePod>, Error> {
         let (api, params) = (self.api::<KubePod>(), ListParams::default().labels(labels));
         Ok(in_time("list spares".into(), api.list(&params)).await?.items)
     }
 
-    /// The pod that the port calls `name`, and all pods that were started as spares.
-    pub(super) async fn find_member(&self, name: &str) -> Result<(Option<KubePod>, Vec<KubePod>), Error> {
+    /// Finds the pod of the member `name`: the pod of that name, or else the former spare that became this member.
+    pub(super) async fn find_member(&self, name: &str) -> Result<MemberLookup, Error> {
         let api = self.api::<KubePod>();
         let get = in_time(format!("get pod {name}"), api.get_opt(name));
-        let (named, spares) = futures::future::try_join(get, self.list(STARTED_AS_SPARE)).await?;
+        let (named, spares) = futures::future::try_join(get, self.list_matching(STARTED_AS_SPARE)).await?;
         let is_member =
             |pod: &&KubePod| read_pod(pod, self.settings.port).is_some_and(|pod| pod.name == name);
-        Ok((named.or_else(|| spares.iter().find(is_member).cloned()), spares))
+        let pod = named.or_else(|| spares.iter().find(is_member).cloned());
+        Ok(MemberLookup {
+            pod,
+            started_as_spares: spares,
+        })
     }
 
     /// Turns a spare into the member of `spec`, unless that has a pod already. None if a pod has to be created: no spare is
     /// ready, or the member is not a replacement.
     pub(super) async fn claim_spare(&self, spec: &PodSpec) -> Result<Option<Pod>, Error> {
-        if self.spares == 0 || spec.incarnation == 0 {
+        let is_replacement = spec.incarnation > 0;
+        if self.spare_count == 0 || !is_replacement {
             return Ok(None);
         }
-        let (existing, spares) = self.find_member(&spec.name()).await?;
-        if let Some(pod) = existing {
+        let lookup = self.find_member(&spec.name()).await?;
+        if let Some(pod) = lookup.pod {
             return Ok(read_pod(&pod, self.settings.port));
         }
         let (api, params) = (self.api::<KubePod>(), PatchParams::default());
-        for spare in spares {
+        for spare in lookup.started_as_spares {
             let PodSummary {
                 name,
                 component,
@@ -113,6 +126,7 @@ impl Kubernetes {
             }}));
             match in_time(format!("claim spare {name}"), api.patch(&name, &params, &patch)).await {
                 Ok(pod) => return Ok(read_pod(&pod, self.settings.port)),
+                // Patching is forbidden, the spare is gone, or it has changed, e.g. because another repair took it.
                 Err(error) if matches!(error.code(), Some(403 | 404 | 409)) => {
                     tracing::warn!(%error, "a spare was not used");
                 }
@@ -124,8 +138,9 @@ impl Kubernetes {
 
     /// Deletes the pod of a member: after a delay if its process has exited, and otherwise at once, because a hung or Byzantine
     /// process could still disturb its set.
+    #[deprecated = "delete_member_pod"]
     pub(super) async fn retire(&self, name: &str) -> Result<(), Error> {
-        let (Some(pod), _) = self.find_member(name).await? else {
+        let Some(pod) = self.find_member(name).await?.pod else {
             return Ok(());
         };
         if pod.metadata.deletion_timestamp.is_some() {

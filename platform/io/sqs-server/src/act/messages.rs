@@ -66,11 +66,13 @@ pub(crate) async fn send_one(call: Call<'_>, input: SendOne) -> Result<Sent, Sqs
 pub(crate) async fn send_batch(call: Call<'_>, input: Batch<Draft>) -> Result<Results<Sent>, SqsError> {
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     let limit = max_bytes(call, &entry);
-    let (mut ids, mut validated, mut results) = (Vec::new(), Vec::new(), Vec::new());
+    let mut valid_ids = Vec::new();
+    let mut validated = Vec::new();
+    let mut results = Vec::new();
     for (id, draft) in input.entries()? {
         match draft.check(entry.id(), limit) {
             Ok(draft) => {
-                ids.push(id);
+                valid_ids.push(id);
                 validated.push(draft);
             }
             Err(fault) => results.push((id, Err(fault))),
@@ -85,7 +87,7 @@ pub(crate) async fn send_batch(call: Call<'_>, input: Batch<Draft>) -> Result<Re
         return Err(SqsError::new(ErrorKind::BatchTooLong, message));
     }
     let sent = store(call, &entry, validated).await?;
-    results.extend(ids.into_iter().zip(sent.into_iter().map(Ok)));
+    results.extend(valid_ids.into_iter().zip(sent.into_iter().map(Ok)));
     Ok(results.into_iter().collect())
 }
 
@@ -173,13 +175,13 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
     let (_, entry) = call.queue(input.queue_url.as_deref())?;
     let max_messages = input.max_number_of_messages.map_or(1, |int| int.0);
     let max_messages = check_range("MaxNumberOfMessages", max_messages, 1..=10)? as usize;
-    let wait = match input.wait_time_seconds {
+    let wait_seconds = match input.wait_time_seconds {
         Some(int) => check_range("WaitTimeSeconds", int.0, 0..=20)?,
         None => entry.attributes.number("ReceiveMessageWaitTimeSeconds", 0),
     };
     let lease = input
         .visibility_timeout
-        .map(|int| check_range("VisibilityTimeout", int.0, 0..=43_200));
+        .map(|int| check_range("VisibilityTimeout", int.0, 0..=12 * 60 * 60));
     let lease = lease.transpose()?.map(Duration::from_secs);
 
     let mut requested = input
@@ -190,8 +192,9 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         return Err(unknown(name));
     }
 
-    let (store, wait) = (&call.service.store, Duration::from_secs(wait));
-    let _poll = call.service.metrics.poll();
+    let store = &call.service.store;
+    let wait = Duration::from_secs(wait_seconds);
+    let _poll_guard = call.service.metrics.poll();
     let limit = call.service.config.in_flight;
     if store.message_counts(entry.id())?.in_flight >= limit {
         if wait.is_zero() {
@@ -233,12 +236,14 @@ fn drop_expired(
 ) -> Result<Vec<Message>, SqsError> {
     let oldest_retained_millis =
         now().saturating_sub(entry.attributes.number("MessageRetentionPeriod", 0) * 1000);
-    let (mut messages, mut expired) = (Vec::with_capacity(deliveries.len()), Vec::new());
+    let mut messages = Vec::with_capacity(deliveries.len());
+    let mut expired = Vec::new();
     for delivery in deliveries {
         match Envelope::decode(&delivery.body) {
             Some((envelope, body)) if envelope.sent >= oldest_retained_millis => {
-                messages.push(message(call, entry, envelope, body, &delivery, input));
+                messages.push(response_message(call, entry, envelope, body, &delivery, input));
             }
+            // A message that cannot be decoded is deleted too.
             _ => expired.push(delivery.receipt),
         }
     }
@@ -257,7 +262,7 @@ fn delete(call: Call<'_>, entry: &Entry, receipts: &[Receipt]) -> Result<(), Sqs
 }
 
 /// Builds the response for one delivery, with the attributes that the client asked for.
-fn message(
+fn response_message(
     call: Call<'_>,
     entry: &Entry,
     envelope: Envelope,
@@ -283,24 +288,26 @@ fn message(
         ("SentTimestamp", Some(envelope.sent.to_string())),
     ];
 
-    let requested = |name: &str| {
+    let is_system_attribute_requested = |name: &str| {
         let mut names = input
             .attribute_names
             .iter()
             .chain(&input.message_system_attribute_names);
         names.any(|requested| requested == "All" || requested == name)
     };
-    let system = system_attributes.into_iter().filter(|(name, _)| requested(name));
+    let system = system_attributes
+        .into_iter()
+        .filter(|(name, _)| is_system_attribute_requested(name));
     let system = system.filter_map(|(name, value)| Some((name.to_owned(), value?)));
 
-    let wanted = |name: &str| {
+    let is_attribute_requested = |name: &str| {
         input
             .message_attribute_names
             .iter()
-            .any(|pattern| matches(pattern, name))
+            .any(|pattern| matches_pattern(pattern, name))
     };
     let mut attributes = envelope.attributes;
-    attributes.retain(|name, _| wanted(name));
+    attributes.retain(|name, _| is_attribute_requested(name));
 
     Message {
         id: envelope.id,
@@ -314,7 +321,7 @@ fn message(
 }
 
 /// Whether an attribute is asked for: `All`, `.*`, `prefix.*` or its name (API reference, `ReceiveMessage`).
-fn matches(pattern: &str, name: &str) -> bool {
+fn matches_pattern(pattern: &str, name: &str) -> bool {
     match pattern.strip_suffix(".*") {
         Some(prefix) => name.starts_with(prefix),
         None => pattern == "All" || pattern == name,
