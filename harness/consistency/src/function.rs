@@ -1,6 +1,6 @@
 //! The declaration of an operation: how an experiment writes it, and how its response is read.
 
-/// What the response to an operation has.
+/// What the response to an operation contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Returns {
     /// No result.
@@ -9,7 +9,7 @@ pub enum Returns {
     Value,
     /// Any number of such values.
     List,
-    /// A fencing token, if the experiment says where.
+    /// A fencing token, if the experiment says where to find it in the response.
     Token,
     /// The steps of the transaction, with the reads filled in.
     Steps,
@@ -22,21 +22,25 @@ pub enum Returns {
 /// An operation of a model.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Function {
-    /// Its key in `[[load]]`.
+    /// The name of the setting in `[[load]]` that defines its request, such as `read`.
     pub name: &'static str,
-    /// The help of that key. If several models share the key, the help of the first is shown.
+    /// The help text of that setting. If several models share the setting, the help of the first is shown.
     pub help: &'static str,
     /// The placeholders that its request may have. One that ends in `?` is optional.
     pub variables: &'static [&'static str],
-    /// Which of `value`, `applied` and `capture` its table may have.
+    /// The settings that an experiment may use to interpret the response: `value` extracts the result, `applied` tells
+    /// whether the operation took effect, and `capture` saves parts of the response as variables.
+    #[deprecated = "response_settings"]
     pub result_keys: &'static [&'static str],
-    /// See [`Returns`].
+    /// The kind of result in its response.
     pub returns: Returns,
-    /// For a conditional operation, which needs `applied`: the HTTP statuses that decline it.
+    /// The HTTP statuses which mean that its condition did not hold, such as 412 for a compare-and-set. Empty for an
+    /// unconditional operation. A conditional one must have the `applied` setting.
+    #[deprecated = "condition_failed_statuses"]
     pub declined_by: &'static [u16],
-    /// It removes something: a read consumes what it returns, and any other operation succeeds if the key is absent.
+    /// Whether it removes data, as a delete or a dequeue does. A response that the data is absent then counts as success.
     pub removes: bool,
-    /// Jepsen's name for it; none if the checker has no use for it.
+    /// Its name in the recorded history, which follows Jepsen's names; none if it is not recorded.
     pub recorded_as: Option<&'static str>,
 }
 
@@ -83,7 +87,7 @@ impl Function {
         self.variables.iter().map(|name| name.trim_end_matches('?'))
     }
 
-    /// Whether it returns what one key holds.
+    /// Whether it returns the data that the service stores under `{{ key }}`.
     pub const fn is_read(&self) -> bool {
         !matches!(self.returns, Returns::Nothing | Returns::Token | Returns::Steps)
     }

@@ -83,12 +83,14 @@ pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>)
         .map(|(_, name)| name)
 }
 
-/// The `count` names that are most similar to `written`, however little that is.
+/// The `count` names that are most similar to `written`, best first, even if none is close.
 pub fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>, count: usize) -> Vec<&'a str> {
+    // Only the start is compared, which bounds the work for a very long input.
     let written: String = written.chars().take(100).flat_map(char::to_lowercase).collect();
+    // Jaro-Winkler rewards a common prefix, and Sorensen-Dice common pairs of letters anywhere in the name.
     let score = |name: &str| strsim::jaro_winkler(&written, name) + strsim::sorensen_dice(&written, name);
     let mut scored: Vec<_> = names.into_iter().map(|name| (score(name), name)).collect();
-    scored.sort_by(|a, b| b.0.total_cmp(&a.0));
+    scored.sort_by(|(left_score, _), (right_score, _)| right_score.total_cmp(left_score));
     scored.into_iter().take(count).map(|(_, name)| name).collect()
 }
 

@@ -13,6 +13,7 @@ pub fn is_unprintable(c: char) -> bool {
 #[derive(Clone, Copy, Debug)]
 pub struct Sanitizer {
     replacements: &'static [(char, &'static str)],
+    /// The most characters to show, and the ellipsis that marks a cut.
     limit: Option<(usize, &'static str)>,
 }
 

@@ -29,15 +29,16 @@ Runs the benchmarks whose name contains a FILTER, or all of them.
 
 Criterion's options for sampling, such as --sample-size, apply to the microbenchmarks.";
 
-/// What a flag accepts. The ranges include criterion's, which panics on a value outside them.
+/// What a flag accepts. Criterion's flags are validated here too, because it panics on a value out of range.
 #[derive(Clone, Copy)]
 enum Value {
     None,
     Text,
     /// Becomes a file name.
     Name,
+    /// A whole number from the first bound to the second, inclusive.
     Count(u32, u32),
-    /// Strictly between the two.
+    /// A number strictly between the two bounds.
     Number(f64, f64),
     OneOf(&'static [&'static str]),
 }
@@ -58,6 +59,7 @@ const FLAGS: &[(&str, Value)] = &[
     ("--baseline", Value::Name),
     ("--baseline-lenient", Value::Name),
     ("--discard-baseline", Value::None),
+    // The lower bound is exclusive, so it lies just below 0 to allow 0 itself.
     ("--noise-threshold", Value::Number(-f64::MIN_POSITIVE, 1.0)),
     ("--trials", Value::Count(1, 1_000)),
     ("--bursts", Value::Count(1, 500)),
@@ -99,13 +101,15 @@ const ALIASES: &[(&str, &str)] = &[
 
 impl Value {
     /// What was expected, if `text` does not fit.
-    fn expected(self, text: &str) -> Option<String> {
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    fn unmet_expectation(self, text: &str) -> Option<String> {
+        let is_name_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let (fits, expected) = match self {
             Self::None => (false, "no value".to_owned()),
             Self::Text => return None,
             Self::Name => (
-                (1..=64).contains(&text.len()) && !text.starts_with(['.', '-']) && text.chars().all(plain),
+                (1..=64).contains(&text.len())
+                    && !text.starts_with(['.', '-'])
+                    && text.chars().all(is_name_char),
                 "a name of up to 64 letters, digits, `-`, `_` and `.`".to_owned(),
             ),
             Self::Count(min, max) => (
@@ -115,6 +119,7 @@ impl Value {
             Self::Number(low, high) => (
                 text.parse()
                     .is_ok_and(|number: f64| low < number && number < high),
+                // `abs` keeps a bound just below zero from being printed as "-0".
                 format!("a number between {:.0} and {high}", low.abs()),
             ),
             Self::OneOf(words) => (words.contains(&text), format!("one of {}", words.join(", "))),
@@ -183,7 +188,7 @@ impl Args {
             // Cargo appends `--bench`, which must not stand in for a missing value.
             let value = inline_value.or_else(|| words.next().filter(|next| !next.starts_with("--")));
             let value = value.ok_or(format!("{flag} needs a value"))?;
-            if let Some(expected) = kind.expected(&value) {
+            if let Some(expected) = kind.unmet_expectation(&value) {
                 return Err(format!("{flag} takes {expected}, not `{value}`"));
             }
             args.flags.push((flag, value));
@@ -215,8 +220,8 @@ impl Args {
     /// Whether the slow benchmark `name` is selected. It is measured only if a filter or a flag asks for it, but tested
     /// and listed like any other.
     pub(crate) fn selects_slow(&self, name: &str) -> bool {
-        let wanted = !self.filters.is_empty() || self.has("--ignored") || self.has("--include-ignored");
-        self.matches(name) && (wanted || !self.measures() || self.has("--list"))
+        let is_requested = !self.filters.is_empty() || self.has("--ignored") || self.has("--include-ignored");
+        self.matches(name) && (is_requested || !self.measures() || self.has("--list"))
     }
 
     fn matches(&self, name: &str) -> bool {

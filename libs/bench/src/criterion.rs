@@ -48,15 +48,17 @@ pub fn run_criterion(group: &str, suite: fn(), others: Vec<Benchmark<'_>>) -> Ex
 }
 
 fn select_and_run(group: &str, args: &Args) -> io::Result<ExitCode> {
-    let home = std::env::var_os("CRITERION_HOME")
+    let results_directory = std::env::var_os("CRITERION_HOME")
         .map_or_else(|| target_directory().join("criterion"), PathBuf::from);
     let program = std::env::current_exe()?;
-    let child = || {
+    let child_command = || {
         let mut command = Command::new(&program);
-        command.env(CHILD_ENV, "1").env("CRITERION_HOME", &home);
+        command
+            .env(CHILD_ENV, "1")
+            .env("CRITERION_HOME", &results_directory);
         command
     };
-    let listed = child().arg("--list").stderr(Stdio::inherit()).output()?;
+    let listed = child_command().arg("--list").stderr(Stdio::inherit()).output()?;
     if !listed.status.success() {
         return Err(io::Error::other("the benchmarks could not be listed"));
     }
@@ -74,14 +76,18 @@ fn select_and_run(group: &str, args: &Args) -> io::Result<ExitCode> {
     }
     if let Some(name) = args.value::<String>("--baseline")
         && args.measures()
-        && !has_directory(&home, &name)
+        && !has_directory(&results_directory, &name)
     {
         note(&format!(
             "error: there is no baseline `{name}`; make it with --save-baseline"
         ));
         return Ok(ExitCode::from(2));
     }
-    let passed = child().arg(pattern(&ids)).args(options(args)).status()?.success();
+    let passed = child_command()
+        .arg(exact_names_regex(&ids))
+        .args(options(args))
+        .status()?
+        .success();
     Ok(if passed {
         ExitCode::SUCCESS
     } else {
@@ -90,7 +96,8 @@ fn select_and_run(group: &str, args: &Args) -> io::Result<ExitCode> {
 }
 
 /// A regular expression that matches exactly these names.
-fn pattern(ids: &[&str]) -> String {
+fn exact_names_regex(ids: &[&str]) -> String {
+    // Every character is written as its code, `a` as `\x{61}`, so that none has a special meaning.
     let escape = |id: &&str| -> String {
         let parts = id.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c)));
         parts.collect::<Vec<_>>().concat()
@@ -126,6 +133,7 @@ fn options(args: &Args) -> Vec<String> {
     options
 }
 
+/// Whether there is a directory `name` at any depth below `root`. Criterion stores a baseline as such directories.
 fn has_directory(root: &Path, name: &str) -> bool {
     let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     entries

@@ -10,6 +10,7 @@ use crate::console::{note, print};
 pub struct Benchmark<'a> {
     name: String,
     slow: bool,
+    /// Runs the benchmark, and returns whether it passed.
     body: Box<dyn FnOnce(&Args) -> bool + 'a>,
 }
 
@@ -57,7 +58,8 @@ pub(crate) fn run_selected<'a>(args: &Args, benchmarks: impl IntoIterator<Item =
             args.selects(&name)
         };
         if !selected {
-            if args.selects(&name) {
+            let is_skipped_as_slow = args.selects(&name);
+            if is_skipped_as_slow {
                 note(&format!(
                     "Skipping {name}, which takes minutes: cargo bench {name}"
                 ));
@@ -83,7 +85,8 @@ pub(crate) fn run_selected<'a>(args: &Args, benchmarks: impl IntoIterator<Item =
 /// Cargo's target directory, found from the path of this executable.
 pub fn target_directory() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
-    let mut above = program.ancestors();
-    let marked = above.find(|directory| directory.join("CACHEDIR.TAG").exists());
-    marked.unwrap_or(Path::new("target")).to_owned()
+    let mut ancestors = program.ancestors();
+    // Cargo puts this file at the top of its target directory.
+    let tagged = ancestors.find(|directory| directory.join("CACHEDIR.TAG").exists());
+    tagged.unwrap_or(Path::new("target")).to_owned()
 }

@@ -51,6 +51,8 @@ fn access_error(error: impl Display) -> Error {
     Error::Access(error.to_string())
 }
 
+/// Builds the client configuration for the context `name`.
+///
 /// kube's own loader cannot be kept from reading the proxy variables, and fails on values that kubectl accepts ([`crate::proxy`]).
 fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
     let context = file.contexts.iter().find(|known| known.name == name);
@@ -66,12 +68,12 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
         )));
     };
 
-    let incomplete = || access_error(format!("the kubeconfig has no server for context `{name}`"));
+    let no_server_error = || access_error(format!("the kubeconfig has no server for context `{name}`"));
     let cluster = file.clusters.iter().find(|known| known.name == context.cluster);
     let cluster = cluster
         .and_then(|found| found.cluster.as_ref())
-        .ok_or_else(incomplete)?;
-    let server = cluster.server.as_ref().ok_or_else(incomplete)?.parse();
+        .ok_or_else(no_server_error)?;
+    let server = cluster.server.as_ref().ok_or_else(no_server_error)?.parse();
     let mut config =
         Config::new(server.map_err(|error| access_error(format!("the server of `{name}`: {error}")))?);
 
@@ -85,8 +87,8 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
     }
 
     // This conversion loads the certificate authority, whether it is inline or a file.
-    let loaded = ExecAuthCluster::try_from(cluster).map_err(access_error)?;
-    if let Some(bundle) = &loaded.certificate_authority_data {
+    let cluster_info = ExecAuthCluster::try_from(cluster).map_err(access_error)?;
+    if let Some(bundle) = &cluster_info.certificate_authority_data {
         let blocks = pem::parse_many(bundle)
             .map_err(|error| access_error(format!("the certificate authority of `{name}`: {error}")))?;
         let certificates = blocks.into_iter().filter(|block| block.tag() == "CERTIFICATE");
@@ -97,10 +99,11 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
     let mut users = file.auth_infos.iter();
     let user = users.find(|known| Some(&known.name) == context.user.as_ref());
     config.auth_info = user.and_then(|user| user.auth_info.clone()).unwrap_or_default();
+    // A credential plugin (`exec`) may ask to be told which cluster it authenticates to.
     if let Some(exec) = &mut config.auth_info.exec
         && exec.provide_cluster_info
     {
-        exec.cluster = Some(loaded);
+        exec.cluster = Some(cluster_info);
     }
     Ok(config)
 }

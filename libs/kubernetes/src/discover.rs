@@ -7,7 +7,7 @@ use kube::{Api, Client, ResourceExt, discovery};
 use crate::error::{Error, in_time};
 
 /// Versions of the autoscaling API with metrics other than CPU, newest first.
-const VERSIONS: [&str; 2] = ["v2", "v2beta2"];
+const AUTOSCALING_VERSIONS: [&str; 2] = ["v2", "v2beta2"];
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub async fn autoscaling_version(client: &Client) -> Result<&'static str, Error>
     )
     .await?;
     let offered: Vec<&str> = group.versions().collect();
-    newest(&offered).ok_or_else(|| Error::Call {
+    newest_supported(&offered).ok_or_else(|| Error::Call {
         call: "choose an autoscaling version".into(),
         reason: format!(
             "the server offers {}, and neither v2 nor v2beta2",
@@ -68,7 +68,10 @@ fn read_node(node: &Node) -> NodeInfo {
         .flatten()
         .find(|address| address.type_ == "InternalIP");
     let conditions = status.and_then(|status| status.conditions.as_ref());
-    let ready = conditions.into_iter().flatten().find(|one| one.type_ == "Ready");
+    let ready = conditions
+        .into_iter()
+        .flatten()
+        .find(|condition| condition.type_ == "Ready");
     NodeInfo {
         name: node.name_any(),
         address: internal.map(|address| address.address.clone()),
@@ -76,8 +79,10 @@ fn read_node(node: &Node) -> NodeInfo {
     }
 }
 
-fn newest(offered: &[&str]) -> Option<&'static str> {
-    VERSIONS.into_iter().find(|version| offered.contains(version))
+fn newest_supported(offered: &[&str]) -> Option<&'static str> {
+    AUTOSCALING_VERSIONS
+        .into_iter()
+        .find(|version| offered.contains(version))
 }
 
 #[cfg(test)]
@@ -95,7 +100,7 @@ mod tests {
             (&["v2beta1"], None),
         ];
         for (offered, wanted) in cases {
-            assert_eq!(newest(offered), wanted, "{offered:?}");
+            assert_eq!(newest_supported(offered), wanted, "{offered:?}");
         }
     }
 }

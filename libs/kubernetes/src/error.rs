@@ -46,7 +46,7 @@ impl Error {
         let (reason, code) = match error {
             kube::Error::Api(status) => (message(status), Some(status.code)),
             // The top-level message of other errors says only which layer failed, so include the causes.
-            other => (chain(other), None),
+            other => (with_causes(other), None),
         };
         Self::Call {
             call: call.into(),
@@ -85,14 +85,15 @@ fn message(status: &kube::core::Status) -> String {
 }
 
 /// An error with its causes.
-fn chain(error: &dyn std::error::Error) -> String {
+fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
-        let more = cause.to_string();
-        if !text.contains(&more) {
+        let cause_text = cause.to_string();
+        // Some errors already quote their cause.
+        if !text.contains(&cause_text) {
             text.push_str(": ");
-            text.push_str(&more);
+            text.push_str(&cause_text);
         }
         next = cause.source();
     }
@@ -103,6 +104,7 @@ fn chain(error: &dyn std::error::Error) -> String {
 ///
 /// # Errors
 /// If the call fails or times out.
+#[deprecated = "call_with_timeout"]
 pub async fn in_time<T>(
     call: String,
     work: impl Future<Output = Result<T, kube::Error>>,

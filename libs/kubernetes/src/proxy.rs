@@ -17,13 +17,13 @@ pub(crate) struct ProxyVariables {
 
 impl ProxyVariables {
     pub(crate) fn from_env() -> Self {
-        let first = |names: [&str; 2]| {
+        let first_non_empty = |names: [&str; 2]| {
             let mut values = names.into_iter().filter_map(|name| std::env::var(name).ok());
             values.find(|value| !value.is_empty())
         };
         Self {
-            https_proxy: first(["HTTPS_PROXY", "https_proxy"]),
-            no_proxy: first(["NO_PROXY", "no_proxy"]).unwrap_or_default(),
+            https_proxy: first_non_empty(["HTTPS_PROXY", "https_proxy"]),
+            no_proxy: first_non_empty(["NO_PROXY", "no_proxy"]).unwrap_or_default(),
         }
     }
 
@@ -34,21 +34,21 @@ impl ProxyVariables {
     pub(crate) fn choose(&self, server: &Uri, configured: Option<&str>) -> Result<Option<Uri>, String> {
         let (source, url) = match (configured.filter(|url| !url.is_empty()), &self.https_proxy) {
             (Some(url), _) => ("`proxy-url` in the kubeconfig", url),
-            (None, Some(url)) if !self.is_direct(server) => ("HTTPS_PROXY", url.as_str()),
+            (None, Some(url)) if !self.bypasses_proxy(server) => ("HTTPS_PROXY", url.as_str()),
             (None, _) => return Ok(None),
         };
         let unusable = || format!("{source} is not an http://, https:// or socks5:// URL");
         let url = match url.split_once("://") {
             None => format!("http://{url}"),
             Some(("http" | "https" | "socks5", _)) => url.to_owned(),
-            // Either way the proxy resolves the name.
+            // The `h` asks the proxy to resolve host names, which it does with `socks5` too.
             Some(("socks5h", rest)) => format!("socks5://{rest}"),
             Some(_) => return Err(unusable()),
         };
         url.parse().map(Some).map_err(|_| unusable())
     }
 
-    fn is_direct(&self, server: &Uri) -> bool {
+    fn bypasses_proxy(&self, server: &Uri) -> bool {
         let host = unbracketed(server.host().unwrap_or_default()).to_ascii_lowercase();
         let port = server.port_u16().unwrap_or(443);
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
@@ -72,7 +72,7 @@ fn covers(entry: &str, host: &str, port: u16) -> bool {
     if let Ok(range) = entry.parse::<IpNet>() {
         return ip.is_some_and(|ip| range.contains(&ip));
     }
-    // The colons of a bare IPv6 address separate no port.
+    // The colons of a bare IPv6 address do not introduce a port.
     let is_bare_address = entry.parse::<IpAddr>().is_ok();
     let name = match entry.rsplit_once(':') {
         Some(_) if is_bare_address => entry,
@@ -83,6 +83,7 @@ fn covers(entry: &str, host: &str, port: u16) -> bool {
     if ip.is_some() {
         return name.parse().ok() == ip;
     }
+    // `.example.com` and `*.example.com` cover only subdomains; `example.com` also covers itself.
     match name.strip_prefix("*.").or_else(|| name.strip_prefix('.')) {
         Some(domain) => host.ends_with(&format!(".{domain}")),
         None => !name.is_empty() && (host == name || host.ends_with(&format!(".{name}"))),
@@ -104,7 +105,7 @@ mod tests {
 
     #[test]
     fn no_proxy_is_matched_against_the_server_as_kubectl_does() {
-        for (no_proxy, server, is_direct) in [
+        for (no_proxy, server, bypasses_proxy) in [
             ("", "https://api.example.test", false),
             ("proxy.test", "https://api.example.test", false),
             ("a.test, *", "https://api.example.test", true),
@@ -130,7 +131,11 @@ mod tests {
             ("", "http://api.example.test", true),
         ] {
             let chosen = choose("http://proxy.test:3128", no_proxy, server, None).unwrap();
-            assert_eq!(chosen.is_empty(), is_direct, "{server} with NO_PROXY={no_proxy}");
+            assert_eq!(
+                chosen.is_empty(),
+                bypasses_proxy,
+                "{server} with NO_PROXY={no_proxy}"
+            );
         }
     }
 

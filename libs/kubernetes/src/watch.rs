@@ -39,6 +39,7 @@ type Events<K> = BoxStream<'static, Result<Event<K>, watcher::Error>>;
 /// A watch of all objects of one kind that match a selector.
 pub struct Objects<K> {
     events: Events<K>,
+    /// The objects that currently exist, by name.
     known: BTreeMap<String, K>,
     /// The objects of a list in progress.
     listed: BTreeMap<String, K>,
@@ -90,6 +91,7 @@ fn events<K: Send + 'static>(open: impl Fn() -> Events<K> + Send + 'static) -> E
 
 impl<K: Resource + Clone> Objects<K> {
     /// Tracks the objects in a watcher's events.
+    #[deprecated = "from_events"]
     pub const fn of(events: Events<K>) -> Self {
         Self {
             events,
@@ -121,14 +123,24 @@ impl<K: Resource + Clone> Objects<K> {
 
     /// The same watch, with each object converted by `read`.
     pub const fn map<T>(self, read: fn(&K) -> T) -> Mapped<K, T> {
-        Mapped(self, read)
+        Mapped {
+            objects: self,
+            convert: read,
+        }
     }
 
     /// Waits until `condition` is true of the objects that exist.
     pub async fn until(mut self, condition: impl Fn(&[&K]) -> bool) {
-        while self.next().await.is_some() && !condition(&self.known.values().collect::<Vec<_>>()) {}
+        while self.next().await.is_some() {
+            let objects: Vec<&K> = self.known.values().collect();
+            if condition(&objects) {
+                return;
+            }
+        }
     }
 
+    /// Updates the known objects and returns the changes; `None` while a list is incomplete. A list arrives as `Init`,
+    /// one `InitApply` per object, and `InitDone`.
     fn apply(&mut self, event: Event<K>) -> Option<Vec<Change<K>>> {
         match event {
             Event::Init => {
@@ -141,11 +153,11 @@ impl<K: Resource + Clone> Objects<K> {
             }
             Event::InitDone => {
                 let listed = std::mem::take(&mut self.listed);
-                let known = std::mem::replace(&mut self.known, listed);
+                let previous = std::mem::replace(&mut self.known, listed);
                 // A StatefulSet's new pod has the name of the old one; only the uid tells them apart.
                 let is_gone =
                     |(name, old): &(String, K)| self.known.get(name).is_none_or(|new| new.uid() != old.uid());
-                let gone = known.into_iter().filter(is_gone);
+                let gone = previous.into_iter().filter(is_gone);
                 let changes = gone.map(|(_, object)| Change::Deleted(object));
                 Some(
                     changes
@@ -167,15 +179,18 @@ impl<K: Resource + Clone> Objects<K> {
 
 /// A watch of objects `K` that yields them as `T`.
 #[derive(Debug)]
-pub struct Mapped<K, T>(Objects<K>, fn(&K) -> T);
+pub struct Mapped<K, T> {
+    objects: Objects<K>,
+    convert: fn(&K) -> T,
+}
 
 impl<K: Resource + Clone, T> Mapped<K, T> {
     /// See [`Objects::next`].
     pub async fn next(&mut self) -> Option<Vec<Change<T>>> {
-        let changes = self.0.next().await?.into_iter();
+        let changes = self.objects.next().await?.into_iter();
         Some(
             changes
-                .map(|change| change.map(|object| self.1(&object)))
+                .map(|change| change.map(|object| (self.convert)(&object)))
                 .collect(),
         )
     }

@@ -13,6 +13,7 @@ pub use rotating::{LOG_BYTES, RotatingFile};
 /// The log file of this process and the prefix of its lines; none for standard error.
 static FILE: Mutex<Option<(RotatingFile, String)>> = Mutex::new(None);
 
+/// Removes secrets from a line before it is written.
 static MASK: OnceLock<fn(&str) -> String> = OnceLock::new();
 
 /// The format of log lines.
@@ -52,6 +53,7 @@ pub fn redirect(path: PathBuf, prefix: &str) {
     *FILE.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, prefix.to_owned()));
 }
 
+/// Writes to the log file, or else to standard error.
 /// Drops a line that cannot be written: there is nowhere else to report that.
 struct Writer;
 

@@ -15,7 +15,7 @@ pub struct RotatingFile {
     limit: u64,
     file: Option<File>,
     /// The last write failed, so the file may end in an incomplete line.
-    torn: bool,
+    may_end_mid_line: bool,
 }
 
 impl RotatingFile {
@@ -25,7 +25,7 @@ impl RotatingFile {
             path,
             limit,
             file: None,
-            torn: false,
+            may_end_mid_line: false,
         }
     }
 
@@ -35,12 +35,12 @@ impl RotatingFile {
     /// If the write fails. These bytes are lost; later ones are written once that is possible again.
     pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
         let mut file = self.rotate_if_full(bytes.len() as u64)?;
-        let written = if self.torn {
+        let written = if self.may_end_mid_line {
             file.write_all(&[b"\n", bytes].concat())
         } else {
             file.write_all(bytes)
         };
-        self.torn = written.is_err();
+        self.may_end_mid_line = written.is_err();
         self.file = Some(file);
         written
     }
@@ -50,16 +50,19 @@ impl RotatingFile {
     /// # Errors
     /// If a file system call fails.
     pub fn into_file(mut self) -> Result<File> {
+        // The file is full if not even one more byte fits.
         self.rotate_if_full(1)
     }
 
-    fn rotate_if_full(&mut self, bytes: u64) -> Result<File> {
+    /// Returns the file to write to: a new one if `incoming_bytes` do not fit into the current one.
+    fn rotate_if_full(&mut self, incoming_bytes: u64) -> Result<File> {
         let file = match self.file.take() {
             Some(file) => file,
             None => self.open(0o600)?,
         };
         let metadata = file.metadata()?;
-        if metadata.len() == 0 || metadata.len() + bytes <= self.limit {
+        // An empty file takes even an oversized write, because rotating would make no more room.
+        if metadata.len() == 0 || metadata.len() + incoming_bytes <= self.limit {
             return Ok(file);
         }
         // If several processes find the file full, one renames it; the others notice that it has moved.
@@ -69,7 +72,8 @@ impl RotatingFile {
             extension.push(self.path.extension().unwrap_or("log".as_ref()));
             fs::rename(&self.path, self.path.with_extension(extension))?;
         }
-        self.torn = false;
+        self.may_end_mid_line = false;
+        // The new file gets the permissions of the old one.
         self.open(metadata.mode() & 0o777)
     }
 

@@ -23,6 +23,7 @@ pub(crate) struct Demand {
     /// The predicted backlog when new sets become ready.
     pub(crate) backlog: f64,
     /// The time allowed for draining that backlog.
+    #[deprecated = "drain_time"]
     pub(crate) drain: f64,
 }
 
@@ -38,7 +39,7 @@ impl Demand {
     pub(crate) fn is_met_by(&self, slots: u32) -> bool {
         let station = &self.station;
         let count = f64::from(slots);
-        let spare = count - station.load();
+        let spare_slots = count - station.load();
         if station.load() > MAX_UTILIZATION * count || (slots == 0 && self.backlog > 0.0) {
             return false;
         }
@@ -51,10 +52,11 @@ impl Demand {
             rate: 0.0,
             ..*station
         };
-        let unavoidable = idle_station.tail_probability(self.objective, 1);
-        let allowed = MAX_LATE_FRACTION.max(unavoidable + MIN_IMPROVEMENT);
-        let drains = self.backlog <= 0.0 || self.backlog * station.service <= self.drain * spare;
-        drains && station.tail_probability(self.objective, slots) <= allowed
+        let unavoidably_late = idle_station.tail_probability(self.objective, 1);
+        let allowed_late = MAX_LATE_FRACTION.max(unavoidably_late + MIN_IMPROVEMENT);
+        let drains_in_time =
+            self.backlog <= 0.0 || self.backlog * station.service <= self.drain * spare_slots;
+        drains_in_time && station.tail_probability(self.objective, slots) <= allowed_late
     }
 }
 

@@ -41,6 +41,7 @@ impl Estimate {
         self.x[0] += gain[0] * innovation;
         self.x[1] += gain[1] * innovation;
 
+        // The Joseph form, with the gain K: P = (I - K h) P (I - K h)^T + K noise K^T. It is robust against rounding.
         let i_minus_kh = [
             [1.0 - gain[0] * h[0], -gain[0] * h[1]],
             [-gain[1] * h[0], 1.0 - gain[1] * h[1]],
@@ -53,8 +54,9 @@ impl Estimate {
             }
         }
 
-        let cross = f64::midpoint(p[0][1], p[1][0]);
-        self.p = [[p[0][0], cross], [cross, p[1][1]]];
+        // Rounding must not make the covariance asymmetric.
+        let off_diagonal = f64::midpoint(p[0][1], p[1][0]);
+        self.p = [[p[0][0], off_diagonal], [off_diagonal, p[1][1]]];
         is_outlier
     }
 
@@ -119,16 +121,17 @@ impl LoadFilter {
         };
         predict(estimate);
         let mean = (estimate.x[0].exp() * length).max(0.5);
+        // The logarithm of a count has a variance of about dispersion / count. Poisson arrivals, at 1, are the floor.
         let noise = self.dispersion.max(1.0) / count.max(1.0);
         let is_outlier = estimate.update(z, [1.0, 0.0], noise);
         if !is_outlier {
-            let scatter = (count - mean) * (count - mean) / mean;
-            self.dispersion += Self::DISPERSION_WEIGHT * (scatter.min(10.0) - self.dispersion);
+            let sample_dispersion = (count - mean) * (count - mean) / mean;
+            self.dispersion += Self::DISPERSION_WEIGHT * (sample_dispersion.min(10.0) - self.dispersion);
         }
     }
 
-    /// Tasks per second after `steps` intervals; 0 before the first interval. The present rate is taken this many standard
-    /// deviations above its estimate.
+    /// The predicted tasks per second after `steps` intervals; 0 before the first observation. As a safety margin,
+    /// the prediction starts `deviations` standard deviations above the estimated rate.
     pub fn rate(&self, steps: u32, deviations: f64) -> f64 {
         let Some(mut estimate) = self.estimate else {
             return 0.0;
@@ -163,12 +166,16 @@ fn predict(estimate: &mut Estimate) {
     let [level, trend] = estimate.x;
     let p = estimate.p;
     estimate.x = [level + trend, damping * trend];
-    let cross = damping * (p[0][1] + p[1][1]);
+    // P = F P F^T + process noise, written out for the transition F = [[1, 1], [0, damping]].
+    let off_diagonal = damping * (p[0][1] + p[1][1]);
     estimate.p = [
         [
             p[0][0] + 2.0 * p[0][1] + p[1][1] + LoadFilter::PROCESS_NOISE[0],
-            cross,
+            off_diagonal,
         ],
-        [cross, damping * damping * p[1][1] + LoadFilter::PROCESS_NOISE[1]],
+        [
+            off_diagonal,
+            damping * damping * p[1][1] + LoadFilter::PROCESS_NOISE[1],
+        ],
     ];
 }

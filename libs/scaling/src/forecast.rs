@@ -21,15 +21,16 @@ pub struct LoadForecast {
     pub arrivals: Vec<u32>,
     /// Length of an interval.
     pub bucket: Duration,
-    /// The time at which service times change, and the factor.
+    /// The time at which service times change, and the factor by which they are multiplied from then on.
     pub drift: Option<(Duration, f64)>,
     /// The planned service time.
     pub service: Option<ServiceTime>,
 }
 
 impl LoadForecast {
-    /// Mean service time in seconds at this time of the plan, and its squared coefficient of variation. At least a
+    /// Mean service time in seconds at this time of the plan, and its squared coefficient of variation. The mean is at least a
     /// hundredth of a millisecond.
+    #[deprecated = "service_mean_and_variation"]
     pub(crate) fn service(&self, at: Duration) -> (f64, f64) {
         let Some(service) = self.service else {
             return (MIN_SERVICE_SECONDS, 0.0);

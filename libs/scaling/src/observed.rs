@@ -12,7 +12,7 @@ use crate::service::{Completions, ServiceFilter};
 use crate::station::Station;
 use crate::{Interval, Rules, Signal};
 
-/// Both filters, fed from the reports in the signals.
+/// The filters for the arrival rate and the service time, fed from the reports in the signals.
 #[derive(Clone, Debug)]
 pub(crate) struct Estimator {
     pub(crate) load: LoadFilter,
@@ -52,6 +52,7 @@ impl Estimator {
             self.record(signal, &interval);
             return Ok(Some(interval));
         }
+        // Before the first report, the age counts from the first signal.
         let last = *self.last_report.get_or_insert(signal.now);
         let age = signal.now.since(last);
         if age > self.interval * Self::MAX_MISSED_REPORTS {
@@ -67,12 +68,12 @@ impl Estimator {
         let now = signal.now;
         let length = interval.length.as_secs_f64();
         self.load.observe(interval.arrivals, length);
-        let share = self.plausible_share(signal, interval);
+        let correction = self.service_time_correction(signal, interval);
         self.service.observe(&Completions {
             count: interval.completions,
-            busy: share * interval.busy.as_secs_f64(),
-            busy_squares: share * share * interval.busy_squares,
-            unqueued: share * interval.response.saturating_sub(interval.waiting).as_secs_f64(),
+            busy: correction * interval.busy.as_secs_f64(),
+            busy_squares: correction * correction * interval.busy_squares,
+            unqueued: correction * interval.response.saturating_sub(interval.waiting).as_secs_f64(),
         });
         let rate = interval.arrivals as f64 / length;
         self.peaks.add(now, rate, Self::PEAK_WINDOW);
@@ -84,19 +85,22 @@ impl Estimator {
     ///
     /// By Little's law, rate times service time is at most the number of tasks in the layer. So if a task that took
     /// minutes ends and few tasks are left, it was an exception among brief ones.
-    fn plausible_share(&self, signal: &Signal, interval: &Interval) -> f64 {
+    fn service_time_correction(&self, signal: &Signal, interval: &Interval) -> f64 {
         let Some(reading) = signal.reading else {
             return 1.0;
         };
         let completions = interval.completions as f64;
         let tasks = reading.visible as f64 + reading.in_flight as f64 + completions;
-        let max_mean_service =
-            (Self::TASKS_MARGIN * tasks / self.load.rate(0, 0.0)).max(self.service.service(0.0));
+        // The current estimates, without look-ahead or safety margin.
+        let rate = self.load.rate(0, 0.0);
+        let service_time = self.service.service(0.0);
+        let max_mean_service = (Self::TASKS_MARGIN * tasks / rate).max(service_time);
         let (busy, max_busy) = (interval.busy.as_secs_f64(), max_mean_service * completions);
         if busy > max_busy { max_busy / busy } else { 1.0 }
     }
 
     /// Expected tasks per second after `steps` intervals, limited by the rates of the last minute.
+    /// `deviations` is the safety margin, in standard deviations.
     pub(crate) fn rate(&self, steps: u32, deviations: f64) -> f64 {
         let peak = self.peaks.largest().unwrap_or(0.0);
         if peak == 0.0 {

@@ -13,7 +13,7 @@ pub struct Decisions {
     pub shadows: Vec<(Arc<str>, Decision)>,
 }
 
-/// The policies of one layer. All see every signal; only the first acts.
+/// The policies of one layer (a task queue with its workers). All see every signal; only `active` acts.
 #[derive(Debug)]
 pub struct PolicySet {
     active: Box<dyn Policy>,
@@ -26,7 +26,7 @@ impl PolicySet {
         Self::with_active(policy(active, rules, forecast), shadows, rules, forecast)
     }
 
-    /// The same with a policy that was made elsewhere.
+    /// Like `new`, but takes an active policy that is already built.
     pub fn with_active(
         active: Box<dyn Policy>,
         shadows: &[Scaler],

@@ -47,7 +47,7 @@ impl Decision {
         }
     }
 
-    /// The first decision: that of an earlier process if there was one, else the policy's starting point.
+    /// The first decision: `previous`, the sets wanted before a restart, or else the policy's starting point.
     pub(crate) fn first(wanted: u32, previous: Option<u32>) -> Self {
         let why = match previous {
             Some(sets) => format!("resumed at {sets}"),
@@ -71,7 +71,7 @@ pub trait Policy: std::fmt::Debug + Send {
     /// Its name in files and flags.
     fn name(&self) -> String;
 
-    /// The first decision: that of an earlier process if there was one, else the policy's starting point.
+    /// The first decision: `previous`, the sets wanted before a restart, or else the policy's starting point.
     fn start(&mut self, previous: Option<u32>) -> Decision;
 
     /// The decision on this signal. Always within the bounds; a missing or stale reading holds the last decision.
@@ -93,6 +93,7 @@ pub fn policy(scaler: Scaler, rules: Rules, forecast: &LoadForecast) -> Box<dyn 
         Scaler::StaticOptimum => Box::new(StaticOptimum::new(rules, forecast)),
         Scaler::Clairvoyant => Box::new(Clairvoyant::new(rules, forecast.clone())),
         Scaler::Fixed(sets) => Box::new(Fixed::new(rules, sets)),
+        // A placeholder that always holds. A caller that can start the program builds the policy itself.
         Scaler::Program => Box::new(ProgramPolicy::new(rules, "", Box::new(NoExternalScaler))),
     }
 }

@@ -19,10 +19,16 @@ pub(crate) struct Reserve {
     work: f64,
     /// The number of reports averaged in `rate`; none once the surge has ended.
     reports: Option<u32>,
-    /// When its last report came.
+    /// When its last report came; none if there was no surge, or it has expired.
     last_seen: Option<Instant>,
     /// The work and the end of an earlier surge, which a smaller one must not displace.
-    earlier: Option<(f64, Instant)>,
+    earlier: Option<PastSurge>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PastSurge {
+    work: f64,
+    last_seen: Instant,
 }
 
 impl Reserve {
@@ -35,21 +41,24 @@ impl Reserve {
         now: Instant,
         surge_detected: bool,
         interval: Option<&Interval>,
-        service: f64,
+        service_seconds: f64,
         retention: Duration,
     ) {
         self.earlier
-            .take_if(|(_, last_seen)| now.since(*last_seen) >= retention);
+            .take_if(|earlier| now.since(earlier.last_seen) >= retention);
         self.last_seen
             .take_if(|last_seen| now.since(*last_seen) >= retention);
 
         if surge_detected {
             if let Some(last_seen) = self.last_seen
-                && self.earlier.is_none_or(|(work, _)| work <= self.work)
+                && self.earlier.is_none_or(|earlier| earlier.work <= self.work)
             {
-                self.earlier = Some((self.work, last_seen));
+                self.earlier = Some(PastSurge {
+                    work: self.work,
+                    last_seen,
+                });
             }
-            // Reports that contain the jump partly cover the time before it.
+            // The average restarts with the next report, because one that contains the jump partly covers the time before it.
             self.reports = Some(0);
         } else if let (Some(reports), Some(interval)) = (self.reports, interval) {
             let rate = interval.arrivals as f64 / interval.length.as_secs_f64();
@@ -58,7 +67,7 @@ impl Reserve {
             } else {
                 let reports = reports.saturating_add(1);
                 self.rate += (rate - self.rate) / f64::from(reports);
-                self.work = self.rate * service;
+                self.work = self.rate * service_seconds;
                 self.reports = Some(reports);
                 self.last_seen = Some(now);
             }
@@ -66,8 +75,9 @@ impl Reserve {
     }
 
     /// The most work, in busy slots, of the surges that are remembered; 0 if there is none.
+    #[deprecated = "busy_slots"]
     pub(crate) fn work(&self) -> f64 {
-        let last = self.last_seen.map_or(0.0, |_| self.work);
-        self.earlier.map_or(last, |(work, _)| work.max(last))
+        let last = if self.last_seen.is_some() { self.work } else { 0.0 };
+        self.earlier.map_or(last, |earlier| earlier.work.max(last))
     }
 }

@@ -1,4 +1,7 @@
 //! Follows the redirects of a request.
+//!
+//! The sender's *supply* provides the requests, and keeps the state of each in a *slot*. A *script* is a supply that
+//! generates requests for simulated users, and may set its own redirect limit.
 
 use super::Sender;
 use crate::codec::Message;
@@ -9,13 +12,13 @@ use crate::supply::Supply;
 /// A request that was redirected.
 #[derive(Debug, Default)]
 pub(super) struct Redirected {
-    /// What is sent in its place.
+    /// The request to the latest location, which is sent instead of the original.
     pub(super) request: Vec<u8>,
     /// The index in [`crate::Origins`] of the server that gets `request`; none for the target.
     pub(super) origin: Option<usize>,
-    /// See [`Response::trail`].
+    /// The destination of each redirect so far; see [`Response::trail`].
     pub(super) trail: Vec<String>,
-    /// None under a script, whose users have their own cookies.
+    /// The cookies set along this chain of redirects. None with a script, whose users have their own cookies.
     pub(super) cookies: Option<Box<dyn RedirectCookies>>,
 }
 
@@ -39,8 +42,10 @@ impl Sender<'_> {
 
     /// Prepares the next request if `message` is a redirect to follow, and returns whether it is.
     pub(super) fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> bool {
-        let hops = self.supply.slot(id).sent.redirects;
-        if !matches!(message.status, 301 | 302 | 303 | 307 | 308) || hops >= self.max_redirects(id) {
+        let redirects_followed = self.supply.slot(id).sent.redirects;
+        if !matches!(message.status, 301 | 302 | 303 | 307 | 308)
+            || redirects_followed >= self.max_redirects(id)
+        {
             return false;
         }
 
@@ -51,20 +56,21 @@ impl Sender<'_> {
         else {
             return false;
         };
-        let first = Addressed {
+        let original = Addressed {
             bytes: self.supply.bytes(id),
             origin: self.supply.origin(id),
         };
-        let last = self.redirects.get(&id).map_or(first, |last| Addressed {
-            bytes: &last.request,
-            origin: last.origin,
+        let latest = self.redirects.get(&id).map_or(original, |redirected| Addressed {
+            bytes: &redirected.request,
+            origin: redirected.origin,
         });
-        let is_secure = self.options.server(last.origin).security.is_some();
+        let is_secure = self.options.server(latest.origin).security.is_some();
+        let response_head = &bytes[message.start..message.body_start];
         let next = redirect::follow(
-            [first, last],
+            [original, latest],
             is_secure,
             message.status,
-            &redirect::escaped(location, &bytes[message.start..message.body_start]),
+            &redirect::escaped(location, response_head),
             &self.options.origins,
         );
         let Some(mut next) = next else { return false };
@@ -82,10 +88,11 @@ impl Sender<'_> {
             to: next.origin,
             next: &mut next.request,
         };
+        // Whichever keeps the cookies sees the hop, so that it can add them to the next request.
         if let Supply::Scripted(scripted) = &mut self.supply {
             scripted.script.on_redirect(id, hop);
-        } else if let Some(new_cookies) = self.options.redirect_cookies {
-            redirected.cookies.get_or_insert_with(new_cookies).follow(hop);
+        } else if let Some(new_cookie_jar) = self.options.redirect_cookies {
+            redirected.cookies.get_or_insert_with(new_cookie_jar).follow(hop);
         }
         redirected.request = next.request;
         redirected.origin = next.origin;
@@ -93,10 +100,10 @@ impl Sender<'_> {
         self.redirects.insert(id, redirected);
 
         // A redirect shows that the server has processed the original request.
-        let slot = self.supply.slot_mut(id);
-        slot.may_have_reached_server = true;
-        slot.continues_attempt = true;
-        slot.sent.redirects = hops + 1;
+        let request_state = self.supply.slot_mut(id);
+        request_state.may_have_reached_server = true;
+        request_state.continues_attempt = true;
+        request_state.sent.redirects = redirects_followed + 1;
         true
     }
 }

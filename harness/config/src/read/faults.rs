@@ -1,5 +1,7 @@
 //! Reads a `[[fault]]` table. The keys that all faults share are read here. The target reads the keys that select
 //! victims (the programs or pods to hit), and the parser of the fault's `kind` reads the remaining keys.
+//!
+//! A *family* (`FaultEntry`) is a group of fault kinds that share one parser and one set of keys.
 
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ use crate::keys::{DAY, Flat, Kind, Reader};
 use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Service, TargetKind, keys};
 
 /// What the fault log calls the victim of a fault that hits the whole host.
-const HOST: &str = "this machine";
+const HOST_VICTIM_NAME: &str = "this machine";
 /// The default `for` of a one-way change, which is a fault that is never undone.
 const DEFAULT_SETTLING_TIME: Duration = Duration::from_secs(1);
 
@@ -49,12 +51,12 @@ pub(super) fn read(
     let target = format.fault_target(service)?;
     let keys = FaultKeys::read(table, diagnostics)?;
     let family_and_kind = supported_kind(table, target, service.is_some(), format, diagnostics);
-    let info = family_and_kind.map(|(_, kind)| kind);
+    let kind_if_valid = family_and_kind.map(|(_, kind)| kind);
     // The victims are read even if the kind is invalid, so that their mistakes are reported too.
-    let selector = read_victims(table, keys.victims.0, info, target, format, diagnostics);
+    let selector = read_victims(table, keys.victims.0, kind_if_valid, target, format, diagnostics);
     let (family, kind) = family_and_kind?;
 
-    let fault = FaultTable {
+    let fault_table = FaultTable {
         table,
         kind,
         selector: selector.as_ref(),
@@ -72,19 +74,19 @@ pub(super) fn read(
     foreign_keys.retain(|name| family.keys.iter().all(|key| key.name != *name));
     foreign_keys.sort_unstable();
     foreign_keys.dedup();
-    fault.refuse_for_kind(&foreign_keys, diagnostics);
+    fault_table.refuse_for_kind(&foreign_keys, diagnostics);
 
-    let action = (family.parse)(&fault, diagnostics)?;
-    if !action.is_one_way() && !table.has("for") {
+    let parsed_kind = (family.parse)(&fault_table, diagnostics)?;
+    if !parsed_kind.is_one_way() && !table.has("for") {
         diagnostics
             .at(&table.place, "F0208", "`for` is missing in [[fault]]")
             .label("in this table")
             .help("write how long it lasts, `for = \"5s\"`: every fault ends by itself");
     }
-    let default_length = action.is_one_way().then_some(DEFAULT_SETTLING_TIME);
+    let default_length = parsed_kind.is_one_way().then_some(DEFAULT_SETTLING_TIME);
     Some(Fault {
         length: keys.length.or(default_length)?,
-        kind: action,
+        kind: parsed_kind,
         name: keys.name?,
         selector: selector?,
         at: keys.at?,
@@ -93,7 +95,7 @@ pub(super) fn read(
     })
 }
 
-/// Reads `kind`, and refuses one whose capability the target lacks.
+/// Reads `kind`, and returns its family and description. Refuses a kind that needs a capability which the target lacks.
 fn supported_kind<'a>(
     table: &Reader,
     target: &dyn FaultTarget,
@@ -113,9 +115,11 @@ fn supported_kind<'a>(
 
     if family_and_kind.is_none() {
         let supported = format.fault_kinds().filter(is_supported).map(|kind| kind.name);
-        let written = table.node("kind")?.text()?;
-        let needs = format.fault_kinds().find(|kind| kind.name == name)?.needs;
-        let would_support = |other: &TargetKind| is_service && other.capabilities.contains(&needs);
+        let kind_as_written = table.node("kind")?.text()?;
+        let needed_capability = format.fault_kinds().find(|kind| kind.name == name)?.needs;
+        // Other kinds of target are suggested only for a service, not for the system of a plug-in.
+        let would_support =
+            |other: &TargetKind| is_service && other.capabilities.contains(&needed_capability);
         let target_keys = TargetKind::keys_where(would_support);
         let other_targets_hint = if target_keys.is_empty() {
             String::new()
@@ -132,7 +136,7 @@ fn supported_kind<'a>(
             .invalid(
                 "kind",
                 code,
-                format!("`{written}` is not supported for {}", target.noun()),
+                format!("`{kind_as_written}` is not supported for {}", target.noun()),
                 diagnostics,
             )
             .label("not for this target")
@@ -162,7 +166,7 @@ fn read_victims(
     foreign_keys.dedup();
     if kind.is_some_and(|kind| kind.needs == Capability::Host) {
         table.refuse(&foreign_keys, "it hits the whole host: remove it", diagnostics);
-        return Some(Selector::among(vec![HOST.to_owned()], Pick::One));
+        return Some(Selector::among(vec![HOST_VICTIM_NAME.to_owned()], Pick::One));
     }
     let (target_keys, hint) = target.selector_keys();
     foreign_keys.retain(|name| !target_keys.contains(name));

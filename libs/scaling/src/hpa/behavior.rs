@@ -1,4 +1,4 @@
-//! `behavior`: how fast a target may grow and shrink.
+//! The `behavior` field of a HorizontalPodAutoscaler: how fast its target may grow and shrink.
 
 use std::time::Duration;
 
@@ -82,6 +82,7 @@ impl ScalingRules {
     pub const MAX_PERIOD: Duration = Duration::from_mins(30);
 
     /// Defaults for scaling up: 4 pods or double per 15 s, whichever is more, at once.
+    #[deprecated = "default_up"]
     pub fn up() -> Self {
         let pods = ScalingPolicy::per_seconds(Change::Pods(4), 15);
         let percent = ScalingPolicy::per_seconds(Change::Percent(100), 15);
@@ -93,7 +94,8 @@ impl ScalingRules {
         }
     }
 
-    /// Defaults for scaling down: everything, but not below what was recommended within `window`.
+    /// Defaults for scaling down: any number of pods at once, but not below what was recommended within `window`.
+    #[deprecated = "default_down"]
     pub fn down(window: Duration) -> Self {
         Self {
             policies: vec![ScalingPolicy::per_seconds(Change::Percent(100), 15)],

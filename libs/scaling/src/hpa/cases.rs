@@ -87,6 +87,7 @@ pub fn evaluate(text: &str) -> Result<Vec<Evaluated>, Vec<CaseError>> {
         return Err(file_error("there are no rows".to_owned()));
     }
     let sink = Sink::default();
+    // Each row with the names of its ignored fields; `None` if it is unreadable, which `sink` then explains.
     let rows: Vec<Option<(Row, Vec<String>)>> = rows
         .iter()
         .enumerate()

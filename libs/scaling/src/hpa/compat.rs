@@ -20,8 +20,8 @@ impl Compat {
 
     /// From a version such as `1.20`, `v1.20.2` or, as vendors write it, `v1.31.4-eks-2d5f260`; none if it is not modelled.
     pub fn parse(text: &str) -> Option<Self> {
-        let plain = text.split(['-', '+']).next()?;
-        let mut parts = plain.strip_prefix('v').unwrap_or(plain).split('.');
+        let version = text.split(['-', '+']).next()?;
+        let mut parts = version.strip_prefix('v').unwrap_or(version).split('.');
         let major: u32 = parts.next()?.parse().ok()?;
         let minor: u32 = parts.next()?.parse().ok()?;
         let patch: Option<u32> = parts.next().map(str::parse).transpose().ok()?;
@@ -43,21 +43,23 @@ impl Compat {
     }
 
     /// 1.20 scaled down although a metric was invalid, as long as another was valid.
+    #[deprecated = "invalid_metric_blocks_scale_down"]
     pub(super) const fn holds_on_any_invalid(self) -> bool {
         !matches!(self, Self::V1_20)
     }
 
-    /// 1.20 took missing pods to use all of their request when scaling down, even if the target was more than that.
+    /// Whether, when scaling down, a pod without a sample is assumed to be at a target above 100 %. 1.20 assumed 100 %.
     pub(super) const fn missing_pods_use_target(self) -> bool {
         !matches!(self, Self::V1_20)
     }
 
-    /// 1.20 let the number of samples reverse the direction after missing pods were filled in.
+    /// Whether the size is kept if, with missing pods filled in, it would move against the usage ratio. 1.20 let it move.
+    #[deprecated = "prevents_direction_reversal"]
     pub(super) const fn guards_direction(self) -> bool {
         !matches!(self, Self::V1_20)
     }
 
-    /// 1.20 counted missing pods as zero even where an average was exactly on its target.
+    /// Whether pods without a sample are left out when an average is exactly on target. 1.20 counted them as zero.
     pub(super) const fn leaves_out_missing_on_target(self) -> bool {
         !matches!(self, Self::V1_20)
     }

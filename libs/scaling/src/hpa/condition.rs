@@ -6,11 +6,11 @@ use std::fmt;
 /// The conditions of an autoscaler's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConditionType {
-    /// It can read and write the scale.
+    /// The autoscaler can read and write its target's number of replicas.
     AbleToScale,
-    /// It computes a number of replicas.
+    /// The autoscaler can compute a number of replicas from its metrics.
     ScalingActive,
-    /// The number was bounded.
+    /// The minimum, the maximum or a rate limit changed the desired number.
     ScalingLimited,
     /// It was the autoscaler that scaled the target to zero.
     ScaledToZero,

@@ -18,7 +18,7 @@ const CPU_REQUEST_MILLICORES: i64 = 1000;
 #[derive(Clone, Debug)]
 pub(super) struct Cpu {
     /// Percent of the request.
-    target: i32,
+    target_percent: i32,
     window: Window,
     /// The last whole window: thousandths of a core per set, and when it ended.
     sample: Option<(i64, Instant)>,
@@ -29,7 +29,7 @@ struct Window {
     length: Duration,
     busy: Duration,
     /// Ready sets multiplied by the time for which they were ready.
-    capacity: f64,
+    ready_set_seconds: f64,
 }
 
 impl Cpu {
@@ -39,7 +39,7 @@ impl Cpu {
 
     pub(super) fn new(target: i32) -> Self {
         Self {
-            target: target.max(1),
+            target_percent: target.max(1),
             window: Window::default(),
             sample: None,
         }
@@ -54,11 +54,11 @@ impl Cpu {
         let window = &mut self.window;
         window.length = window.length.saturating_add(interval.length);
         window.busy = window.busy.saturating_add(interval.busy);
-        window.capacity += interval.length.as_secs_f64() * f64::from(signal.ready);
+        window.ready_set_seconds += interval.length.as_secs_f64() * f64::from(signal.ready);
         if window.length >= Self::RESOLUTION {
             let busy = window.busy.as_secs_f64();
-            let usage = if window.capacity > 0.0 {
-                (busy / window.capacity).min(1.0)
+            let usage = if window.ready_set_seconds > 0.0 {
+                (busy / window.ready_set_seconds).min(1.0)
             } else {
                 0.0
             };
@@ -85,7 +85,7 @@ impl Cpu {
             signal.starting.min(MAX_PODS) as usize,
         );
         let metric = Metric::Resource {
-            target: PodTarget::Utilization(self.target),
+            target: PodTarget::Utilization(self.target_percent),
             reading: Ok(PodReading {
                 pods: ready.chain(starting).collect(),
                 superfluous: Vec::new(),
@@ -93,7 +93,8 @@ impl Cpu {
         };
 
         let description = match usage {
-            Some(usage) => format!("cpu {} % at {} %", usage / 10, self.target),
+            // Ten millicores are one percent of the requested core.
+            Some(usage) => format!("cpu {} % at {} %", usage / 10, self.target_percent),
             None => "cpu without a sample".to_owned(),
         };
         (metric, description)

@@ -33,14 +33,17 @@ pub struct History {
     /// Recommendations; none until the first reconcile.
     pub recommendations: Option<Vec<Recommendation>>,
     /// Scale-up events.
+    #[deprecated = "scale_ups"]
     pub ups: Vec<Event>,
     /// Scale-down events.
+    #[deprecated = "scale_downs"]
     pub downs: Vec<Event>,
 }
 
 impl History {
     /// At the first reconcile the current size becomes the first recommendation, which is why a new controller does not
     /// scale down for as long as its window.
+    #[deprecated = "seed_recommendations"]
     pub fn seed(&mut self, now: Instant, current: i32) {
         self.recommendations.get_or_insert_with(|| {
             vec![Recommendation {
@@ -56,6 +59,7 @@ impl History {
     }
 
     /// Records `replicas`, overwriting the last expired entry if there is one.
+    #[deprecated = "record_recommendation"]
     pub(super) fn recommend(&mut self, now: Instant, replicas: i32, is_expired: impl Fn(Duration) -> bool) {
         let entry = Recommendation { replicas, at: now };
         let entries = self.recommendations.get_or_insert_default();
@@ -70,20 +74,22 @@ impl History {
     }
 
     /// Remembers that the target went from `before` to `after`. Nothing is recorded if they are equal.
+    #[deprecated = "record_scale_event"]
     pub fn step(&mut self, now: Instant, behavior: &Behavior, before: i32, after: i32) {
         let change = i32::try_from((i64::from(after) - i64::from(before)).abs()).unwrap_or(i32::MAX);
         if after > before {
-            store(&mut self.ups, &behavior.up, now, change);
+            store_event(&mut self.ups, &behavior.up, now, change);
         } else if after < before {
-            store(&mut self.downs, &behavior.down, now, change);
+            store_event(&mut self.downs, &behavior.down, now, change);
         }
     }
 }
 
-fn store(events: &mut Vec<Event>, rules: &ScalingRules, now: Instant, change: i32) {
-    let longest = rules.longest_period();
+/// Marks the events that are older than every period, then overwrites the last outdated one or appends.
+fn store_event(events: &mut Vec<Event>, rules: &ScalingRules, now: Instant, change: i32) {
+    let longest_period = rules.longest_period();
     for event in events.iter_mut() {
-        event.outdated |= now.since(event.at) > longest;
+        event.outdated |= now.since(event.at) > longest_period;
     }
     let event = Event {
         change,

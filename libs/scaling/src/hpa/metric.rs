@@ -41,6 +41,7 @@ pub struct PodReading {
     /// Every pod that the selector matches.
     pub pods: Vec<PodSample>,
     /// Samples in milli-units that belong to none of them.
+    #[deprecated = "unmatched_samples"]
     pub superfluous: Vec<i64>,
 }
 
@@ -119,7 +120,7 @@ impl Metric {
     /// Why there is no proposal: no reading, no pods, no requests, an unknown type.
     pub fn propose(&self, scale: &Scale, calculation: &Calculation) -> Result<Proposal, MetricError> {
         let error = |message: String| MetricError {
-            reason: self.failure(),
+            reason: self.failure_reason(),
             message,
         };
         let proposal = match self {
@@ -150,7 +151,7 @@ impl Metric {
     }
 
     /// The condition's reason if this metric is invalid.
-    const fn failure(&self) -> Reason {
+    const fn failure_reason(&self) -> Reason {
         match self {
             Self::Resource { .. } => Reason::FailedGetResourceMetric,
             Self::ContainerResource { .. } => Reason::FailedGetContainerResourceMetric,

@@ -17,6 +17,7 @@ pub struct ExternalObject {
     /// The metric's name.
     pub metric: String,
     /// The metric's target value.
+    #[deprecated = "metric_target"]
     pub wanted: TotalTarget,
 }
 
@@ -30,7 +31,7 @@ pub struct AverageObject {
 }
 
 impl ExternalObject {
-    /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object of this Kubernetes.
+    /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object, for the Kubernetes version `compat`.
     ///
     /// # Errors
     /// A message that names what cannot be modelled from a recorded external signal.
@@ -60,13 +61,13 @@ impl ExternalObject {
             metric: external.metric.clone().unwrap_or_default().name,
             wanted,
             target: parsed.scale_target_ref.name.clone(),
-            spec: parsed.model(compat)?,
+            spec: parsed.into_model(compat)?,
         })
     }
 }
 
 impl AverageObject {
-    /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object of this Kubernetes.
+    /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object, for the Kubernetes version `compat`.
     ///
     /// # Errors
     /// A message that names what cannot be modelled from averages over pods.
@@ -91,12 +92,13 @@ impl AverageObject {
         if metrics.is_empty() {
             return Err("it has no metrics".into());
         }
-        let spec = parsed.model(compat)?;
+        let spec = parsed.into_model(compat)?;
         Ok(Self { spec, metrics })
     }
 }
 
 /// The averages in `currentMetrics` of a status, by the names of [`AverageObject::metrics`]: percent of the request, and thousandths per pod.
+#[deprecated = "current_averages"]
 pub fn averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64>)> {
     let each = current.as_array().into_iter().flatten();
     let read = each.filter_map(|metric| {
@@ -111,9 +113,11 @@ pub fn averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64>)> {
 /// A quantity in thousandths: `4`, `250m`, `2k`. Other suffixes are refused.
 ///
 /// # Errors
-/// Names the quantity.
+/// If the text has another form, or the result overflows.
+#[deprecated = "parse_milli"]
 pub fn milli(text: &str) -> Result<i64, String> {
-    let refuse = || format!("the quantity {text:?} is not a whole number, alone or with the suffix m or k");
+    let invalid_quantity =
+        || format!("the quantity {text:?} is not a whole number, alone or with the suffix m or k");
     let (digits, multiplier) = match text.strip_suffix('m') {
         Some(digits) => (digits, 1),
         None => match text.strip_suffix('k') {
@@ -121,13 +125,13 @@ pub fn milli(text: &str) -> Result<i64, String> {
             None => (text, 1_000),
         },
     };
-    let whole: i64 = digits.parse().map_err(|_| refuse())?;
-    whole.checked_mul(multiplier).ok_or_else(refuse)
+    let whole: i64 = digits.parse().map_err(|_| invalid_quantity())?;
+    whole.checked_mul(multiplier).ok_or_else(invalid_quantity)
 }
 
 /// A quantity below 1 as the API server writes it, `50m` or `500u`, as the number that the controller makes of it
 /// (`Quantity.AsApproximateFloat64`: digits times a power of ten).
-fn fraction(text: &str) -> Result<f64, String> {
+fn parse_tolerance(text: &str) -> Result<f64, String> {
     let (digits, unit) = match text.char_indices().last() {
         Some((at, 'm')) => (&text[..at], 1e-3),
         Some((at, 'u')) => (&text[..at], 1e-6),
@@ -167,6 +171,7 @@ struct MetricSpec {
 
 #[derive(Deserialize)]
 struct Source {
+    /// The name of a resource, such as `cpu`. Other metrics have their name in `metric`.
     name: Option<String>,
     container: Option<String>,
     metric: Option<MetricName>,
@@ -189,7 +194,7 @@ struct Amount {
 
 impl ObjectSpec {
     /// The bounds and behavior, for one Kubernetes version.
-    fn model(self, compat: Compat) -> Result<Spec, String> {
+    fn into_model(self, compat: Compat) -> Result<Spec, String> {
         let mut model = Spec::new(self.min_replicas.unwrap_or(1), self.max_replicas);
         model.compat = compat;
         let window = model.downscale_stabilization;
@@ -298,7 +303,7 @@ impl RulesSpec {
             };
             rules.policies = policies.into_iter().map(policy).collect();
         }
-        rules.tolerance = self.tolerance.as_deref().map(fraction).transpose()?;
+        rules.tolerance = self.tolerance.as_deref().map(parse_tolerance).transpose()?;
         Ok(rules)
     }
 }

@@ -15,6 +15,9 @@ use super::{
 };
 use crate::{Decision, HpaMetric, HpaRules, HpaVersion, Policy, Rules, Scaler, Signal};
 
+/// The target CPU utilization if none is configured, as in Kubernetes.
+const DEFAULT_CPU_PERCENT: f64 = 80.0;
+
 /// Reconciles once per period; in between, the last decision stands.
 #[derive(Clone, Debug)]
 pub struct HpaPolicy {
@@ -25,14 +28,15 @@ pub struct HpaPolicy {
     period: Duration,
     source: Source,
     wanted: u32,
-    next_sync: Option<Instant>,
+    next_reconcile: Option<Instant>,
+    /// The explanation of the last decision, repeated until the next reconcile.
     why: String,
 }
 
 /// The metric that the policy scales on.
 #[derive(Clone, Debug)]
 enum Source {
-    /// The depth of the layer, an external metric; thousandths of a task per set.
+    /// The depth of the layer, an external metric. `target` is in thousandths of a task per set.
     Queue { target: i64 },
     /// How busy the sets are, the resource `cpu`.
     Cpu(Cpu),
@@ -75,7 +79,7 @@ impl HpaPolicy {
             period: hpa.period,
             source: Source::new(&rules, &hpa),
             wanted: rules.min(),
-            next_sync: None,
+            next_reconcile: None,
             why: String::new(),
             name,
             rules,
@@ -83,18 +87,20 @@ impl HpaPolicy {
     }
 
     /// Another policy changed the number of sets; the next reconcile starts from that number.
+    #[deprecated = "set_wanted"]
     pub(crate) const fn adopt(&mut self, sets: u32) {
         self.wanted = sets;
     }
 
     /// Skips a reconcile because scaling is off.
+    #[deprecated = "skip_reconcile"]
     pub(crate) fn skip_sync(&mut self, now: Instant) {
-        if self.next_sync.is_none_or(|next| now >= next) {
-            self.next_sync = Some(now + self.period);
+        if self.next_reconcile.is_none_or(|next| now >= next) {
+            self.next_reconcile = Some(now + self.period);
         }
     }
 
-    fn sync(&mut self, signal: &Signal, metric: &Metric, description: &str) -> Decision {
+    fn run_reconcile(&mut self, signal: &Signal, metric: &Metric, description: &str) -> Decision {
         let scale = Scale {
             spec: to_replicas(self.wanted),
             status: to_replicas(signal.ready.saturating_add(signal.starting)),
@@ -106,8 +112,9 @@ impl HpaPolicy {
         let Some(outcome) = reconcile(&self.spec, &mut self.state, now, Some(&scale), metrics) else {
             return Decision::hold(self.wanted, "the scale is unknown");
         };
-        written(&self.spec, &mut self.state, now, &outcome, true);
-        self.next_sync = Some(now + self.period);
+        let write_succeeded = true;
+        written(&self.spec, &mut self.state, now, &outcome, write_succeeded);
+        self.next_reconcile = Some(now + self.period);
         self.wanted = self.rules.clamp(u64::try_from(outcome.desired).unwrap_or(0));
         self.why = self.explain(description, &outcome);
         Decision {
@@ -132,7 +139,7 @@ fn to_replicas(sets: u32) -> i32 {
     i32::try_from(sets).unwrap_or(i32::MAX)
 }
 
-fn milli(count: u64) -> i64 {
+fn to_milli_units(count: u64) -> i64 {
     i64::try_from(count.saturating_mul(1000)).unwrap_or(i64::MAX)
 }
 
@@ -172,7 +179,7 @@ impl Source {
                     target: ((target * 1000.0) as i64).max(1),
                 }
             }
-            HpaMetric::Cpu => Self::Cpu(Cpu::new(hpa.target.unwrap_or(80.0) as i32)),
+            HpaMetric::Cpu => Self::Cpu(Cpu::new(hpa.target.unwrap_or(DEFAULT_CPU_PERCENT) as i32)),
         }
     }
 }
@@ -184,9 +191,9 @@ impl Policy for HpaPolicy {
 
     fn start(&mut self, previous: Option<u32>) -> Decision {
         self.state = State::default();
-        self.next_sync = None;
-        let least = u64::try_from(self.spec.min).unwrap_or(0);
-        self.wanted = self.rules.clamp(previous.map_or(0, u64::from).max(least));
+        self.next_reconcile = None;
+        let min_sets = u64::try_from(self.spec.min).unwrap_or(0);
+        self.wanted = self.rules.clamp(previous.map_or(0, u64::from).max(min_sets));
         if self.wanted == 0 {
             // A layer that starts with no sets counts as scaled to zero, not as paused by a user.
             let conditions = &mut self.state.conditions;
@@ -205,7 +212,7 @@ impl Policy for HpaPolicy {
             Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
-        if self.next_sync.is_some_and(|next| signal.now < next) {
+        if self.next_reconcile.is_some_and(|next| signal.now < next) {
             return Decision::new(self.wanted, self.why.clone());
         }
 
@@ -213,14 +220,14 @@ impl Policy for HpaPolicy {
             Source::Queue { target } => {
                 let metric = Metric::External {
                     target: TotalTarget::AverageValue(*target),
-                    reading: Ok(vec![milli(backlog)]),
+                    reading: Ok(vec![to_milli_units(backlog)]),
                 };
                 let description = format!("depth {backlog} at {} per set", *target as f64 / 1000.0);
-                self.sync(signal, &metric, &description)
+                self.run_reconcile(signal, &metric, &description)
             }
             Source::Cpu(cpu) => {
                 let (metric, description) = cpu.metric(signal);
-                self.sync(signal, &metric, &description)
+                self.run_reconcile(signal, &metric, &description)
             }
         }
     }

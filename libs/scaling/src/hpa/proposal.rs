@@ -8,6 +8,7 @@ pub struct Proposals {
     /// The largest valid proposal.
     pub replicas: i32,
     /// One per metric, in their order.
+    #[deprecated = "per_metric"]
     pub each: Vec<Result<Proposal, MetricError>>,
 }
 
@@ -21,30 +22,31 @@ pub fn propose(
     scale: &Scale,
     calculation: &Calculation,
 ) -> Result<Proposals, MetricError> {
-    check(scale.selector, calculation)?;
+    check_selector(scale.selector, calculation)?;
     let each: Vec<_> = metrics
         .iter()
         .map(|metric| metric.propose(scale, calculation))
         .collect();
     let largest = each.iter().flatten().map(|proposal| proposal.replicas).max();
-    let invalid = each.iter().find_map(|proposal| proposal.as_ref().err());
+    let first_error = each.iter().find_map(|proposal| proposal.as_ref().err());
 
-    match (largest, invalid) {
+    match (largest, first_error) {
         (None, None) => Err(MetricError {
             reason: Reason::InvalidMetricSourceType,
             message: "no metric is configured".to_owned(),
         }),
-        (None, Some(first)) => Err(first.clone()),
-        (Some(replicas), Some(first))
+        (None, Some(error)) => Err(error.clone()),
+        // The invalid metric might have asked for more replicas, so scaling down is unsafe.
+        (Some(replicas), Some(error))
             if replicas < scale.spec && calculation.compat.holds_on_any_invalid() =>
         {
-            Err(first.clone())
+            Err(error.clone())
         }
         (Some(replicas), _) => Ok(Proposals { replicas, each }),
     }
 }
 
-fn check(selector: Selector, calculation: &Calculation) -> Result<(), MetricError> {
+fn check_selector(selector: Selector, calculation: &Calculation) -> Result<(), MetricError> {
     let (reason, message) = match selector {
         Selector::Invalid => (Reason::InvalidSelector, "the selector of the target is invalid"),
         Selector::Ambiguous if calculation.compat.detects_ambiguity() => (

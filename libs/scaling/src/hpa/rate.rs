@@ -26,15 +26,15 @@ impl Limited {
 
 /// Without behavior: at most double (or 4), and within the bounds. Scaling down is not limited.
 pub fn without_behavior(current: i32, desired: i32, min: i32, max: i32) -> Limited {
-    let limit = current.saturating_mul(2).max(4);
+    let rate_limit = current.saturating_mul(2).max(4);
     if desired < min {
         return Limited {
             replicas: min,
             reason: Reason::TooFewReplicas,
         };
     }
-    let (upper, reason) = if max > limit {
-        (limit, Reason::ScaleUpLimit)
+    let (upper, reason) = if max > rate_limit {
+        (rate_limit, Reason::ScaleUpLimit)
     } else {
         (max, Reason::TooManyReplicas)
     };
@@ -64,9 +64,10 @@ pub fn with_behavior(
     };
 
     if desired > current {
-        let limit = limiter.up_limit(&behavior.up).max(current);
-        let (upper, reason) = if spec.max > limit {
-            (limit, Reason::ScaleUpLimit)
+        // Earlier events may have used up more than the allowance, but a limit never reverses the direction.
+        let rate_limit = limiter.up_limit(&behavior.up).max(current);
+        let (upper, reason) = if spec.max > rate_limit {
+            (rate_limit, Reason::ScaleUpLimit)
         } else {
             (spec.max, Reason::TooManyReplicas)
         };
@@ -77,9 +78,9 @@ pub fn with_behavior(
             };
         }
     } else if desired < current {
-        let limit = limiter.down_limit(&behavior.down).min(current);
-        let (lower, reason) = if spec.min < limit {
-            (limit, Reason::ScaleDownLimit)
+        let rate_limit = limiter.down_limit(&behavior.down).min(current);
+        let (lower, reason) = if spec.min < rate_limit {
+            (rate_limit, Reason::ScaleDownLimit)
         } else {
             (spec.min, Reason::TooFewReplicas)
         };
@@ -111,11 +112,13 @@ impl RateLimiter<'_> {
             } else {
                 0
             };
-            let start = i64::from(self.current) - added + removed;
+            let at_period_start = i64::from(self.current) - added + removed;
             match policy.change {
-                Change::Pods(pods) => saturate_to_i32(start + i64::from(pods)),
+                Change::Pods(pods) => saturate_to_i32(at_period_start + i64::from(pods)),
                 // Rounded up: otherwise a small target would never grow.
-                Change::Percent(percent) => (start as f64 * (1.0 + f64::from(percent) / 100.0)).ceil() as i32,
+                Change::Percent(percent) => {
+                    (at_period_start as f64 * (1.0 + f64::from(percent) / 100.0)).ceil() as i32
+                }
             }
         });
         match rules.select {
@@ -134,10 +137,12 @@ impl RateLimiter<'_> {
                 0
             };
             let removed = changed_within(&self.history.downs, policy.period, self.now);
-            let start = i64::from(self.current) - added + removed;
+            let at_period_start = i64::from(self.current) - added + removed;
             match policy.change {
-                Change::Pods(pods) => saturate_to_i32(start - i64::from(pods)),
-                Change::Percent(percent) => (start as f64 * (1.0 - f64::from(percent) / 100.0)) as i32,
+                Change::Pods(pods) => saturate_to_i32(at_period_start - i64::from(pods)),
+                Change::Percent(percent) => {
+                    (at_period_start as f64 * (1.0 - f64::from(percent) / 100.0)) as i32
+                }
             }
         });
         // The largest change leaves the fewest replicas.

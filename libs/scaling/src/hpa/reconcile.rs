@@ -4,8 +4,8 @@
 use tally_base::Instant;
 
 use super::{
-    Behavior, ConditionType, Conditions, History, Metric, MetricError, Proposals, Reason, Scale, Spec,
-    propose, rate, stabilize,
+    ConditionType, Conditions, History, Metric, MetricError, Proposals, Reason, Scale, Spec, propose, rate,
+    stabilize,
 };
 
 /// Everything that an autoscaler remembers from one reconcile to the next.
@@ -88,6 +88,7 @@ pub fn reconcile(
         let proposals = propose(metrics, scale, &spec.calculation());
         outcome.desired = replicas_from_metrics(spec, state, now, current, &proposals);
         if current == 0 && scaled_to_zero && proposals.is_ok() {
+            // The minimum may have been raised while the target was at zero.
             outcome.desired = outcome.desired.max(spec.min);
         }
         outcome.proposals = Some(proposals);
@@ -100,6 +101,7 @@ pub fn reconcile(
 /// Whether a target without replicas is scaled at all; if not, it has been paused.
 const fn can_scale_from_zero(spec: &Spec, scaled_to_zero: bool, has_podless_metric: bool) -> bool {
     if spec.compat.tracks_scaled_to_zero() {
+        // Leaving zero takes either a raised minimum, or a metric that exists without pods.
         scaled_to_zero && (spec.min != 0 || has_podless_metric)
     } else {
         spec.min == 0
@@ -124,22 +126,22 @@ fn replicas_from_metrics(
     };
     conditions.set(ConditionType::ScalingActive, true, Reason::ValidMetricFound);
 
-    let (stable, stabilization_reason, limited) = match &spec.behavior {
+    let (stabilized, stabilization_reason, limited) = match &spec.behavior {
         None => {
             let window = spec.downscale_stabilization;
-            let stable = stabilize::down_only(&mut state.history, now, proposal, window);
-            let limited = rate::without_behavior(current, stable, spec.min, spec.max);
-            (stable, Reason::ScaleDownStabilized, limited)
+            let stabilized = stabilize::down_only(&mut state.history, now, proposal, window);
+            let limited = rate::without_behavior(current, stabilized, spec.min, spec.max);
+            (stabilized, Reason::ScaleDownStabilized, limited)
         }
         Some(behavior) => {
-            let (stable, stabilization_reason) =
+            let (stabilized, stabilization_reason) =
                 stabilize::both_directions(&mut state.history, now, current, proposal, behavior, spec.compat);
-            let limited = rate::with_behavior(spec, behavior, &state.history, now, current, stable);
-            (stable, stabilization_reason, limited)
+            let limited = rate::with_behavior(spec, behavior, &state.history, now, current, stabilized);
+            (stabilized, stabilization_reason, limited)
         }
     };
 
-    let able_to_scale_reason = if stable == proposal {
+    let able_to_scale_reason = if stabilized == proposal {
         Reason::ReadyForNewScale
     } else {
         stabilization_reason
@@ -147,13 +149,14 @@ fn replicas_from_metrics(
     conditions.set(ConditionType::AbleToScale, true, able_to_scale_reason);
     conditions.set(
         ConditionType::ScalingLimited,
-        limited.replicas != stable,
+        limited.replicas != stabilized,
         limited.reason,
     );
     limited.replicas
 }
 
 /// Records whether writing the scale succeeded, after an outcome that [`Outcome::rescales`].
+#[deprecated = "record_scale_write"]
 pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, succeeded: bool) {
     if !outcome.rescales() {
         return;
@@ -169,7 +172,9 @@ pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, 
         .conditions
         .set(ConditionType::AbleToScale, true, Reason::SucceededRescale);
     if let Some(behavior) = &spec.behavior {
-        record(&mut state.history, behavior, now, outcome);
+        state
+            .history
+            .step(now, behavior, outcome.current, outcome.desired);
     }
     state.last_scale = Some(now);
 
@@ -183,8 +188,4 @@ pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, 
             .conditions
             .set(ConditionType::ScaledToZero, outcome.scales_to_zero, reason);
     }
-}
-
-fn record(history: &mut History, behavior: &Behavior, now: Instant, outcome: &Outcome) {
-    history.step(now, behavior, outcome.current, outcome.desired);
 }

@@ -59,12 +59,19 @@ pub struct Decided {
 /// assumed to succeed.
 pub fn replay(spec: &Spec, reconciles: &[Reconcile]) -> Vec<Decided> {
     let mut state = State::default();
-    let decide = |sync: &Reconcile| {
-        let outcome = reconcile(spec, &mut state, sync.at, Some(&sync.scale), &sync.metrics);
+    let decide = |recorded: &Reconcile| {
+        let outcome = reconcile(
+            spec,
+            &mut state,
+            recorded.at,
+            Some(&recorded.scale),
+            &recorded.metrics,
+        );
         if let Some(outcome) = &outcome {
-            written(spec, &mut state, sync.at, outcome, true);
+            let write_succeeded = true;
+            written(spec, &mut state, recorded.at, outcome, write_succeeded);
         }
-        let live = sync.live.as_ref();
+        let live = recorded.live.as_ref();
         Decided {
             desired: outcome.as_ref().and_then(desired),
             mismatches: live.map(|live| mismatches(live, outcome.as_ref(), &state)),
@@ -80,6 +87,7 @@ fn desired(outcome: &Outcome) -> Option<i32> {
 
 /// The fields that both the live controller and the model have, and in which they differ.
 fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mismatch> {
+    // Each entry is a field's name, its live value and the model's value.
     let mut compared: Vec<(String, String, String)> = Vec::new();
     // A controller that read no metric leaves the previous number in its status.
     if let Some(desired) = outcome.and_then(desired) {
@@ -113,8 +121,8 @@ fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mism
         compared.push((condition.to_string(), or_unset(live), or_unset(model)));
     }
 
-    let differ = compared.into_iter().filter(|(_, live, model)| live != model);
-    differ
+    let differing = compared.into_iter().filter(|(_, live, model)| live != model);
+    differing
         .map(|(field, live, model)| Mismatch { field, live, model })
         .collect()
 }

@@ -22,7 +22,7 @@ pub struct Spec {
     pub max: i32,
     /// Limits on steps; without them the older rules apply (at most double, and only a scale-down window).
     pub behavior: Option<Behavior>,
-    /// The controller's tolerance flag.
+    /// The cluster-wide tolerance, which is a command-line flag of the controller.
     pub tolerance: Tolerance,
     /// The controller's flag for the scale-down stabilisation window, 300 s by default; unused with a behavior, which has its
     /// own.
@@ -79,9 +79,11 @@ impl Spec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
     /// Replicas asked for (`spec.replicas`): "current" in every rule.
+    #[deprecated = "requested"]
     pub spec: i32,
     /// Replicas that exist (`status.replicas`): used for average values of objects and external metrics, and to see that a value
     /// has no pods at all.
+    #[deprecated = "existing"]
     pub status: i32,
     /// Running and ready replicas: used only for values of objects and external metrics.
     pub ready: i32,
@@ -131,6 +133,7 @@ impl Tolerance {
     /// True if this ratio of usage to target asks for no change. The bounds belong to the interval; NaN does not.
     ///
     /// `1 - down` and `1 + up` are computed as written: the form of 1.32 and before, `|1 - ratio|`, rounds differently.
+    #[deprecated = "tolerates"]
     pub fn within(self, ratio: f64, compat: Compat) -> bool {
         if compat.has_tolerance_interval() {
             1.0 - self.down <= ratio && ratio <= 1.0 + self.up

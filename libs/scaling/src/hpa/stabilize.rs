@@ -12,9 +12,9 @@ pub fn down_only(history: &mut History, now: Instant, proposal: i32, window: Dur
         .recommended()
         .iter()
         .filter(|entry| now.since(entry.at) <= window);
-    let stable = recent.map(|entry| entry.replicas).fold(proposal, i32::max);
+    let stabilized = recent.map(|entry| entry.replicas).fold(proposal, i32::max);
     history.recommend(now, proposal, |age| age > window);
-    stable
+    stabilized
 }
 
 /// With behavior: scales up to at most the smallest recommendation in the scale-up window, and down to at least the largest in
@@ -35,14 +35,16 @@ pub fn both_directions(
             .filter(move |entry| now.since(entry.at) < window)
             .map(|entry| entry.replicas)
     };
-    let up = younger_than(up_window).fold(proposal, i32::min);
-    let down = younger_than(down_window).fold(proposal, i32::max);
+    let scale_up_to = younger_than(up_window).fold(proposal, i32::min);
+    let scale_down_to = younger_than(down_window).fold(proposal, i32::max);
 
     let grows = proposal >= current;
-    let stable = match (compat.uses_both_directions(), grows) {
-        (true, _) => current.max(up).min(down),
-        (false, true) => up,
-        (false, false) => down,
+    let stabilized = if compat.uses_both_directions() {
+        current.max(scale_up_to).min(scale_down_to)
+    } else if grows {
+        scale_up_to
+    } else {
+        scale_down_to
     };
 
     history.recommend(now, proposal, |age| age > up_window && age > down_window);
@@ -51,5 +53,5 @@ pub fn both_directions(
     } else {
         Reason::ScaleDownStabilized
     };
-    (stable, reason)
+    (stabilized, reason)
 }

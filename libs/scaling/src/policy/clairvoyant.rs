@@ -24,6 +24,7 @@ impl Rules {
                 rate,
                 service,
                 overhead: TASK_OVERHEAD_SECONDS,
+                // Arrivals are assumed to be Poisson.
                 arrival_variation: 1.0,
                 service_variation,
             },
@@ -36,7 +37,7 @@ impl Rules {
 
 /// How many sets each interval of the plan needs: the fewest that meet the objective at its rate, given the tasks that
 /// earlier intervals left waiting.
-fn needs(rules: &Rules, forecast: &LoadForecast) -> Vec<u32> {
+fn sets_per_interval(rules: &Rules, forecast: &LoadForecast) -> Vec<u32> {
     let length = forecast.bucket.as_secs_f64();
     let mut backlog = 0.0_f64;
     let need = |(index, &count): (usize, &u32)| {
@@ -61,7 +62,7 @@ fn needs(rules: &Rules, forecast: &LoadForecast) -> Vec<u32> {
 pub struct Clairvoyant {
     rules: Rules,
     forecast: LoadForecast,
-    needs: Vec<u32>,
+    sets_per_interval: Vec<u32>,
     /// When the plan began.
     plan_start: Option<Instant>,
     wanted: u32,
@@ -71,7 +72,7 @@ impl Clairvoyant {
     /// Starts with the sets that the beginning of the plan needs.
     pub fn new(rules: Rules, forecast: LoadForecast) -> Self {
         Self {
-            needs: needs(&rules, &forecast),
+            sets_per_interval: sets_per_interval(&rules, &forecast),
             plan_start: None,
             wanted: rules.min(),
             forecast,
@@ -100,6 +101,7 @@ impl Clairvoyant {
         let (service, _) = self.forecast.service(elapsed);
         let rate = self.rate(elapsed);
         let backlog_growth = (rate - f64::from(ready) / service) * lead.as_secs_f64();
+        // The backlog includes the running tasks, one per ready set.
         let waiting = backlog as f64 - f64::from(ready) + backlog_growth;
         if waiting <= 0.0 {
             return 0;
@@ -115,9 +117,9 @@ impl Clairvoyant {
         let index = |time: Duration| usize::try_from(time.as_nanos() / bucket).unwrap_or(usize::MAX);
         let end = index(from.saturating_add(length))
             .saturating_add(1)
-            .min(self.needs.len());
+            .min(self.sets_per_interval.len());
         let start = index(from).min(end);
-        let peak_need = self.needs[start..end].iter().copied().max();
+        let peak_need = self.sets_per_interval[start..end].iter().copied().max();
         peak_need.unwrap_or_else(|| self.rules.min())
     }
 }
@@ -129,15 +131,17 @@ impl Policy for Clairvoyant {
 
     fn start(&mut self, previous: Option<u32>) -> Decision {
         self.plan_start = None;
-        let first = self.first_busy_interval().map_or_else(
+        let initial_sets = self.first_busy_interval().map_or_else(
             || self.rules.min(),
             |first| self.peak_need(self.forecast.bucket * first as u32, self.rules.interval),
         );
-        self.wanted = self.rules.clamp(u64::from(previous.unwrap_or(0).max(first)));
-        if self.needs.is_empty() {
+        self.wanted = self
+            .rules
+            .clamp(u64::from(previous.unwrap_or(0).max(initial_sets)));
+        if self.sets_per_interval.is_empty() {
             return Decision::hold(self.wanted, "there is no load forecast");
         }
-        Decision::new(self.wanted, format!("the plan begins with {first} sets"))
+        Decision::new(self.wanted, format!("the plan begins with {initial_sets} sets"))
     }
 
     fn decide(&mut self, signal: &Signal) -> Decision {
@@ -145,6 +149,7 @@ impl Policy for Clairvoyant {
             return Decision::hold(self.wanted, "there is no load forecast");
         };
         if self.plan_start.is_none() && signal.arrivals > 0 {
+            // The plan may open with idle intervals, which have passed by the first arrival.
             self.plan_start = Some(signal.now - self.forecast.bucket * first as u32);
         }
         let Some(plan_start) = self.plan_start else {
@@ -161,8 +166,9 @@ impl Policy for Clairvoyant {
             .start_delay
             .unwrap_or(self.rules.interval)
             .saturating_add(self.forecast.bucket);
-        let soon = self.peak_need(elapsed, lead);
-        let needed = soon.max(self.sets_to_drain(elapsed, lead, backlog, signal.ready));
+        let needed_soon = self.peak_need(elapsed, lead);
+        let needed = needed_soon.max(self.sets_to_drain(elapsed, lead, backlog, signal.ready));
+        // A set that is needed within two lead times would have to be requested again soon after its removal.
         let worth_keeping = self.peak_need(elapsed, lead.saturating_mul(2));
         let wanted = self.wanted.min(worth_keeping).max(needed);
         self.wanted = self.rules.clamp(u64::from(wanted));
@@ -170,7 +176,7 @@ impl Policy for Clairvoyant {
         Decision::new(
             self.wanted,
             format!(
-                "{soon} needed within {:.1} s, depth {backlog}: {} sets",
+                "{needed_soon} needed within {:.1} s, depth {backlog}: {} sets",
                 lead.as_secs_f64(),
                 self.wanted
             ),
@@ -182,20 +188,20 @@ impl Policy for Clairvoyant {
 #[derive(Clone, Debug)]
 pub struct StaticOptimum {
     rules: Rules,
-    needs: Option<u32>,
+    peak_sets: Option<u32>,
 }
 
 impl StaticOptimum {
-    /// Searches the plan.
+    /// Finds the peak need of the plan.
     pub fn new(rules: Rules, forecast: &LoadForecast) -> Self {
         Self {
-            needs: needs(&rules, forecast).into_iter().max(),
+            peak_sets: sets_per_interval(&rules, forecast).into_iter().max(),
             rules,
         }
     }
 
     fn decision(&self) -> Decision {
-        match self.needs {
+        match self.peak_sets {
             Some(sets) => Decision::new(
                 self.rules.clamp(u64::from(sets)),
                 format!("the plan needs {sets} at most"),

@@ -50,16 +50,17 @@ impl Dc2Ps {
     /// The fewest sets with which the mean response is within the objective; the maximum if none are enough.
     fn needed(&self) -> u32 {
         let objective = self.rules.objective.as_secs_f64();
-        let enough = |sets: &u32| {
-            let (u, r) = self.filter.predict(self.rate, f64::from(*sets));
-            u < MAX_UTILIZATION && r <= objective
+        let is_enough = |sets: &u32| {
+            let (predicted_utilization, predicted_response) =
+                self.filter.predict(self.rate, f64::from(*sets));
+            predicted_utilization < MAX_UTILIZATION && predicted_response <= objective
         };
         let first = self.rules.min().max(1);
         if self.rate == 0.0 {
             return self.rules.min();
         }
         (first..=self.rules.max())
-            .find(enough)
+            .find(is_enough)
             .unwrap_or_else(|| self.rules.max())
     }
 
@@ -67,11 +68,11 @@ impl Dc2Ps {
         let length = interval.length.as_secs_f64();
         self.rate = interval.arrivals as f64 / length;
         let sets = f64::from(ready.max(1));
-        let served = interval.completions as f64 / length;
+        let completion_rate = interval.completions as f64 / length;
         let utilization = interval.busy.as_secs_f64() / (length * sets);
         let response = (interval.completions >= Filter::MIN_SAMPLES)
             .then(|| interval.response.as_secs_f64() / interval.completions as f64);
-        self.filter.observe(served, sets, utilization, response);
+        self.filter.observe(completion_rate, sets, utilization, response);
     }
 }
 
@@ -110,7 +111,7 @@ impl Policy for Dc2Ps {
             .next(signal.now, self.wanted, needed, window, busy);
         self.wanted = self.rules.clamp(u64::from(next));
 
-        let [background, overhead, service] = self.filter.x;
+        let [background, overhead, service] = self.filter.state;
         self.why = format!(
             "{:.1}/s, u0 {background:.2}, d {:.1} ms, S {:.1} ms: {needed} needed, {} sets",
             self.rate,
@@ -126,16 +127,16 @@ impl Policy for Dc2Ps {
 #[derive(Clone, Debug)]
 struct Filter {
     /// The state: background utilization, overhead and service time.
-    x: [f64; 3],
+    state: [f64; 3],
     /// The covariance of the state.
-    p: [[f64; 3]; 3],
+    covariance: [[f64; 3]; 3],
 }
 
 impl Filter {
     /// Completed tasks needed before a response time is used.
     const MIN_SAMPLES: u64 = 20;
-    const INITIAL: [f64; 3] = [0.05, 0.010, 0.050];
-    const FLOOR: [f64; 3] = [0.0, 0.0, 0.000_1];
+    const INITIAL_STATE: [f64; 3] = [0.05, 0.010, 0.050];
+    const MIN_STATE: [f64; 3] = [0.0, 0.0, 0.000_1];
     /// Standard deviation that every state gains per interval, as a fraction.
     const DRIFT: f64 = 0.05;
     /// Variance of the measurements as a fraction of their square: one in twenty is off by more than five percent.
@@ -144,53 +145,73 @@ impl Filter {
     const UTILIZATION_CAP: f64 = 0.98;
 
     const fn new() -> Self {
-        let s = Self::INITIAL;
+        // Each standard deviation starts at the initial value itself, and that of the overhead at three times it.
+        let initial = Self::INITIAL_STATE;
         Self {
-            x: s,
-            p: [
-                [s[0] * s[0], 0.0, 0.0],
-                [0.0, 9.0 * s[1] * s[1], 0.0],
-                [0.0, 0.0, s[2] * s[2]],
+            state: initial,
+            covariance: [
+                [initial[0] * initial[0], 0.0, 0.0],
+                [0.0, 9.0 * initial[1] * initial[1], 0.0],
+                [0.0, 0.0, initial[2] * initial[2]],
             ],
         }
     }
 
     /// Utilization and mean response at this rate with this many sets.
     fn predict(&self, rate: f64, sets: f64) -> (f64, f64) {
-        let [background, overhead, service] = self.x;
-        let u = (background + rate * service / sets).min(1.0);
-        (u, overhead + service / (1.0 - u.min(Self::UTILIZATION_CAP)))
+        let [background, overhead, service] = self.state;
+        let predicted_utilization = (background + rate * service / sets).min(1.0);
+        (
+            predicted_utilization,
+            overhead + service / (1.0 - predicted_utilization.min(Self::UTILIZATION_CAP)),
+        )
     }
 
     /// Takes the measurements of an interval one after the other.
     fn observe(&mut self, rate: f64, sets: f64, utilization: f64, response: Option<f64>) {
+        // The tiny constants in this function keep variances above zero when a value is zero.
         for i in 0..3 {
-            self.p[i][i] += (Self::DRIFT * self.x[i]).powi(2) + 1e-12;
+            self.covariance[i][i] += (Self::DRIFT * self.state[i]).powi(2) + 1e-12;
         }
         let rate_per_set = rate / sets;
-        let (u, _) = self.predict(rate, sets);
+        let (predicted_utilization, _) = self.predict(rate, sets);
         let noise = Self::NOISE * utilization * utilization + 1e-6;
-        self.update(utilization - u, [1.0, 0.0, rate_per_set], noise);
+        self.update(
+            utilization - predicted_utilization,
+            [1.0, 0.0, rate_per_set],
+            noise,
+        );
         if let Some(response) = response {
-            let (u, r) = self.predict(rate, sets);
-            let idle = 1.0 - u.min(Self::UTILIZATION_CAP);
-            let slope = self.x[2] / (idle * idle);
-            let h = [slope, 1.0, 1.0 / idle + rate_per_set * slope];
-            self.update(response - r, h, Self::NOISE * response * response + 1e-9);
+            let (predicted_utilization, predicted_response) = self.predict(rate, sets);
+            let idle = 1.0 - predicted_utilization.min(Self::UTILIZATION_CAP);
+            // The derivative of R with respect to u. By the chain rule it gives those with respect to u0 and S.
+            let slope = self.state[2] / (idle * idle);
+            let gradient = [slope, 1.0, 1.0 / idle + rate_per_set * slope];
+            self.update(
+                response - predicted_response,
+                gradient,
+                Self::NOISE * response * response + 1e-9,
+            );
         }
     }
 
-    /// Applies one measurement. `innovation` is the measured minus the predicted value, `h` the gradient of the
+    /// Applies one measurement. `innovation` is the measured minus the predicted value, `gradient` the gradient of the
     /// prediction with respect to the state, and `noise` the variance of the measurement.
-    fn update(&mut self, innovation: f64, h: [f64; 3], noise: f64) {
-        let dot = |row: &[f64; 3]| row.iter().zip(&h).map(|(a, b)| a * b).sum::<f64>();
-        let ph = [dot(&self.p[0]), dot(&self.p[1]), dot(&self.p[2])];
-        let innovation_variance = dot(&ph) + noise;
-        let before = self.p;
+    fn update(&mut self, innovation: f64, gradient: [f64; 3], noise: f64) {
+        let dot = |row: &[f64; 3]| row.iter().zip(&gradient).map(|(a, b)| a * b).sum::<f64>();
+        let cross_covariance = [
+            dot(&self.covariance[0]),
+            dot(&self.covariance[1]),
+            dot(&self.covariance[2]),
+        ];
+        let innovation_variance = dot(&cross_covariance) + noise;
+        let before = self.covariance;
         for i in 0..3 {
-            self.x[i] = (self.x[i] + ph[i] / innovation_variance * innovation).max(Self::FLOOR[i]);
+            self.state[i] = (self.state[i] + cross_covariance[i] / innovation_variance * innovation)
+                .max(Self::MIN_STATE[i]);
             for j in 0..3 {
-                self.p[i][j] = before[i][j] - ph[i] * ph[j] / innovation_variance;
+                self.covariance[i][j] =
+                    before[i][j] - cross_covariance[i] * cross_covariance[j] / innovation_variance;
             }
         }
     }
@@ -205,17 +226,17 @@ mod tests {
     #[test]
     fn the_filter_finds_the_parameters_of_its_own_model() {
         let truth = Filter {
-            x: [0.0, 0.008, 0.020],
+            state: [0.0, 0.008, 0.020],
             ..Filter::new()
         };
         let mut filter = Filter::new();
         for step in 0..400_u32 {
             let rate = 40.0 + 30.0 * f64::from(step % 7) / 6.0;
-            let (u, r) = truth.predict(rate, 2.0);
-            filter.observe(rate, 2.0, u, Some(r));
+            let (predicted_utilization, predicted_response) = truth.predict(rate, 2.0);
+            filter.observe(rate, 2.0, predicted_utilization, Some(predicted_response));
         }
-        assert!((filter.x[2] - 0.020).abs() < 0.001, "{:?}", filter.x);
-        assert!((filter.x[1] - 0.008).abs() < 0.002, "{:?}", filter.x);
-        assert!(filter.x[0] < 0.03, "{:?}", filter.x);
+        assert!((filter.state[2] - 0.020).abs() < 0.001, "{:?}", filter.state);
+        assert!((filter.state[1] - 0.008).abs() < 0.002, "{:?}", filter.state);
+        assert!(filter.state[0] < 0.03, "{:?}", filter.state);
     }
 }

@@ -27,7 +27,7 @@ pub struct Kalman {
     surge: Surge,
     reserve: Reserve,
     /// The sets for the expected rate, which `scale_down` reduces.
-    steady: u32,
+    steady_sets: u32,
     scale_down: ScaleDown,
     /// The recent peak of needed sets, including those for a backlog.
     recent_peak: SlidingMax<u32>,
@@ -51,7 +51,7 @@ struct Prediction {
     /// The time allowed for draining it.
     drain: Duration,
     /// Sets are idle although tasks are waiting, so they are not the bottleneck.
-    other_bottleneck: bool,
+    has_other_bottleneck: bool,
 }
 
 impl Kalman {
@@ -66,7 +66,7 @@ impl Kalman {
     const DRAIN_STARTS: u32 = 6;
     /// The same limit in intervals, for sets that start at once.
     const DRAIN_INTERVALS: u32 = 3;
-    /// For how many intervals after a start reports still include tasks that it slowed down.
+    /// A starting set slows down tasks, and reports include those for this many more intervals.
     const SETTLE_INTERVALS: u32 = 3;
 
     /// Starts at the minimum.
@@ -75,7 +75,7 @@ impl Kalman {
             estimator: Estimator::new(&rules),
             surge: Surge::default(),
             reserve: Reserve::default(),
-            steady: rules.min(),
+            steady_sets: rules.min(),
             scale_down: ScaleDown::default(),
             recent_peak: SlidingMax::default(),
             saturation: Saturation::default(),
@@ -83,6 +83,11 @@ impl Kalman {
             wanted: rules.min(),
             rules,
         }
+    }
+
+    /// The estimated service time, without a safety margin.
+    fn mean_service_seconds(&self) -> f64 {
+        self.estimator.service.service(0.0)
     }
 
     const fn slots_of(&self, sets: u32) -> u32 {
@@ -121,7 +126,7 @@ impl Kalman {
             .rules
             .scale_down_after
             .saturating_mul(Self::RESERVE_WINDOW_FACTOR);
-        let service = self.estimator.service.service(0.0);
+        let service = self.mean_service_seconds();
         self.reserve
             .observe(signal.now, surge.is_some(), interval, service, retention);
         surge
@@ -130,16 +135,17 @@ impl Kalman {
     /// Simulates the queue, interval by interval, until a set that is requested now would be ready.
     fn prediction(&self, signal: &Signal, backlog: u64, surge: f64) -> Prediction {
         let interval = self.rules.interval;
-        let start = signal.start_delay.unwrap_or(interval);
-        let lead = start.saturating_add(interval.saturating_mul(2));
+        let start_delay = signal.start_delay.unwrap_or(interval);
+        let lead = start_delay.saturating_add(interval.saturating_mul(2));
         let steps = lead.as_secs_f64() / interval.as_secs_f64();
         let steps = (steps.ceil() as u32).min(MAX_HORIZON_INTERVALS);
 
-        let service = self.estimator.service.service(0.0);
+        let service = self.mean_service_seconds();
+        // The backlog includes the running tasks, one per slot.
         let mut waiting = backlog as f64 - f64::from(self.slots_of(signal.ready));
         for step in 0..steps {
             let time_ahead = interval.saturating_mul(step);
-            let sets = if time_ahead < start {
+            let sets = if time_ahead < start_delay {
                 signal.ready
             } else {
                 signal.ready.saturating_add(signal.starting)
@@ -154,11 +160,11 @@ impl Kalman {
             rate: self.estimator.rate(steps, Self::RATE_MARGIN),
             surge,
             backlog: waiting,
-            drain: start
+            drain: start_delay
                 .saturating_mul(Self::DRAIN_STARTS)
                 .max(interval.saturating_mul(Self::DRAIN_INTERVALS))
                 .max(self.rules.objective),
-            other_bottleneck: self.saturation.has_other_bottleneck(service),
+            has_other_bottleneck: self.saturation.has_other_bottleneck(service),
         }
     }
 
@@ -167,7 +173,7 @@ impl Kalman {
         let rate = prediction.rate.max(prediction.surge);
         let mut station = self.estimator.station(rate, Self::SERVICE_MARGIN);
         let mut waiting = prediction.backlog;
-        if prediction.other_bottleneck {
+        if prediction.has_other_bottleneck {
             // No number of sets shortens this wait, so sizing ignores it.
             station.overhead = 0.0;
             waiting = 0.0;
@@ -187,8 +193,8 @@ impl Kalman {
         }
     }
 
-    fn explain(&self, prediction: &Prediction, backlog: u64, needed: u32, enough: bool) -> String {
-        let note = match (prediction.other_bottleneck, enough) {
+    fn explain(&self, prediction: &Prediction, backlog: u64, needed: u32, is_enough: bool) -> String {
+        let note = match (prediction.has_other_bottleneck, is_enough) {
             (true, _) => ", more would be idle",
             (false, false) => ", and they are not enough",
             (false, true) => "",
@@ -197,7 +203,7 @@ impl Kalman {
             "{:.1}/s in {:.1} s, service {:.1} ms, depth {backlog}: {needed} needed{note}, {} sets",
             prediction.rate.max(prediction.surge),
             prediction.lead.as_secs_f64(),
-            self.estimator.service.service(0.0) * 1000.0,
+            self.mean_service_seconds() * 1000.0,
             self.wanted
         )
     }
@@ -212,23 +218,26 @@ impl Kalman {
             backlog: 0.0,
             ..*prediction
         };
-        let steady = self.needed_sets(&steady_state).0.min(needed);
-        let after = self.rules.scale_down_after;
-        let window = after.max(prediction.lead.saturating_mul(2));
-        self.steady = self.scale_down.next(now, self.steady, steady, window, busy);
+        let (steady_need, _) = self.needed_sets(&steady_state);
+        let steady_need = steady_need.min(needed);
+        let window = self.rules.scale_down_after.max(prediction.lead.saturating_mul(2));
+        self.steady_sets = self
+            .scale_down
+            .next(now, self.steady_sets, steady_need, window, busy);
 
-        let recent = self.recent_peak.add(now, needed, prediction.lead);
+        let recent_peak = self.recent_peak.add(now, needed, prediction.lead);
         let reserve = (self.reserve.work() / f64::from(self.rules.slots)).ceil() as u32;
-        // Sets that have been started stay while tasks wait for them.
+        // The ready sets stay while more tasks are waiting than running; `backlog` counts both.
         let sets_with_backlog = if backlog > 2 * u64::from(self.slots_of(signal.ready)) {
             signal.ready
         } else {
             0
         };
 
-        // Both only keep existing sets, and never add one.
-        let reserve = reserve.max(sets_with_backlog).min(self.wanted);
-        self.rules.clamp(u64::from(self.steady.max(recent).max(reserve)))
+        // The reserve and the backlog only keep existing sets, and never add one.
+        let retained = reserve.max(sets_with_backlog).min(self.wanted);
+        self.rules
+            .clamp(u64::from(self.steady_sets.max(recent_peak).max(retained)))
     }
 }
 
@@ -243,7 +252,7 @@ impl Policy for Kalman {
     fn start(&mut self, previous: Option<u32>) -> Decision {
         *self = Self::new(self.rules);
         self.wanted = self.rules.clamp(previous.map_or(0, u64::from));
-        self.steady = self.wanted;
+        self.steady_sets = self.wanted;
         Decision::first(self.wanted, previous)
     }
 
@@ -255,9 +264,12 @@ impl Policy for Kalman {
             self.estimator.service = service_before;
         }
 
-        let inputs = learned.and_then(|interval| Ok((interval, signal.backlog(self.rules.stale_after)?)));
-        let (interval, backlog) = match inputs {
-            Ok(inputs) => inputs,
+        let interval = match learned {
+            Ok(interval) => interval,
+            Err(reason) => return Decision::hold(self.wanted, &reason),
+        };
+        let backlog = match signal.backlog(self.rules.stale_after) {
+            Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
 
@@ -266,13 +278,13 @@ impl Policy for Kalman {
         let surge = self.track_surge(signal, interval.as_ref());
 
         let prediction = self.prediction(signal, backlog, surge.unwrap_or(0.0));
-        let (mut needed, enough) = self.needed_sets(&prediction);
+        let (mut needed, is_enough) = self.needed_sets(&prediction);
         if !self.estimator.service.has_samples() {
-            // Until a task has ended, nothing says how much work the waiting ones are. One set finds out.
+            // Until a task has ended, the service time is unknown. One set is enough to measure it.
             needed = needed.min(self.wanted.max(1));
         }
 
         self.wanted = self.stabilize(signal, &prediction, needed, backlog);
-        Decision::new(self.wanted, self.explain(&prediction, backlog, needed, enough))
+        Decision::new(self.wanted, self.explain(&prediction, backlog, needed, is_enough))
     }
 }

@@ -10,8 +10,8 @@ use tally_base::Instant;
 use crate::hpa::HpaPolicy;
 use crate::{Decision, HpaMetric, HpaRules, Policy, Rules, Signal};
 
-/// KEDA's `ScaledObject` on the depth of the layer, with its defaults: polled every 30 s, active if there is anything to
-/// do, to the minimum after 300 s without. Between one and the maximum an `hpa` decides every 15 s.
+/// KEDA's `ScaledObject` with its defaults. It polls the depth every 30 s, starts the first set if there are tasks, and
+/// may scale to zero after 300 s without any. Between one set and the maximum, an `hpa` decides every 15 s.
 #[derive(Clone, Debug)]
 pub struct Keda {
     rules: Rules,
@@ -59,18 +59,18 @@ impl Keda {
             if self.wanted > 0 {
                 return None;
             }
-            return Some(self.set(1, format!("depth {backlog}: active")));
+            return Some(self.scale_to(1, format!("depth {backlog}: active")));
         }
-        let idle = self.last_active.map(|last| now.since(last));
-        let cooldown_elapsed = idle.is_none_or(|idle| idle > Self::COOLDOWN_PERIOD);
+        let idle_for = self.last_active.map(|last| now.since(last));
+        let cooldown_elapsed = idle_for.is_none_or(|idle_for| idle_for > Self::COOLDOWN_PERIOD);
         let may_deactivate = self.wanted > 0 && self.rules.min() == 0 && cooldown_elapsed;
         if !may_deactivate {
             return None;
         }
-        Some(self.set(0, "nothing to do for the cooldown period".to_owned()))
+        Some(self.scale_to(0, "nothing to do for the cooldown period".to_owned()))
     }
 
-    fn set(&mut self, sets: u64, why: String) -> Decision {
+    fn scale_to(&mut self, sets: u64, why: String) -> Decision {
         self.wanted = self.rules.clamp(sets);
         self.hpa.adopt(self.wanted);
         Decision::new(self.wanted, format!("{why}: {}", self.wanted))
@@ -95,8 +95,8 @@ impl Policy for Keda {
             Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
-        let polls = self.next_poll.is_none_or(|next| signal.now >= next);
-        if polls && let Some(decision) = self.poll(signal.now, backlog) {
+        let is_poll_due = self.next_poll.is_none_or(|next| signal.now >= next);
+        if is_poll_due && let Some(decision) = self.poll(signal.now, backlog) {
             return decision;
         }
         if self.wanted == 0 {

@@ -9,11 +9,13 @@ use tally_base::Instant;
 
 use crate::{Decision, Policy, Rules, Signal};
 
-/// Knative's pod autoscaler on the tasks of the layer that wait or are worked on, with its defaults: windows of 60 s and 6
-/// s, a decision every 2 s, and panic mode when there are twice as many tasks as the ready sets are meant for. A layer
-/// without sets is decided on at its first task, as when the activator pokes the autoscaler (`MultiScaler.Poke`). The target
-/// per set is the threshold that all policies share, in place of Knative's 70 of 100 requests. Left out: the grace period
-/// and the buffer of the activator (a layer goes to zero when its stable window is empty), and starting in panic mode.
+/// Knative's pod autoscaler with its defaults, applied to the waiting and running tasks of a layer.
+///
+/// It decides every 2 s on the average of the last 60 s. It enters panic mode when the average of the last 6 s needs
+/// twice the ready sets. The first task of a layer without sets triggers a decision at once (`MultiScaler.Poke`).
+///
+/// Differences from Knative: the target per set is the threshold that all policies share, not 70 requests; there is no
+/// grace period or request buffer, so a layer goes to zero when its stable window is empty; it does not start in panic.
 #[derive(Clone, Debug)]
 pub struct Kpa {
     rules: Rules,
@@ -24,6 +26,7 @@ pub struct Kpa {
     first_second: Option<u64>,
     next_tick: Option<Instant>,
     panic: Option<Panic>,
+    /// The explanation of the last decision, repeated until the next one.
     why: String,
 }
 
@@ -39,6 +42,7 @@ struct Bucket {
 #[derive(Clone, Copy, Debug)]
 struct Panic {
     last_triggered: Instant,
+    /// The most sets asked for since the panic began.
     max_sets: u64,
 }
 
@@ -48,6 +52,7 @@ impl Kpa {
     const PANIC_WINDOW: Duration = Duration::from_secs(6);
     /// Panic mode starts at this multiple of the ready sets' target concurrency.
     const PANIC_THRESHOLD: f64 = 2.0;
+    /// The largest factors by which one decision may grow and shrink the ready sets.
     const MAX_SCALE_UP_RATE: f64 = 1000.0;
     const MAX_SCALE_DOWN_RATE: f64 = 2.0;
 
@@ -90,8 +95,10 @@ impl Kpa {
         let elapsed = second.saturating_sub(self.first_second.unwrap_or(second)) + 1;
         let length = window.as_secs().min(elapsed);
         let oldest = (second + 1).saturating_sub(length);
-        let inside = self.buckets.iter().filter(|bucket| bucket.second >= oldest);
-        let sum: f64 = inside.map(|bucket| bucket.sum as f64 / bucket.count as f64).sum();
+        let in_window = self.buckets.iter().filter(|bucket| bucket.second >= oldest);
+        let sum: f64 = in_window
+            .map(|bucket| bucket.sum as f64 / bucket.count as f64)
+            .sum();
         sum / length as f64
     }
 
@@ -99,11 +106,11 @@ impl Kpa {
         self.next_tick = Some(now + Self::TICK);
         let target = f64::from(self.rules.threshold);
         let ready = f64::from(ready.max(1));
-        let stable = self.average(now, Self::STABLE_WINDOW);
+        let stable_average = self.average(now, Self::STABLE_WINDOW);
         let panic_average = self.average(now, Self::PANIC_WINDOW);
         let max_sets = (Self::MAX_SCALE_UP_RATE * ready).ceil();
         let min_sets = (ready / Self::MAX_SCALE_DOWN_RATE).floor();
-        let sets = |load: f64| (load / target).ceil().min(max_sets).max(min_sets) as u64;
+        let sets_for = |load: f64| (load / target).ceil().min(max_sets).max(min_sets) as u64;
 
         let over_threshold = (panic_average / target).ceil() / ready >= Self::PANIC_THRESHOLD;
         self.panic = match self.panic {
@@ -119,16 +126,16 @@ impl Kpa {
             unchanged => unchanged,
         };
 
-        let mut desired = sets(stable);
+        let mut desired = sets_for(stable_average);
         if let Some(panic) = &mut self.panic {
-            panic.max_sets = panic.max_sets.max(desired).max(sets(panic_average));
+            panic.max_sets = panic.max_sets.max(desired).max(sets_for(panic_average));
             desired = panic.max_sets;
         }
         self.wanted = self.rules.clamp(desired);
 
         let mode = if self.panic.is_some() { "panic" } else { "stable" };
         self.why = format!(
-            "{stable:.1} over 60 s, {panic_average:.1} over 6 s, {mode}: {desired} asked, {} sets",
+            "{stable_average:.1} over 60 s, {panic_average:.1} over 6 s, {mode}: {desired} asked, {} sets",
             self.wanted
         );
         Decision::new(self.wanted, self.why.clone())
@@ -155,8 +162,8 @@ impl Policy for Kpa {
         };
         // Knative also counts a request that came and went between two readings.
         self.record(signal.now, backlog.max(signal.arrivals.min(1)));
-        let is_activated = self.wanted == 0 && backlog > 0;
-        if !is_activated && self.next_tick.is_some_and(|next| signal.now < next) {
+        let wakes_from_zero = self.wanted == 0 && backlog > 0;
+        if !wakes_from_zero && self.next_tick.is_some_and(|next| signal.now < next) {
             return Decision::new(self.wanted, self.why.clone());
         }
         self.tick(signal.now, signal.ready)

@@ -52,11 +52,11 @@ struct Request<'a> {
     /// The objective for the p95 task latency.
     objective: f64,
     /// The layer's statistics since an earlier request; not every request has them.
-    interval: Option<Work>,
+    interval: Option<IntervalStatistics>,
 }
 
 #[derive(Debug, Serialize)]
-struct Work {
+struct IntervalStatistics {
     length: f64,
     arrivals: u64,
     completions: u64,
@@ -90,7 +90,7 @@ impl ProgramPolicy {
         let (waiting, working) = signal
             .reading
             .map_or((0, 0), |reading| (reading.visible, reading.in_flight));
-        let work = signal.usable_interval()?.map(|interval| Work {
+        let work = signal.usable_interval()?.map(|interval| IntervalStatistics {
             length: interval.length.as_secs_f64(),
             arrivals: interval.arrivals,
             completions: interval.completions,
@@ -118,6 +118,7 @@ impl ProgramPolicy {
 
     /// Asks the program; none if it has not answered yet.
     fn ask(&mut self, signal: &Signal) -> Result<Option<f64>, String> {
+        // Only a check: the program is not asked about a missing or stale reading.
         signal.backlog(self.rules.stale_after)?;
         let request = self.request(signal)?;
         let Some(response) = self.external_scaler.ask(&request)? else {
@@ -129,10 +130,10 @@ impl ProgramPolicy {
             .ok()
             .filter(|number: &f64| number.is_finite());
         let not_a_number = || {
-            let start: String = response.trim().chars().take(40).collect();
+            let excerpt: String = response.trim().chars().take(40).collect();
             format!(
                 "the program answered `{}`, which is not a number",
-                start.escape_debug()
+                excerpt.escape_debug()
             )
         };
         number.map(Some).ok_or_else(not_a_number)

@@ -30,6 +30,7 @@ impl Threshold {
         }
     }
 
+    /// Removes one set once the depth has been low for `scale_down_after`.
     fn decide_down(&mut self, now: Instant, backlog: u64, needed: u32) -> Decision {
         let since = *self.low_since.get_or_insert(now);
         let low_for = now.since(since);
@@ -84,6 +85,7 @@ impl Policy for Threshold {
             return Decision::new(self.wanted, why);
         }
 
+        // The sets needed at half the threshold each, which gives the hysteresis.
         let needed = self.rules.clamp(backlog.saturating_mul(2).div_ceil(threshold));
         if needed < self.wanted {
             return self.decide_down(signal.now, backlog, needed);

@@ -8,7 +8,8 @@
 
 use crate::{Decision, Policy, Rules, Signal};
 
-/// Every enqueue that sees a depth above the threshold asks for one more set, so a burst of B tasks asks for about B - 4.
+/// Every enqueue that sees a depth above the threshold asks for one more set, so a burst of B tasks asks for about B - 4
+/// at the default threshold of 4.
 /// Sets that are starting do not count, and none is ever removed. The maximum is a safety limit that the report does not
 /// have.
 #[derive(Clone, Debug)]
@@ -44,8 +45,8 @@ impl Policy for ThresholdReport {
         };
 
         let threshold = u64::from(self.rules.threshold);
-        // Enqueues come in batches. Of `arrivals` enqueues that ended at `backlog`, the last ones saw more than the
-        // threshold: as many as the depth is above it.
+        // A signal covers several enqueues. If 5 of them raised the depth to 6 and the threshold is 4, then only the
+        // last 2 saw a depth above it.
         let triggers = signal.arrivals.min(backlog.saturating_sub(threshold));
         let requested = u64::from(self.wanted).saturating_add(triggers);
         self.wanted = self.rules.clamp(requested);

@@ -26,6 +26,7 @@ pub(super) struct Expected {
 struct ExpectedCondition {
     /// None if only a reason is given.
     condition: Option<ConditionType>,
+    /// As written in the row: `ScalingLimited=True/ScaleUpLimit`, or only `ScaleUpLimit`.
     text: String,
 }
 
@@ -39,6 +40,7 @@ pub(super) struct ModelResult {
     pub(super) conditions: Conditions,
     /// Compared with an expected reason that names no condition.
     pub(super) reason: Option<Reason>,
+    #[deprecated = "recommendation_count"]
     pub(super) log_len: Option<usize>,
 }
 
@@ -46,7 +48,7 @@ pub(super) struct ModelResult {
 pub(super) type Evaluation = Box<dyn FnOnce() -> ModelResult>;
 
 impl Expected {
-    /// `exp` or `error`, `util`, `usage`.
+    /// Reads the fields `exp` or `error`, `util`, `usage`.
     pub(super) fn of_metric(fields: &Fields<'_>) -> Self {
         let error = fields.optional_text("error").map(str::to_owned);
         let replicas = match &error {
@@ -70,7 +72,7 @@ impl Expected {
         }
     }
 
-    /// `exp`, `cond`, `error`.
+    /// Reads the fields `exp`, `cond`, `error`.
     pub(super) fn of_reconcile(fields: &Fields<'_>) -> Self {
         Self {
             replicas: Some(fields.replicas("exp")),
@@ -80,7 +82,7 @@ impl Expected {
         }
     }
 
-    /// `exp`, `cond`.
+    /// Reads the fields `exp`, `cond`.
     pub(super) fn of_rate(fields: &Fields<'_>) -> Self {
         Self {
             replicas: Some(fields.replicas("exp")),
@@ -89,7 +91,7 @@ impl Expected {
         }
     }
 
-    /// `exp`, `cond`, `log_len`.
+    /// Reads the fields `exp`, `cond`, `log_len`.
     pub(super) fn of_stabilize(fields: &Fields<'_>) -> Self {
         Self {
             replicas: Some(fields.replicas("exp")),
@@ -162,6 +164,7 @@ fn parse_conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
     let texts: Vec<&str> = match fields.value("cond") {
         None => Vec::new(),
         Some(value) if value.is_array() => {
+            // An element that is not a string becomes "", and is reported below.
             let texts = fields.optional_array("cond").unwrap_or_default().iter();
             let texts: Vec<&str> = texts.map(|text| text.as_str().unwrap_or_default()).collect();
             if texts.contains(&"") {

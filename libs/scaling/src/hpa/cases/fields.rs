@@ -47,7 +47,7 @@ pub(super) struct Fields<'a> {
     /// Where the object is in its row: empty, or `pods[2].`.
     path: String,
     map: &'a Map<String, Value>,
-    used: RefCell<BTreeSet<&'static str>>,
+    read_names: RefCell<BTreeSet<&'static str>>,
     sink: &'a Sink,
 }
 
@@ -76,22 +76,25 @@ impl<'a> Fields<'a> {
             row,
             path: String::new(),
             map,
-            used: RefCell::default(),
+            read_names: RefCell::default(),
             sink,
         })
     }
 
     /// Reports a problem with a field.
+    #[deprecated = "report_problem"]
     pub(super) fn problem(&self, name: &str, message: impl Into<String>) {
         self.sink
             .report(&self.row, format!("{}{name}", self.path), message.into());
     }
 
     /// Called when the object has been read: records the fields that were never read.
+    #[deprecated = "record_unread"]
     pub(super) fn finish(&self) {
-        let used = self.used.borrow();
-        let unused =
-            |name: &&String| !used.contains(name.as_str()) && !DESCRIPTIVE_FIELDS.contains(&name.as_str());
+        let read_names = self.read_names.borrow();
+        let unused = |name: &&String| {
+            !read_names.contains(name.as_str()) && !DESCRIPTIVE_FIELDS.contains(&name.as_str())
+        };
         let unused = self.map.keys().filter(unused);
         let mut ignored = self.sink.ignored.borrow_mut();
         ignored.extend(unused.map(|name| format!("{}{name}", self.path)));
@@ -99,19 +102,21 @@ impl<'a> Fields<'a> {
 
     /// The value, unless the field is missing or null.
     pub(super) fn value(&self, name: &'static str) -> Option<&'a Value> {
-        self.used.borrow_mut().insert(name);
+        self.read_names.borrow_mut().insert(name);
         self.map.get(name).filter(|value| !value.is_null())
     }
 
     /// True if the field is present, even if it is null.
     pub(super) fn has(&self, name: &'static str) -> bool {
-        self.used.borrow_mut().insert(name);
+        self.read_names.borrow_mut().insert(name);
         self.map.contains_key(name)
     }
 
     /// A whole number within `low..=high`; a problem if it is missing.
+    #[deprecated = "required_int"]
     pub(super) fn int(&self, name: &'static str, low: i64, high: i64) -> i64 {
         self.optional_int(name, low, high).unwrap_or_else(|| {
+            // A value that is present but invalid has been reported already.
             if self.value(name).is_none() {
                 let what = if self.has(name) { "null" } else { "missing" };
                 self.problem(name, format!("is {what}: give a whole number"));
@@ -126,12 +131,16 @@ impl<'a> Fields<'a> {
     }
 
     /// `value` as a whole number; otherwise reports a problem with field `name`.
+    #[deprecated = "parse_int"]
     pub(super) fn integer(&self, name: &str, value: &Value, low: i64, high: i64) -> Option<i64> {
-        // `1e3` and `1000.0` are whole numbers too.
-        let integer = |number: f64| number.fract() == 0.0 && number.abs() < 9e15;
-        let number = value
-            .as_i64()
-            .or_else(|| value.as_f64().filter(|&number| integer(number)).map(|n| n as i64));
+        // `1e3` and `1000.0` are whole numbers too. Beyond about 9e15 (2^53), a float is no longer exact.
+        let is_whole = |number: f64| number.fract() == 0.0 && number.abs() < 9e15;
+        let number = value.as_i64().or_else(|| {
+            value
+                .as_f64()
+                .filter(|&number| is_whole(number))
+                .map(|n| n as i64)
+        });
         match number {
             None => {
                 self.problem(name, format!("is {}: give a whole number", kind_of(value)));
@@ -141,7 +150,7 @@ impl<'a> Fields<'a> {
                 self.problem(name, format!("is {number}: give a number from {low} to {high}"));
                 None
             }
-            some => some,
+            Some(number) => Some(number),
         }
     }
 
@@ -156,7 +165,7 @@ impl<'a> Fields<'a> {
             .map(|number| number as i32)
     }
 
-    /// A target, above 0; a problem if it is missing.
+    /// The target value of a metric, above 0; a problem if it is missing.
     pub(super) fn target(&self) -> i64 {
         self.int("target", 1, i64::MAX)
     }
@@ -254,19 +263,19 @@ impl<'a> Fields<'a> {
     /// The objects of an array, if the field is there; elements that are no objects are problems.
     pub(super) fn optional_objects(&self, name: &'static str) -> Option<Vec<Fields<'a>>> {
         let array = self.optional_array(name)?;
-        let each = array
+        let objects = array
             .iter()
             .enumerate()
-            .filter_map(|(index, value)| self.inner(format!("{name}[{index}]"), value));
-        Some(each.collect())
+            .filter_map(|(index, value)| self.nested_object(format!("{name}[{index}]"), value));
+        Some(objects.collect())
     }
 
     /// The object of a field, if the field is there.
     pub(super) fn optional_object(&self, name: &'static str) -> Option<Fields<'a>> {
-        self.inner(name.to_owned(), self.value(name)?)
+        self.nested_object(name.to_owned(), self.value(name)?)
     }
 
-    fn inner(&self, name: String, value: &'a Value) -> Option<Fields<'a>> {
+    fn nested_object(&self, name: String, value: &'a Value) -> Option<Fields<'a>> {
         let Value::Object(map) = value else {
             self.problem(&name, format!("is {}: give an object", kind_of(value)));
             return None;
@@ -275,13 +284,14 @@ impl<'a> Fields<'a> {
             row: self.row.clone(),
             path: format!("{}{name}.", self.path),
             map,
-            used: RefCell::default(),
+            read_names: RefCell::default(),
             sink: self.sink,
         })
     }
 }
 
 /// Describes a value for a message; long values by their type only.
+#[deprecated = "describe_value"]
 pub(super) fn kind_of(value: &Value) -> String {
     match value {
         Value::Array(_) => "an array".to_owned(),

@@ -29,8 +29,8 @@ pub(super) fn parse_rate_row(fields: &Fields<'_>, compat: Compat) -> Evaluation 
     let history = parse_history(fields, None);
     let (current, proposal) = (fields.replicas("cur"), parse_proposal(fields));
     Box::new(move || {
-        let step = rate::with_behavior(&spec, &behavior, &history, now(), current, proposal);
-        rate_result(step)
+        let limited = rate::with_behavior(&spec, &behavior, &history, now(), current, proposal);
+        rate_result(limited)
     })
 }
 
@@ -50,13 +50,13 @@ pub(super) fn parse_stabilize_row(fields: &Fields<'_>, compat: Compat) -> Evalua
     let mut history = parse_recommendation_history(fields);
     let (current, proposal) = (fields.replicas("cur"), parse_proposal(fields));
     Box::new(move || {
-        let (stable, stabilization_reason) =
+        let (stabilized, stabilization_reason) =
             stabilize::both_directions(&mut history, now(), current, proposal, &behavior, compat);
-        stabilization_result(stable, proposal, stabilization_reason, &history)
+        stabilization_result(stabilized, proposal, stabilization_reason, &history)
     })
 }
 
-/// `kind = "stabilize_legacy"`: the window of the controller's flag.
+/// `kind = "stabilize_legacy"`: stabilisation without a behavior, which has only a scale-down window.
 pub(super) fn parse_legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
     // The current size does not matter to this rule; rows may give it all the same.
     let _ = fields.optional_replicas("cur");
@@ -65,12 +65,12 @@ pub(super) fn parse_legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
         .optional_seconds("down_window", Duration::from_secs(1_000_000_000))
         .unwrap_or(Spec::DOWNSCALE_STABILIZATION);
     Box::new(move || {
-        let stable = stabilize::down_only(&mut history, now(), proposal, window);
-        stabilization_result(stable, proposal, Reason::ScaleDownStabilized, &history)
+        let stabilized = stabilize::down_only(&mut history, now(), proposal, window);
+        stabilization_result(stabilized, proposal, Reason::ScaleDownStabilized, &history)
     })
 }
 
-/// A history of only `recs`.
+/// A history with the past recommendations in `recs`, and no scale events.
 fn parse_recommendation_history(fields: &Fields<'_>) -> History {
     History {
         recommendations: Some(parse_recommendations(fields).unwrap_or_default()),
@@ -78,27 +78,27 @@ fn parse_recommendation_history(fields: &Fields<'_>) -> History {
     }
 }
 
-fn rate_result(step: rate::Limited) -> ModelResult {
+fn rate_result(limited: rate::Limited) -> ModelResult {
     ModelResult {
-        replicas: Some(step.replicas),
-        reason: Some(step.reason),
+        replicas: Some(limited.replicas),
+        reason: Some(limited.reason),
         ..ModelResult::default()
     }
 }
 
 fn stabilization_result(
-    stable: i32,
+    stabilized: i32,
     proposal: i32,
     stabilization_reason: Reason,
     history: &History,
 ) -> ModelResult {
-    let reason = if stable == proposal {
+    let reason = if stabilized == proposal {
         Reason::ReadyForNewScale
     } else {
         stabilization_reason
     };
     ModelResult {
-        replicas: Some(stable),
+        replicas: Some(stabilized),
         reason: Some(reason),
         log_len: Some(history.recommended().len()),
         ..ModelResult::default()
@@ -130,13 +130,13 @@ pub(super) fn parse_history(fields: &Fields<'_>, recommendations: Option<Vec<Rec
 fn parse_events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
     let events = fields.optional_objects(name).unwrap_or_default();
     let read = |event: &Fields<'_>| {
-        let read = Event {
+        let parsed = Event {
             change: event.replicas("n"),
             at: now() - event.age("age"),
             outdated: event.optional_bool("outdated").unwrap_or(false),
         };
         event.finish();
-        read
+        parsed
     };
     events.iter().map(read).collect()
 }
@@ -146,17 +146,17 @@ fn parse_events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
 pub(super) fn parse_recommendations(fields: &Fields<'_>) -> Option<Vec<Recommendation>> {
     let entries = fields.optional_objects("recs")?;
     let read = |entry: &Fields<'_>| {
-        let read = Recommendation {
+        let parsed = Recommendation {
             replicas: entry.replicas("n"),
             at: now() - entry.age("age"),
         };
         entry.finish();
-        read
+        parsed
     };
     Some(entries.iter().map(read).collect())
 }
 
-/// `pre`: what the metrics asked for.
+/// Parses `pre`: the replicas that the metrics asked for, before stabilisation and limits.
 fn parse_proposal(fields: &Fields<'_>) -> i32 {
     fields.int("pre", i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }

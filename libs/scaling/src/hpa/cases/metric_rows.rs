@@ -98,6 +98,7 @@ pub(super) fn parse_metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Met
 
 fn parse_metric_of_kind(fields: &Fields<'_>, kind: MetricKind) -> Metric {
     let target = match kind {
+        // These targets are percentages, which have 32 bits.
         MetricKind::Resource | MetricKind::Container => fields.int("target", 1, i64::from(i32::MAX)),
         _ => fields.target(),
     };
@@ -145,6 +146,7 @@ fn parse_external_metric(fields: &Fields<'_>, target: TotalTarget) -> Metric {
 /// `total`: a number, an array of numbers (series), or null if nothing could be read.
 fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
     match fields.value("total") {
+        // The field is present, but null.
         None if fields.has("total") => Err("no metrics returned".to_owned()),
         None => {
             fields.problem(
@@ -165,7 +167,7 @@ fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
     }
 }
 
-/// `pods` and `extra_metrics`.
+/// Parses `pods`, and `extra_metrics`: the samples that belong to none of those pods.
 fn parse_pods(fields: &Fields<'_>) -> PodReading {
     let pods = fields.optional_objects("pods").unwrap_or_else(|| {
         if fields.value("pods").is_none() {
@@ -178,11 +180,11 @@ fn parse_pods(fields: &Fields<'_>) -> PodReading {
         .unwrap_or_default()
         .iter()
         .enumerate();
-    let superfluous =
+    let parse_sample =
         |(index, value)| fields.integer(&format!("extra_metrics[{index}]"), value, i64::MIN, i64::MAX);
     PodReading {
         pods: pods.iter().map(parse_pod).collect(),
-        superfluous: extra.filter_map(superfluous).collect(),
+        superfluous: extra.filter_map(parse_sample).collect(),
     }
 }
 

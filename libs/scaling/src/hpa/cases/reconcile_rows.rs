@@ -17,14 +17,14 @@ pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evalua
     let mut spec = Spec::new(min, max);
     spec.compat = compat;
     spec.tolerance = parse_tolerance(fields);
-    let longest = Duration::from_secs(1_000_000_000);
-    if let Some(window) = fields.optional_seconds("down_window", longest) {
+    let max_window = Duration::from_secs(1_000_000_000);
+    if let Some(window) = fields.optional_seconds("down_window", max_window) {
         spec.downscale_stabilization = window;
     }
 
-    spec.behavior = fields.optional_object("behavior").map(|inner| {
-        let behavior = parse_behavior(&inner, spec.downscale_stabilization);
-        inner.finish();
+    spec.behavior = fields.optional_object("behavior").map(|behavior_fields| {
+        let behavior = parse_behavior(&behavior_fields, spec.downscale_stabilization);
+        behavior_fields.finish();
         behavior
     });
     for problem in spec.behavior.iter().flat_map(|behavior| behavior.problems()) {
@@ -47,7 +47,8 @@ pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evalua
         let Some(outcome) = reconcile(&spec, &mut state, now(), Some(&scale), &metrics) else {
             return ModelResult::default();
         };
-        written(&spec, &mut state, now(), &outcome, true);
+        let write_succeeded = true;
+        written(&spec, &mut state, now(), &outcome, write_succeeded);
         let limited = state.conditions.get(ConditionType::ScalingLimited);
         ModelResult {
             replicas: Some(outcome.desired),
@@ -63,13 +64,13 @@ pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evalua
 fn parse_metrics(fields: &Fields<'_>, scale: &mut Scale) -> Vec<Metric> {
     let mut objects: Vec<Fields<'_>> = fields.optional_object("metric").into_iter().collect();
     objects.extend(fields.optional_objects("metrics").unwrap_or_default());
-    let mut found: Vec<Metric> = objects
+    let mut metrics: Vec<Metric> = objects
         .iter()
         .filter_map(|object| parse_metric(object, scale))
         .collect();
-    let invalid = fields.optional_int("invalid_metrics", 0, 1000).unwrap_or(0);
-    found.extend((0..invalid).map(|_| Metric::Unknown {
+    let invalid_count = fields.optional_int("invalid_metrics", 0, 1000).unwrap_or(0);
+    metrics.extend((0..invalid_count).map(|_| Metric::Unknown {
         name: "of no known type".to_owned(),
     }));
-    found
+    metrics
 }

@@ -17,6 +17,7 @@ pub(super) struct Row {
     pub(super) expected: Expected,
 }
 
+/// The calculation that a row tests. The legacy kinds are the rules for an autoscaler without a `behavior` field.
 #[derive(Clone, Copy)]
 enum Kind {
     Metric(metric_rows::MetricKind),

@@ -42,7 +42,7 @@ pub(super) fn propose(
             pod.sample().map(|usage| Sample { usage, request })
         })
         .collect();
-    let ready = samples.len();
+    let counted_pods = samples.len();
     for &usage in &reading.superfluous {
         samples.push(Sample { usage, request: None });
     }
@@ -52,12 +52,13 @@ pub(super) fn propose(
 
     let measured = target.measure(&samples)?;
     let count = |state| reading.pods.iter().filter(|pod| pod.group() == state).count();
+    // Pods without a usable sample could change the result. If there are any, cautious values are assumed for them.
     let scales_up_with_unready_pods = count(PodState::Unready) > 0 && measured.ratio > 1.0;
     let replicas = if !scales_up_with_unready_pods && count(PodState::Missing) == 0 {
         if calculation.tolerance.within(measured.ratio, calculation.compat) {
             current
         } else {
-            scale_by(measured.ratio, ready)
+            scale_by(measured.ratio, counted_pods)
         }
     } else {
         target.add_assumed_samples(&mut samples, reading, measured.ratio, calculation.compat);
@@ -73,8 +74,8 @@ pub(super) fn propose(
 
 /// Rejects an unusable reading before anything is computed.
 fn check_reading(target: PodTarget, reading: &PodReading) -> Result<(), String> {
-    let sampled = reading.pods.iter().any(|pod| pod.sample().is_some());
-    if !sampled && reading.superfluous.is_empty() {
+    let has_samples = reading.pods.iter().any(|pod| pod.sample().is_some());
+    if !has_samples && reading.superfluous.is_empty() {
         return Err("unable to get metrics: no metrics returned from the metrics API".to_owned());
     }
     if reading.pods.is_empty() {
@@ -101,6 +102,7 @@ fn conservative_replicas(
         return Ok(current);
     }
     let replicas = scale_by(ratio, samples.len());
+    // This can happen when the number of samples differs from `current`, as in a rolling update.
     let contradicts_ratio = (ratio < 1.0 && replicas > current) || (ratio > 1.0 && replicas < current);
     if contradicts_ratio && calculation.compat.guards_direction() {
         return Ok(current);
@@ -164,6 +166,7 @@ impl PodTarget {
         }
     }
 
+    /// Whether a pod without a sample counts as idle when the ratio is exactly 1.
     const fn counts_missing_on_target(self, compat: Compat) -> bool {
         matches!(self, Self::AverageValue(_)) && !compat.leaves_out_missing_on_target()
     }
@@ -171,13 +174,13 @@ impl PodTarget {
 
 /// The ratio of sums, in whole percent: 60.9 % is 60 %.
 fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
-    let known = samples
+    let with_request = samples
         .iter()
         .filter_map(|sample| sample.request.map(|request| (sample.usage, request)));
     let mut usage = 0_i128;
     let mut requested = 0_i128;
     let mut count = 0_i128;
-    for (used, request) in known {
+    for (used, request) in with_request {
         usage += i128::from(used);
         requested += i128::from(request);
         count += 1;

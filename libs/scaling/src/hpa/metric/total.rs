@@ -29,6 +29,7 @@ pub(super) fn propose(
 fn by_value(target: i64, usage: i64, scale: &Scale, calculation: &Calculation) -> Result<Proposal, String> {
     let ratio = usage as f64 / target as f64;
     let replicas = if scale.spec == 0 {
+        // When scaling from zero, there are no replicas to multiply by.
         ratio.ceil() as i32
     } else if calculation.tolerance.within(ratio, calculation.compat) {
         scale.spec
