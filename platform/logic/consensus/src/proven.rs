@@ -13,7 +13,7 @@ use crate::digest::{Digest, Domain, digest};
 pub(crate) struct SignatureCache {
     capacity: usize,
     known: BTreeSet<Digest>,
-    order: VecDeque<Digest>,
+    oldest_first: VecDeque<Digest>,
 }
 
 impl SignatureCache {
@@ -22,21 +22,21 @@ impl SignatureCache {
         Self {
             capacity,
             known: BTreeSet::new(),
-            order: VecDeque::new(),
+            oldest_first: VecDeque::new(),
         }
     }
 
-    pub(crate) fn contains(&self, proof: &Digest) -> bool {
-        self.known.contains(proof)
+    pub(crate) fn contains(&self, cache_key: &Digest) -> bool {
+        self.known.contains(cache_key)
     }
 
-    pub(crate) fn insert(&mut self, proof: Digest) {
-        if self.known.insert(proof) {
-            self.order.push_back(proof);
+    pub(crate) fn insert(&mut self, cache_key: Digest) {
+        if self.known.insert(cache_key) {
+            self.oldest_first.push_back(cache_key);
         }
-        while self.order.len() > self.capacity {
-            if let Some(old) = self.order.pop_front() {
-                self.known.remove(&old);
+        while self.oldest_first.len() > self.capacity {
+            if let Some(oldest) = self.oldest_first.pop_front() {
+                self.known.remove(&oldest);
             }
         }
     }
@@ -55,7 +55,10 @@ thread_local! {
 /// bytes and signature; invalid ones are checked each time.
 #[derive(Debug)]
 #[must_use = "it ends when it is dropped"]
-pub struct SharedSignatureCache(PhantomData<*const ()>);
+pub struct SharedSignatureCache(
+    /// The raw pointer makes the type `!Send`, so that it is dropped on the thread whose cache it ends.
+    PhantomData<*const ()>,
+);
 
 impl SharedSignatureCache {
     /// Begins with an empty cache; an earlier one on this thread ends.
@@ -78,13 +81,13 @@ pub(crate) fn verify_cached(parts: &[&[u8]], check: impl FnOnce() -> bool) -> bo
             return check();
         };
         // This digest is as strong as the signature itself.
-        let proof = digest(Suite::Modern, Domain::Proof, parts);
-        if cache.contains(&proof) {
+        let cache_key = digest(Suite::Modern, Domain::Proof, parts);
+        if cache.contains(&cache_key) {
             return true;
         }
         let valid = check();
         if valid {
-            cache.insert(proof);
+            cache.insert(cache_key);
         }
         valid
     })
@@ -100,10 +103,13 @@ mod tests {
     fn the_cache_evicts_the_oldest_entry() {
         let mut cache = SignatureCache::new(2);
         let proofs = [1, 2, 3].map(|byte| Digest([byte; 32]));
-        for proof in proofs {
-            cache.insert(proof);
+        for cache_key in proofs {
+            cache.insert(cache_key);
         }
-        assert_eq!(proofs.map(|proof| cache.contains(&proof)), [false, true, true]);
+        assert_eq!(
+            proofs.map(|cache_key| cache.contains(&cache_key)),
+            [false, true, true]
+        );
     }
 
     /// A cached result counts for one key, bytes and signature only, and is computed once while it is shared.

@@ -25,7 +25,8 @@ pub struct MemberIdentity {
 }
 
 impl MemberIdentity {
-    /// Its index among the replicas of its set; one that no replica has, if it is not a replica.
+    /// Its index among the replicas of its set; `u8::MAX`, which no replica has, for any other member.
+    #[deprecated = "replica_index"]
     pub(crate) const fn index(&self) -> u8 {
         match self.node {
             NodeId::Replica(_, index) => index,
@@ -73,7 +74,7 @@ pub enum Refusal {
     NotAMember,
     /// An invalid signature.
     Signature,
-    /// Older than the slot's last request.
+    /// Superseded by a message that its sender has already sent, such as a later request.
     Stale,
     /// Contradicts what was signed before under the same number.
     Conflict,

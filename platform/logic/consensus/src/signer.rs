@@ -7,7 +7,8 @@ use crate::Signature;
 use crate::membership::Membership;
 use crate::replica::{MemberIdentity, Refusal, SignatureCounts};
 
-/// How many message authentication codes were made and checked; signatures in their place in `report` count here as well.
+/// How many message authentication codes were made and checked. The suite `report` uses signatures instead,
+/// which count here as well.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Macs {
     /// MACs generated.
@@ -20,8 +21,10 @@ pub struct Macs {
 #[derive(Debug)]
 pub(crate) struct Signer {
     pub(crate) identity: MemberIdentity,
+    #[deprecated = "signature_counts"]
     pub(crate) effort: SignatureCounts,
     pub(crate) macs: Macs,
+    /// The MAC key shared with each other replica, by its index.
     session_keys: BTreeMap<u8, [u8; 32]>,
 }
 
@@ -35,8 +38,8 @@ impl Signer {
         }
     }
 
-    /// Derives the session keys shared with every other member, in `modern`. Both ends derive the same, and nobody else
-    /// can.
+    /// Derives the session keys shared with every other member, in the suite `modern`. Both ends derive the same key,
+    /// and nobody else can.
     pub(crate) fn derive_session_keys(&mut self, membership: &Membership, me: u8) {
         let own_key = self.identity.keys.public_key().to_string();
         self.session_keys = membership
@@ -93,6 +96,7 @@ impl Signer {
     }
 
     /// Authenticates a statement for one receiver: with a MAC, or with a signature if the two share no session key.
+    #[deprecated = "authenticate_for"]
     pub(crate) fn tag(&mut self, to: u8, statement: &[u8]) -> Signature {
         self.macs.made += 1;
         match self.session_keys.get(&to) {

@@ -8,24 +8,25 @@
 struct Mixer([u64; 2]);
 
 impl Mixer {
-    fn word(&mut self, word: u64) {
+    fn mix_word(&mut self, word: u64) {
         let [a, b] = &mut self.0;
         *a = (a.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
         *b = (b.rotate_left(29) ^ *a).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
 
-    fn bytes(&mut self, bytes: &[u8]) {
+    fn mix_bytes(&mut self, bytes: &[u8]) {
         let mut chunks = bytes.chunks_exact(8);
         for chunk in &mut chunks {
             let mut word = [0; 8];
             word.copy_from_slice(chunk);
-            self.word(u64::from_le_bytes(word));
+            self.mix_word(u64::from_le_bytes(word));
         }
-        let mut last = [0; 8];
+        let mut padded_rest = [0; 8];
         let rest = chunks.remainder();
-        last[..rest.len()].copy_from_slice(rest);
-        self.word(u64::from_le_bytes(last));
-        self.word(bytes.len() as u64);
+        padded_rest[..rest.len()].copy_from_slice(rest);
+        self.mix_word(u64::from_le_bytes(padded_rest));
+        // The length tells trailing zeros from padding.
+        self.mix_word(bytes.len() as u64);
     }
 
     /// Mixes every input bit into all sixteen bytes (the finaliser of MurmurHash3).
@@ -43,9 +44,10 @@ impl Mixer {
 }
 
 /// A digest of parts under a domain; it fills 16 of 32 bytes.
+/// `feed` passes each part, in order, to the function that it is given.
 pub(crate) fn digest(domain: u64, feed: impl FnOnce(&mut dyn FnMut(&[u8]))) -> [u8; 32] {
     let mut mixer = Mixer([domain, 0x243f_6a88_85a3_08d3]);
-    feed(&mut |part| mixer.bytes(part));
+    feed(&mut |part| mixer.mix_bytes(part));
     let mut bytes = [0; 32];
     bytes[..16].copy_from_slice(&mixer.finish());
     bytes
@@ -54,8 +56,8 @@ pub(crate) fn digest(domain: u64, feed: impl FnOnce(&mut dyn FnMut(&[u8]))) -> [
 /// What stands in for a signature.
 pub(crate) fn tag(key: &[u8; 32], bytes: &[u8]) -> [u8; 16] {
     let mut mixer = Mixer([0x1319_8a2e_0370_7344, 0xa409_3822_299f_31d0]);
-    mixer.bytes(key);
-    mixer.bytes(bytes);
+    mixer.mix_bytes(key);
+    mixer.mix_bytes(bytes);
     mixer.finish()
 }
 

@@ -86,7 +86,7 @@ impl Kind {
 #[derive(Debug)]
 pub(crate) struct Statement {
     inline: [u8; INLINE_BYTES],
-    /// How many bytes of `inline` are used.
+    /// The length of the statement, whether it is in `inline` or in `heap`.
     len: usize,
     /// All bytes, if they are too many for `inline`.
     heap: Vec<u8>,
@@ -117,6 +117,7 @@ impl Statement {
 /// Bytes before the body: the domain, kind, protocol version, cluster, layer, set number, epoch, view, sequence number
 /// and sender.
 const HEADER_BYTES: usize = DOMAIN.len() + 1 + 2 + size_of::<ClusterId>() + 1 + 4 + 4 + 4 + 8 + 2;
+/// Starts every statement, so that its signature is not valid for anything but consensus.
 const DOMAIN: &[u8; 25] = b"tally consensus statement";
 
 /// Writes a part of fixed width and returns the rest of the buffer.
@@ -151,31 +152,34 @@ impl Scope {
         let rest = put(rest, &self.epoch.0.to_be_bytes());
         let rest = put(rest, &self.view.to_be_bytes());
         let rest = put(rest, &sequence.to_be_bytes());
-        let sender = match sender {
+        let role_and_index = match sender {
             NodeId::Control => [0, 0],
             NodeId::Worker(_) => [1, 0],
             NodeId::Replica(_, index) => [2, index],
         };
-        put(rest, &sender);
+        put(rest, &role_and_index);
         Statement::of(&header, body)
     }
 
-    /// What a member signs about a batch: its size and the root over (job digest, outcome).
-    pub(crate) fn vote(&self, sequence: u64, member: u8, leaves: u16, root: Digest) -> Statement {
-        self.result(Kind::Vote, sequence, member, leaves, root)
+    /// What a member signs about a batch: its size and the Merkle root over its (job digest, outcome) pairs.
+    #[deprecated = "vote_statement"]
+    pub(crate) fn vote(&self, sequence: u64, member: u8, leaf_count: u16, root: Digest) -> Statement {
+        self.result(Kind::Vote, sequence, member, leaf_count, root)
     }
 
     /// As [`Scope::vote`], of another kind.
+    #[deprecated = "result_statement"]
     pub(crate) fn result(
         &self,
         kind: Kind,
         sequence: u64,
         member: u8,
-        leaves: u16,
+        leaf_count: u16,
         root: Digest,
     ) -> Statement {
+        // Two bytes for the count, and 32 for the root.
         let mut body = [0; 34];
-        body[..2].copy_from_slice(&leaves.to_be_bytes());
+        body[..2].copy_from_slice(&leaf_count.to_be_bytes());
         body[2..].copy_from_slice(&root.0);
         self.statement(kind, sequence, NodeId::Replica(self.set, member), &body)
     }

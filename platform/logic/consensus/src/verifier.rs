@@ -23,7 +23,7 @@ const CACHE_CAPACITY: usize = 4096;
 #[derive(Clone, Debug)]
 pub struct SignedResult {
     pub(crate) vote: Vote,
-    /// Without votes.
+    /// The certificate that this vote supports. Its own list of votes is still empty.
     pub(crate) certificate: Certificate,
 }
 
@@ -45,10 +45,11 @@ pub struct Verifier {
     cluster: ClusterId,
     config: PlatformConfig,
     /// How many epochs of each set are remembered.
-    epochs: usize,
-    sets: BTreeMap<SetId, VecDeque<Membership>>,
+    epochs_per_set: usize,
+    /// The remembered epochs of each set, in the order in which they were learned.
+    memberships: BTreeMap<SetId, VecDeque<Membership>>,
     cache: SignatureCache,
-    verified: u64,
+    signatures_verified: u64,
 }
 
 impl Verifier {
@@ -58,14 +59,14 @@ impl Verifier {
     }
 
     /// As [`Verifier::new`] with another number of epochs per set, at least 1: an audit needs all of them.
-    pub const fn with_epochs(cluster: ClusterId, config: PlatformConfig, epochs: usize) -> Self {
+    pub const fn with_epochs(cluster: ClusterId, config: PlatformConfig, epochs_per_set: usize) -> Self {
         Self {
             cluster,
             config,
-            epochs,
-            sets: BTreeMap::new(),
+            epochs_per_set,
+            memberships: BTreeMap::new(),
             cache: SignatureCache::new(CACHE_CAPACITY),
-            verified: 0,
+            signatures_verified: 0,
         }
     }
 
@@ -75,10 +76,10 @@ impl Verifier {
     /// [`MembershipError`] if the record describes none; nothing changes then.
     pub fn learn(&mut self, record: &SetRecord) -> Result<(), MembershipError> {
         let membership = Membership::from_record(record, self.cluster, &self.config)?;
-        let known = self.sets.entry(record.id).or_default();
+        let known = self.memberships.entry(record.id).or_default();
         known.retain(|old| old.epoch() != membership.epoch());
         known.push_back(membership);
-        while known.len() > self.epochs.max(1) {
+        while known.len() > self.epochs_per_set.max(1) {
             known.pop_front();
         }
         Ok(())
@@ -86,7 +87,7 @@ impl Verifier {
 
     /// Forgets a set that is gone.
     pub fn forget(&mut self, set: SetId) {
-        self.sets.remove(&set);
+        self.memberships.remove(&set);
     }
 
     /// Whether `bytes` prove that `set` computed `outcome` for `job`, in an epoch that is remembered.
@@ -108,7 +109,7 @@ impl Verifier {
             return Err(CertificateError::OtherOutcome);
         }
 
-        let known = self.sets.get(&set).ok_or(CertificateError::UnknownSet)?;
+        let known = self.memberships.get(&set).ok_or(CertificateError::UnknownSet)?;
         let membership = known
             .iter()
             .find(|membership| membership.epoch() == certificate.epoch)
@@ -121,20 +122,20 @@ impl Verifier {
         };
         let mut newly_verified = Vec::new();
         let result = certificate.verify_with(job, membership, |statement, vote, key| {
-            let proof = digest(suite, Domain::Proof, &[statement, &vote.signature, &key.bytes()]);
-            if self.cache.contains(&proof) {
+            let cache_key = digest(suite, Domain::Proof, &[statement, &vote.signature, &key.bytes()]);
+            if self.cache.contains(&cache_key) {
                 return true;
             }
-            self.verified += 1;
+            self.signatures_verified += 1;
             let valid = key.verify(statement, &vote.signature);
             if valid {
-                newly_verified.push(proof);
+                newly_verified.push(cache_key);
             }
             valid
         });
 
-        for proof in newly_verified {
-            self.cache.insert(proof);
+        for cache_key in newly_verified {
+            self.cache.insert(cache_key);
         }
         result
     }
@@ -152,7 +153,7 @@ impl Verifier {
     ) -> Result<SignedResult, CertificateError> {
         let claimed = Certificate::decode(bytes).map_err(|_| CertificateError::Malformed)?;
         let [vote] = <[Vote; 1]>::try_from(claimed.votes).map_err(|_| CertificateError::Malformed)?;
-        let known = self.sets.get(&set).ok_or(CertificateError::UnknownSet)?;
+        let known = self.memberships.get(&set).ok_or(CertificateError::UnknownSet)?;
         let membership = known
             .iter()
             .find(|membership| membership.epoch() == claimed.epoch)
@@ -161,10 +162,11 @@ impl Verifier {
             .replica(vote.member)
             .ok_or(CertificateError::NotAMember(vote.member))?;
 
-        // The rest is derived here, so that a faulty replica cannot spoil the certificate that its vote ends up in.
-        let job = job_digest(membership.suite(), job);
-        let (ballot, certificate) = Ballot::single(&membership.scope, job, outcome.clone());
-        self.verified += 1;
+        // Only the vote and the epoch are taken from the replica. The rest is derived here, so that
+        // a faulty replica cannot spoil the certificate that its vote ends up in.
+        let digest_of_job = job_digest(membership.suite(), job);
+        let (ballot, certificate) = Ballot::single(&membership.scope, digest_of_job, outcome.clone());
+        self.signatures_verified += 1;
         if !signer.key.verify(
             &ballot.reply_statement(&membership.scope, vote.member),
             &vote.signature,
@@ -175,7 +177,8 @@ impl Verifier {
     }
 
     /// Signatures verified so far, not counting cache hits.
+    #[deprecated = "signatures_verified"]
     pub const fn verified(&self) -> u64 {
-        self.verified
+        self.signatures_verified
     }
 }

@@ -27,11 +27,13 @@ use crate::signer::Signer;
 #[derive(Debug)]
 pub(crate) struct VoteReplica {
     signer: Signer,
+    /// This replica's index in its set.
     me: u8,
     membership: Option<Membership>,
     /// The last reply to every client, so that a repeated request costs nothing.
-    replies: BTreeMap<ClientId, Reply>,
-    early: EarlyMessages,
+    last_replies: BTreeMap<ClientId, Reply>,
+    /// Messages of an epoch that this replica has not learned of yet.
+    early_messages: EarlyMessages,
     refused: Refusals,
 }
 
@@ -42,13 +44,14 @@ impl VoteReplica {
             signer: Signer::new(identity),
             me,
             membership: None,
-            replies: BTreeMap::new(),
-            early: EarlyMessages::default(),
+            last_replies: BTreeMap::new(),
+            early_messages: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }
 
     fn dispatch(&mut self, message: Message, out: &mut Vec<Outgoing>) -> Result<(), Refusal> {
+        // Taken out and put back, so that the handler can borrow `self` mutably.
         let membership = self.membership.take().ok_or(Refusal::Unconfigured)?;
         let result = match message.body {
             crate::Body::Pbft(body) => match *body {
@@ -67,6 +70,7 @@ impl VoteReplica {
         request: &Request,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
+        // Another key at this index means that this replica has been replaced.
         let is_member = membership
             .replica(self.me)
             .is_some_and(|peer| &peer.key == self.signer.identity.keys.public_key());
@@ -77,22 +81,24 @@ impl VoteReplica {
         request.check_bounds(&membership.scope)?;
 
         let client = request.client();
-        let known = self.replies.get(&client).map(|reply| reply.timestamp);
-        if known.is_some_and(|known| known > request.timestamp) {
+        let last_timestamp = self.last_replies.get(&client).map(|reply| reply.timestamp);
+        if last_timestamp.is_some_and(|last| last > request.timestamp) {
             return Err(Refusal::Stale);
         }
 
-        let content = pbft::RequestDigests::of(membership.suite(), request);
-        let statement = pbft::request_statement(&membership.scope, content.digest);
+        let digests = pbft::RequestDigests::of(membership.suite(), request);
+        let statement = pbft::request_statement(&membership.scope, digests.digest);
         self.signer.verify(&worker.key, &statement, &request.signature)?;
 
-        if known != Some(request.timestamp) {
-            let reply = self.compute(membership, request, &content.jobs);
-            self.replies
-                .retain(|known, _| known.incarnation >= client.incarnation);
-            self.replies.insert(client, reply);
+        let is_retransmission = last_timestamp == Some(request.timestamp);
+        if !is_retransmission {
+            let reply = self.compute_reply(membership, request, &digests.jobs);
+            // Forget the replies to workers that have been replaced.
+            self.last_replies
+                .retain(|other, _| other.incarnation >= client.incarnation);
+            self.last_replies.insert(client, reply);
         }
-        if let Some(reply) = self.replies.get(&client) {
+        if let Some(reply) = self.last_replies.get(&client) {
             out.push(Outgoing {
                 to: NodeId::Worker(membership.set()),
                 message: Message {
@@ -106,9 +112,10 @@ impl VoteReplica {
         Ok(())
     }
 
-    fn compute(&mut self, membership: &Membership, request: &Request, jobs: &[Digest]) -> Reply {
+    fn compute_reply(&mut self, membership: &Membership, request: &Request, jobs: &[Digest]) -> Reply {
         let suite = membership.suite();
         let outcomes: Arc<[Outcome]> = execute(&request.items).into();
+        // Requests are not ordered, so the client's timestamp stands in for a sequence number.
         let ballot = Ballot {
             sequence: request.timestamp,
             leaves: jobs.len() as u16,
@@ -145,23 +152,23 @@ impl Replica for VoteReplica {
 
         let epoch = next.epoch();
         if self.membership.as_ref().map(Membership::epoch) != Some(epoch) {
-            self.replies.clear(); // They were signed for the epoch before.
+            self.last_replies.clear(); // They were signed for the epoch before.
         }
         self.membership = Some(next);
 
-        for (from, message) in self.early.release(epoch) {
+        for (from, message) in self.early_messages.release(epoch) {
             self.handle(now, from, message, out);
         }
         Ok(())
     }
 
     fn handle(&mut self, _now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
-        let known = self.membership.as_ref().map(Membership::epoch);
+        let own_epoch = self.membership.as_ref().map(Membership::epoch);
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
-        } else if known.is_none_or(|known| message.epoch > known) {
-            self.early.push(from, message)
-        } else if known.is_some_and(|known| message.epoch < known) {
+        } else if own_epoch.is_none_or(|own_epoch| message.epoch > own_epoch) {
+            self.early_messages.push(from, message)
+        } else if own_epoch.is_some_and(|own_epoch| message.epoch < own_epoch) {
             Err(Refusal::OtherEpoch)
         } else {
             self.dispatch(message, out)

@@ -9,7 +9,8 @@ use crate::call::{Call, outcome_of_result};
 use crate::parser::parse;
 use crate::rational::{Rational, combine_small, write_wide};
 
-/// Longest text that [`canonical`] looks at: two terms of the most digits, with room for zeros and common factors.
+/// Longest text that [`canonical`] looks at: the largest numerator and denominator, with room for
+/// leading zeros and common factors.
 const MAX_RATIONAL_TEXT: usize = 8_192;
 
 /// `left operation right`, both in canonical form (see [`Outcome::Value`]).
@@ -35,17 +36,21 @@ pub fn apply(operation: Operation, left: &str, right: &str) -> Outcome {
 /// The outcome of a job: its operation on its operands, or its whole expression if it has one ([`tally_model::Dispatch::Whole`]).
 /// A text that does not parse gives its parse failure. A synthetic function returns its input.
 pub fn compute(job: &Job) -> Outcome {
-    match &job.expression {
-        None if job.operation == Operation::Call && !job.runs_module() => match Call::of(job) {
-            Some(call) => outcome_of_result(&call.arguments.join("\n")),
-            None => Outcome::Error(Failure::Internal),
-        },
-        None => apply(job.operation, &job.left, &job.right),
-        Some(text) => match parse(text) {
+    if let Some(text) = &job.expression {
+        return match parse(text) {
             Ok(expression) => expression.evaluate(),
             Err(error) => Outcome::Error(error.failure),
-        },
+        };
     }
+
+    let calls_synthetic_function = job.operation == Operation::Call && !job.runs_module();
+    if calls_synthetic_function {
+        return match Call::of(job) {
+            Some(call) => outcome_of_result(&call.arguments.join("\n")),
+            None => Outcome::Error(Failure::Internal),
+        };
+    }
+    apply(job.operation, &job.left, &job.right)
 }
 
 fn try_apply(operation: Operation, left: &str, right: &str) -> Result<String, Failure> {
@@ -72,7 +77,8 @@ pub fn canonical(text: &str) -> Option<String> {
     if text.len() > MAX_RATIONAL_TEXT {
         return None;
     }
-    if Rational::read(text).is_ok() {
+    let is_already_canonical = Rational::read(text).is_ok();
+    if is_already_canonical {
         return Some(text.to_owned());
     }
 

@@ -23,6 +23,7 @@ pub struct Call {
 impl Call {
     /// The call in a job; none if it has no valid one.
     pub fn of(job: &Job) -> Option<Self> {
+        // The left operand of a call is `NAME@VERSION`, and the right one is its input as JSON.
         let (name, version) = job.left.split_once('@')?;
         let (arguments, request) = if job.is_http() {
             (Vec::new(), Some(serde_json::from_str(&job.right).ok()?))
@@ -54,10 +55,12 @@ pub fn quote(text: &str) -> String {
 
 /// Whether the arguments, with a newline between each two, fit the input of a call.
 pub(crate) fn fits_input(arguments: &[String]) -> bool {
+    // The sum counts a newline after the last argument too, hence the extra byte in the limit.
     arguments.iter().map(|argument| argument.len() + 1).sum::<usize>() <= MAX_INPUT_BYTES + 1
 }
 
 /// The canonical form of a result in decimal notation, such as `-0.50`.
+#[deprecated = "decimal_to_canonical"]
 pub(crate) fn number_in(text: &str) -> Result<String, Failure> {
     let text = text.trim_ascii();
     let magnitude = text.strip_prefix('-').unwrap_or(text);
@@ -69,10 +72,10 @@ pub(crate) fn number_in(text: &str) -> Result<String, Failure> {
     }
 
     let value = decimal::read(whole, fraction)?;
-    Ok(if text.starts_with('-') {
+    let signed = if text.starts_with('-') {
         value.negated()
     } else {
         value
-    }
-    .to_string())
+    };
+    Ok(signed.to_string())
 }

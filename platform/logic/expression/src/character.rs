@@ -98,7 +98,7 @@ const NAMED: &[(u32, &str, &str)] = &[
 ];
 
 /// Scripts with decimal digits of their own: the code point of their zero and the prefix of their names.
-const DIGITS: &[(u32, &str)] = &[
+const DIGIT_SCRIPTS: &[(u32, &str)] = &[
     (0x0660, "ARABIC-INDIC"),
     (0x06F0, "EXTENDED ARABIC-INDIC"),
     (0x07C0, "NKO"),
@@ -133,7 +133,7 @@ const MAX_SHOWN_DIGITS: usize = 20;
 /// The script and the value of a decimal digit outside ASCII.
 fn non_ascii_digit(character: char) -> Option<(&'static str, u8)> {
     let point = u32::from(character);
-    let &(zero, script) = DIGITS
+    let &(zero, script) = DIGIT_SCRIPTS
         .iter()
         .find(|(zero, _)| (*zero..*zero + 10).contains(&point))?;
     Some((script, (point - zero) as u8))
@@ -141,7 +141,7 @@ fn non_ascii_digit(character: char) -> Option<(&'static str, u8)> {
 
 fn name_and_help(character: char) -> Option<(&'static str, &'static str)> {
     let found = NAMED
-        .binary_search_by_key(&u32::from(character), |entry| entry.0)
+        .binary_search_by_key(&u32::from(character), |&(code_point, _, _)| code_point)
         .ok()?;
     NAMED.get(found).map(|&(_, name, help)| (name, help))
 }
@@ -182,12 +182,13 @@ fn help_for(character: char) -> &'static str {
 pub(crate) fn diagnose(rest: &str, at: usize) -> (Diagnostic, usize) {
     let first = rest.chars().next().unwrap_or('\0');
     let name = describe(first);
-    let (length, help) = if non_ascii_digit(first).is_some() {
+    let is_digit = non_ascii_digit(first).is_some();
+    let (length, help) = if is_digit {
         digit_run(rest)
     } else {
         (first.len_utf8().min(rest.len()), help_for(first).to_owned())
     };
-    let message = if non_ascii_digit(first).is_some() {
+    let message = if is_digit {
         format!("{name} is not supported: digits are 0 to 9")
     } else {
         format!("{name} is not supported")
@@ -199,11 +200,11 @@ pub(crate) fn diagnose(rest: &str, at: usize) -> (Diagnostic, usize) {
     (diagnostic, length)
 }
 
-/// Bytes of the run of non-ASCII digits that `rest` starts with, and the same digits in ASCII.
+/// The length in bytes of the non-ASCII digits that `rest` starts with, and a help text that gives them in ASCII.
 fn digit_run(rest: &str) -> (usize, String) {
     let mut length = 0;
     let mut digits = String::new();
-    let mut more = false;
+    let mut is_truncated = false;
     for character in rest.chars() {
         let Some((_, value)) = non_ascii_digit(character) else {
             break;
@@ -212,23 +213,21 @@ fn digit_run(rest: &str) -> (usize, String) {
         if digits.len() < MAX_SHOWN_DIGITS {
             digits.push(char::from(b'0' + value));
         } else {
-            more = true;
+            is_truncated = true;
         }
     }
-    (
-        length,
-        format!("write `{digits}{}`", if more { "..." } else { "" }),
-    )
+    let ellipsis = if is_truncated { "..." } else { "" };
+    (length, format!("write `{digits}{ellipsis}`"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{DIGITS, NAMED};
+    use super::{DIGIT_SCRIPTS, NAMED};
 
     /// Binary search needs sorted tables, and a duplicate entry would hide the other one.
     #[test]
     fn tables_are_sorted_and_have_no_duplicates() {
         assert!(NAMED.windows(2).all(|pair| pair[0].0 < pair[1].0));
-        assert!(DIGITS.windows(2).all(|pair| pair[0].0 + 10 <= pair[1].0));
+        assert!(DIGIT_SCRIPTS.windows(2).all(|pair| pair[0].0 + 10 <= pair[1].0));
     }
 }

@@ -61,8 +61,10 @@ pub struct Dag {
 
 impl Dag {
     /// Binds each call to the version of its function.
+    #[deprecated = "with_versions"]
     pub fn pinned(mut self, versions: &Versions) -> Self {
         for task in &mut self.tasks {
+            // Only calls match: a function's name starts with a letter, so no number is in `versions`.
             if let Operand::Literal(name) = &mut task.left
                 && let Some(version) = versions.get(name)
             {
@@ -73,6 +75,7 @@ impl Dag {
     }
 
     /// Number of tasks: the time on one worker, in operations.
+    #[deprecated = "task_count"]
     pub fn work(&self) -> usize {
         self.tasks.len()
     }
@@ -80,17 +83,18 @@ impl Dag {
     /// Replaces all tasks by one, of the operation that the answer comes from, for a worker that is given the whole
     /// expression ([`tally_model::Dispatch::Whole`]). It has no operands, and its outcome is the answer. An expression
     /// without operations stays the literal that it is.
+    #[deprecated = "into_single_task"]
     pub fn undivided(self) -> Self {
         let Some(last) = self.tasks.last() else {
             return self;
         };
 
-        let nothing = || Operand::Literal(String::new());
+        let empty_operand = || Operand::Literal(String::new());
         let whole = Task {
             index: 0,
             operation: last.operation,
-            left: nothing(),
-            right: nothing(),
+            left: empty_operand(),
+            right: empty_operand(),
             arguments: Vec::new(),
             level: 1,
             span: last.span,
@@ -114,14 +118,15 @@ impl Dag {
     }
 }
 
-/// An operand during the walk; its text is written when its parent is known.
-enum Part {
+/// An operand during the walk; a number is not text yet, because a unary minus may still negate it.
+enum StackOperand {
     Literal(Rational),
     Text(String),
     Task { index: u16, negated: bool, level: u16 },
 }
 
-impl Part {
+impl StackOperand {
+    /// The operand, and the level of the task that computes it: 0 for a literal.
     fn into_operand(self) -> (Operand, u16) {
         match self {
             Self::Literal(value) => (Operand::Literal(value.to_string()), 0),
@@ -139,27 +144,28 @@ impl Expression {
     /// Its tasks. The arena is in postorder, so one pass with a stack of operands builds them in dependency order.
     pub fn dag(&self) -> Dag {
         let mut tasks: Vec<Task> = Vec::new();
-        let mut stack: Vec<Part> = Vec::new();
+        let mut stack: Vec<StackOperand> = Vec::new();
         for node in self.nodes() {
-            let part = match &node.kind {
-                NodeKind::Literal(value) => Part::Literal(value.clone()),
+            let operand = match &node.kind {
+                NodeKind::Literal(value) => StackOperand::Literal(value.clone()),
                 NodeKind::Negate { .. } => match pop(&mut stack) {
-                    Part::Literal(value) => Part::Literal(value.negated()),
-                    text @ Part::Text(_) => text,
-                    Part::Task {
+                    StackOperand::Literal(value) => StackOperand::Literal(value.negated()),
+                    // Unreachable in practice: the parser refuses a minus before a string.
+                    text @ StackOperand::Text(_) => text,
+                    StackOperand::Task {
                         index,
                         negated,
                         level,
-                    } => Part::Task {
+                    } => StackOperand::Task {
                         index,
                         negated: !negated,
                         level,
                     },
                 },
-                NodeKind::Text(text) => Part::Text(text.clone()),
+                NodeKind::Text(text) => StackOperand::Text(text.clone()),
                 NodeKind::Call { name, arguments } => {
                     let arguments = stack.split_off(stack.len() - arguments.len());
-                    let operands = [name.to_string(), String::new()].map(Part::Text);
+                    let operands = [name.to_string(), String::new()].map(StackOperand::Text);
                     push_task(&mut tasks, Operation::Call, operands, arguments, node.span)
                 }
                 NodeKind::Binary { operation, .. } => {
@@ -168,7 +174,7 @@ impl Expression {
                     push_task(&mut tasks, *operation, [left, right], Vec::new(), node.span)
                 }
             };
-            stack.push(part);
+            stack.push(operand);
         }
 
         let (root, _) = pop(&mut stack).into_operand();
@@ -180,12 +186,12 @@ impl Expression {
 fn push_task(
     tasks: &mut Vec<Task>,
     operation: Operation,
-    operands: [Part; 2],
-    arguments: Vec<Part>,
+    operands: [StackOperand; 2],
+    arguments: Vec<StackOperand>,
     span: Span,
-) -> Part {
-    let [(left, left_level), (right, right_level)] = operands.map(Part::into_operand);
-    let (arguments, levels): (Vec<_>, Vec<_>) = arguments.into_iter().map(Part::into_operand).unzip();
+) -> StackOperand {
+    let [(left, left_level), (right, right_level)] = operands.map(StackOperand::into_operand);
+    let (arguments, levels): (Vec<_>, Vec<_>) = arguments.into_iter().map(StackOperand::into_operand).unzip();
     let level = levels.into_iter().fold(left_level.max(right_level), u16::max) + 1;
 
     // At most MAX_NODES tasks, which fits (see `limits`).
@@ -199,14 +205,14 @@ fn push_task(
         level,
         span,
     });
-    Part::Task {
+    StackOperand::Task {
         index,
         negated: false,
         level,
     }
 }
 
-fn pop(stack: &mut Vec<Part>) -> Part {
+fn pop(stack: &mut Vec<StackOperand>) -> StackOperand {
     debug_assert!(!stack.is_empty(), "an arena in postorder");
-    stack.pop().unwrap_or(Part::Literal(Rational::integer(0)))
+    stack.pop().unwrap_or(StackOperand::Literal(Rational::integer(0)))
 }

@@ -20,8 +20,13 @@ pub(crate) fn read(whole: &str, fraction: &str) -> Result<Rational, Failure> {
     let whole = whole.trim_start_matches('0');
     let fraction = fraction.trim_end_matches('0');
     if whole.len() + fraction.len() <= WORD_DIGITS {
-        let digits = |text: &str, start: i64| text.bytes().fold(start, |n, b| n * 10 + i64::from(b - b'0'));
-        let numerator = digits(fraction, digits(whole, 0));
+        let append_digits = |start: i64, digits: &str| {
+            digits
+                .bytes()
+                .fold(start, |number, digit| number * 10 + i64::from(digit - b'0'))
+        };
+        // For example, `12.5` is 125/10.
+        let numerator = append_digits(append_digits(0, whole), fraction);
         let denominator = 10_i64.pow(fraction.len() as u32);
         let divisor = numerator.gcd(&denominator);
         return Ok(Rational::Small {
@@ -55,13 +60,14 @@ pub(crate) fn write(value: &Rational, f: &mut std::fmt::Formatter<'_>) -> std::f
     }
 
     let value = value.to_big();
-    let places = places(value.denom());
+    let places = decimal_places(value.denom());
     let scaled = value.numer() * BigInt::from(10).pow(places) / value.denom();
     let digits = scaled.to_string();
     if places == 0 {
         return f.write_str(&digits);
     }
 
+    // At least one digit precedes the point: `5` with two places becomes `005`, and then `0.05`.
     let padding = (places + 1).saturating_sub(digits.len());
     let digits = format!("{}{digits}", "0".repeat(padding));
     let (whole, fraction) = digits.split_at(digits.len() - places);
@@ -69,7 +75,7 @@ pub(crate) fn write(value: &Rational, f: &mut std::fmt::Formatter<'_>) -> std::f
 }
 
 /// Fraction digits of a value with this denominator: the greater exponent of 2 and 5 in it.
-fn places(denominator: &BigInt) -> usize {
+fn decimal_places(denominator: &BigInt) -> usize {
     let twos = denominator.trailing_zeros().unwrap_or(0);
     let five = BigInt::from(5);
     let mut rest = denominator >> twos;

@@ -84,7 +84,9 @@ impl Expression {
                 NodeKind::Negate { .. } => pop(&mut stack).map(|value| value.negated()),
                 NodeKind::Binary { operation, .. } => {
                     let right = pop(&mut stack);
-                    pop(&mut stack).and_then(|left| left.combine(*operation, &right?))
+                    let left = pop(&mut stack);
+                    // If both operands failed, the left failure wins.
+                    left.and_then(|left| left.combine(*operation, &right?))
                 }
             };
             stack.push(value);
@@ -97,6 +99,7 @@ impl Expression {
     }
 
     /// The value of every node, for checks of constants.
+    #[deprecated = "node_values"]
     pub(crate) fn values(&self) -> Vec<Result<Rational, Failure>> {
         let mut values: Vec<Result<Rational, Failure>> = Vec::with_capacity(self.nodes.len());
         for node in &self.nodes {

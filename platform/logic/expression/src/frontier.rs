@@ -33,17 +33,17 @@ pub struct ReadyTask {
 pub struct Frontier {
     dag: Dag,
     progress: Vec<Progress>,
-    /// Dependents of task `i` are `dependents[offsets[i]..offsets[i + 1]]`.
+    /// Dependents of task `i` are `dependents[dependent_offsets[i]..dependent_offsets[i + 1]]`.
     dependents: Vec<u16>,
-    offsets: Vec<usize>,
+    dependent_offsets: Vec<usize>,
     /// Tasks whose operands are known and that were not handed out yet.
-    waiting: Vec<u16>,
+    ready_queue: Vec<u16>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Progress {
     outcome: Option<Outcome>,
-    /// Handed out by `ready` or queued for it.
+    /// Whether it was ever put into the ready queue.
     queued: bool,
     /// Undecided tasks that need the outcome; at 0 it no longer matters.
     demand: u32,
@@ -61,20 +61,21 @@ enum OperandState {
 impl Frontier {
     /// A frontier with no task completed.
     pub fn new(dag: Dag) -> Self {
-        Self::starting_at(dag, Progress::default())
+        Self::with_initial_progress(dag, Progress::default())
     }
 
     /// Also hands out the tasks whose result no longer matters, which another order of outcomes would have run.
     pub fn exhaustive(dag: Dag) -> Self {
+        // Nothing releases this extra demand, so no task ever drops to 0.
         let demanded = Progress {
             demand: 1,
             ..Progress::default()
         };
-        Self::starting_at(dag, demanded)
+        Self::with_initial_progress(dag, demanded)
     }
 
-    fn starting_at(dag: Dag, initial: Progress) -> Self {
-        let (offsets, dependents) = dependents_of(&dag);
+    fn with_initial_progress(dag: Dag, initial: Progress) -> Self {
+        let (dependent_offsets, dependents) = dependents_of(&dag);
         let mut progress = vec![initial; dag.tasks.len()];
         let operands = dag.tasks.iter().flat_map(Task::operands);
         for operand in operands.chain([&dag.root]) {
@@ -89,11 +90,11 @@ impl Frontier {
             dag,
             progress,
             dependents,
-            offsets,
-            waiting: Vec::new(),
+            dependent_offsets,
+            ready_queue: Vec::new(),
         };
         for index in 0..frontier.dag.tasks.len() {
-            if let Some(failure) = frontier.try_schedule(index) {
+            if let Some(failure) = frontier.queue_or_fail(index) {
                 frontier.settle(index, Outcome::Error(failure));
             }
         }
@@ -102,9 +103,9 @@ impl Frontier {
 
     /// The tasks that became ready since the last call, in the order of their indices. Each is returned once.
     pub fn ready(&mut self) -> Vec<ReadyTask> {
-        let mut waiting = std::mem::take(&mut self.waiting);
-        waiting.sort_unstable();
-        let ready = waiting.into_iter().filter_map(|index| {
+        let mut ready_queue = std::mem::take(&mut self.ready_queue);
+        ready_queue.sort_unstable();
+        let ready = ready_queue.into_iter().filter_map(|index| {
             let progress = self.progress.get(usize::from(index))?;
             if progress.outcome.is_some() || progress.demand == 0 {
                 return None;
@@ -128,19 +129,21 @@ impl Frontier {
     /// An outcome may come before the task was handed out, for example from records of an earlier process.
     pub fn complete(&mut self, index: u16, outcome: Outcome) -> bool {
         let index = usize::from(index);
-        let unknown = self
+        let is_new = self
             .progress
             .get(index)
             .is_some_and(|progress| progress.outcome.is_none());
-        if unknown {
+        if is_new {
             self.settle(index, outcome);
         }
-        unknown
+        is_new
     }
 
     /// The answer of the whole expression, as soon as it is decided; tasks may still be in flight then.
     pub fn answer(&self) -> Option<Outcome> {
-        match self.operand_state(&self.dag.root, self.dag.tasks.len(), true) {
+        // The root is treated as the operand of a task after the last one.
+        let accepts_text = true;
+        match self.operand_state(&self.dag.root, self.dag.tasks.len(), accepts_text) {
             OperandState::Pending => None,
             OperandState::Value => self.operand_value(&self.dag.root),
             OperandState::Failed(failure) => Some(Outcome::Error(failure)),
@@ -158,6 +161,7 @@ impl Frontier {
     }
 
     /// See [`Dag::work`].
+    #[deprecated = "task_count"]
     pub fn work(&self) -> usize {
         self.dag.work()
     }
@@ -169,8 +173,8 @@ impl Frontier {
 
     /// Records an outcome and everything that follows from it, with a list instead of recursion.
     fn settle(&mut self, index: usize, outcome: Outcome) {
-        let mut settled = vec![(index, outcome)];
-        while let Some((index, outcome)) = settled.pop() {
+        let mut to_settle = vec![(index, outcome)];
+        while let Some((index, outcome)) = to_settle.pop() {
             let Some(progress) = self.progress.get_mut(index) else {
                 continue;
             };
@@ -180,14 +184,14 @@ impl Frontier {
             progress.outcome = Some(outcome);
             self.release_operands(index);
 
-            let start = self.offsets.get(index).copied().unwrap_or(0);
-            let end = self.offsets.get(index + 1).copied().unwrap_or(0);
+            let start = self.dependent_offsets.get(index).copied().unwrap_or(0);
+            let end = self.dependent_offsets.get(index + 1).copied().unwrap_or(0);
             for position in start..end {
                 let Some(dependent) = self.dependents.get(position).map(|d| usize::from(*d)) else {
                     continue;
                 };
-                if let Some(failure) = self.try_schedule(dependent) {
-                    settled.push((dependent, Outcome::Error(failure)));
+                if let Some(failure) = self.queue_or_fail(dependent) {
+                    to_settle.push((dependent, Outcome::Error(failure)));
                 }
             }
         }
@@ -195,14 +199,15 @@ impl Frontier {
 
     /// Lowers the demand of a task's operands, and of theirs where nothing else needs them.
     fn release_operands(&mut self, index: usize) {
-        let mut released = vec![index];
-        while let Some(index) = released.pop() {
+        let mut to_release = vec![index];
+        while let Some(index) = to_release.pop() {
             let Some(progress) = self.progress.get_mut(index) else {
                 continue;
             };
-            if std::mem::replace(&mut progress.released, true) {
+            if progress.released {
                 continue;
             }
+            progress.released = true;
 
             let Some(task) = self.dag.tasks.get(index) else {
                 continue;
@@ -217,14 +222,14 @@ impl Frontier {
                 };
                 operand_progress.demand = operand_progress.demand.saturating_sub(1);
                 if operand_progress.demand == 0 {
-                    released.push(index);
+                    to_release.push(index);
                 }
             }
         }
     }
 
     /// Queues a task if its operands are known; otherwise returns the failure it inherits, if that is decided.
-    fn try_schedule(&mut self, index: usize) -> Option<Failure> {
+    fn queue_or_fail(&mut self, index: usize) -> Option<Failure> {
         let task = self.dag.tasks.get(index)?;
         let is_call = task.operation == Operation::Call;
         for operand in task.operands() {
@@ -239,19 +244,21 @@ impl Frontier {
         }
 
         let progress = self.progress.get_mut(index)?;
-        if progress.outcome.is_none() && !std::mem::replace(&mut progress.queued, true) {
-            self.waiting.push(index as u16);
+        if progress.outcome.is_none() && !progress.queued {
+            progress.queued = true;
+            self.ready_queue.push(index as u16);
         }
         None
     }
 
-    /// What is known of an operand of the task with the index `reader`. Unless that task `accepts_text` unchanged, a
+    /// What is known of an operand of the task with the index `dependent`. Unless that task `accepts_text` unchanged, a
     /// function's text must parse as a number.
-    fn operand_state(&self, operand: &Operand, reader: usize, accepts_text: bool) -> OperandState {
+    fn operand_state(&self, operand: &Operand, dependent: usize, accepts_text: bool) -> OperandState {
         let Operand::Task { index, negated } = operand else {
             return OperandState::Value;
         };
-        if usize::from(*index) >= reader {
+        // A task may only depend on earlier ones, which rules out cycles.
+        if usize::from(*index) >= dependent {
             return OperandState::Failed(Failure::Internal);
         }
 
@@ -304,8 +311,9 @@ fn negated_text(text: &str) -> String {
     }
 }
 
-/// Returns the `offsets` and `dependents` of a [`Frontier`].
+/// Returns the `dependent_offsets` and `dependents` of a [`Frontier`].
 fn dependents_of(dag: &Dag) -> (Vec<usize>, Vec<u16>) {
+    // Each edge is (dependency, dependent).
     let mut edges: Vec<(u16, u16)> = Vec::with_capacity(dag.tasks.len());
     for (dependent, task) in dag.tasks.iter().enumerate() {
         for operand in task.operands() {
@@ -318,17 +326,18 @@ fn dependents_of(dag: &Dag) -> (Vec<usize>, Vec<u16>) {
     }
     edges.sort_unstable();
 
-    let mut offsets = vec![0; dag.tasks.len() + 1];
+    // Count the dependents of each task, then add the counts up: counts 1, 1, 0 give offsets 0, 1, 2, 2.
+    let mut dependent_offsets = vec![0; dag.tasks.len() + 1];
     for (dependency, _) in &edges {
-        if let Some(count) = offsets.get_mut(usize::from(*dependency) + 1) {
+        if let Some(count) = dependent_offsets.get_mut(usize::from(*dependency) + 1) {
             *count += 1;
         }
     }
-    for index in 1..offsets.len() {
-        offsets[index] += offsets[index - 1];
+    for index in 1..dependent_offsets.len() {
+        dependent_offsets[index] += dependent_offsets[index - 1];
     }
     (
-        offsets,
+        dependent_offsets,
         edges.into_iter().map(|(_, dependent)| dependent).collect(),
     )
 }

@@ -32,6 +32,7 @@ const _: () = assert!(MAX_NODES <= u16::MAX as usize);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// See [`MAX_TEXT_BYTES`].
+    #[deprecated = "text_bytes"]
     pub(crate) text: usize,
     /// See [`MAX_DEPTH`].
     pub(crate) depth: usize,

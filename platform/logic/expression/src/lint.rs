@@ -1,6 +1,6 @@
 //! Warns of what is valid but almost certainly a mistake: divisors that are always 0.
 
-use tally_model::{Diagnostic, Failure};
+use tally_model::{Diagnostic, Failure, Operation};
 
 use crate::code;
 use crate::expression::{Expression, NodeKind};
@@ -24,9 +24,16 @@ const MAX_EXCERPT_BYTES: usize = 60;
 /// # Ok::<(), String>(())
 /// ```
 pub fn lint(expression: &Expression) -> Vec<Diagnostic> {
-    let divides =
-        |kind: &NodeKind| matches!(kind, NodeKind::Binary { operation, .. } if operation.symbol() == '/');
-    if !expression.nodes().iter().any(|node| divides(&node.kind)) {
+    let is_division = |kind: &NodeKind| {
+        matches!(
+            kind,
+            NodeKind::Binary {
+                operation: Operation::Div,
+                ..
+            }
+        )
+    };
+    if !expression.nodes().iter().any(|node| is_division(&node.kind)) {
         return Vec::new();
     }
 
@@ -36,16 +43,17 @@ pub fn lint(expression: &Expression) -> Vec<Diagnostic> {
             .get(index as usize)
             .is_some_and(|value| value.as_ref().is_ok_and(Rational::is_zero))
     };
-    let divisors = expression.nodes().iter().filter_map(|node| match &node.kind {
-        NodeKind::Binary { right, .. } if divides(&node.kind) && is_zero(*right) => Some(*right),
+    let zero_divisors = expression.nodes().iter().filter_map(|node| match &node.kind {
+        NodeKind::Binary { right, .. } if is_division(&node.kind) && is_zero(*right) => Some(*right),
         _ => None,
     });
-    divisors
+    zero_divisors
         .take(MAX_DIAGNOSTICS)
         .filter_map(|divisor| describe(expression, divisor, values.last()?))
         .collect()
 }
 
+/// The warning about the node `divisor`. `answer` is the value of the whole expression, which is its last node.
 fn describe(expression: &Expression, divisor: u32, answer: &Result<Rational, Failure>) -> Option<Diagnostic> {
     let node = expression.nodes().get(divisor as usize)?;
     let text = Subtree {
@@ -58,13 +66,13 @@ fn describe(expression: &Expression, divisor: u32, answer: &Result<Rational, Fai
     } else {
         format!("{text} = 0")
     };
-    let answer = answer
-        .as_ref()
-        .err()
-        .copied()
-        .filter(|failure| failure.is_deterministic())
-        .unwrap_or(Failure::DivByZero);
-    let help = format!("the platform answers `error:{answer}`; write that as the answer if it is intended");
+    // A failure further left, such as an overflow, wins over this division. Calls evaluate to `internal` here, which
+    // says nothing about the real answer.
+    let failure = match answer {
+        Err(failure) if failure.is_deterministic() => *failure,
+        _ => Failure::DivByZero,
+    };
+    let help = format!("the platform answers `error:{failure}`; write that as the answer if it is intended");
     let diagnostic = Diagnostic::new(code::ZERO_DIVISOR, "this divisor is always 0");
     Some(diagnostic.at(node.span).label(label).help(help))
 }

@@ -28,12 +28,14 @@ pub fn parse(text: &str) -> Result<Expression, ParseError> {
 /// # Errors
 /// As for [`parse`].
 pub fn parse_with_calls(text: &str) -> Result<Expression, ParseError> {
-    parse_tokens(text, Lexer::new(text, true), Limits::PUBLIC)
+    let allows_calls = true;
+    parse_tokens(text, Lexer::new(text, allows_calls), Limits::PUBLIC)
 }
 
 /// [`parse`] with other bounds, to test the machinery far beyond the public ones.
 pub(crate) fn parse_with(text: &str, limits: Limits) -> Result<Expression, ParseError> {
-    parse_tokens(text, Lexer::new(text, false), limits)
+    let allows_calls = false;
+    parse_tokens(text, Lexer::new(text, allows_calls), limits)
 }
 
 fn parse_tokens(text: &str, mut lexer: Lexer<'_>, limits: Limits) -> Result<Expression, ParseError> {
@@ -97,16 +99,18 @@ struct Parser<'t> {
     text: &'t str,
     limits: Limits,
     nodes: Vec<Node>,
+    /// The operand stack: subtrees that have no parent yet.
     finished: Vec<Finished>,
+    /// The operator stack, with the place of each token.
     pending: Vec<(Pending, Span)>,
     /// For each `Call` in `pending`: the name, and where its arguments begin in `finished`.
-    calls: Vec<(Box<str>, usize)>,
-    /// `Group`, `Call` and `Negate` entries of `pending`.
+    open_calls: Vec<(Box<str>, usize)>,
+    /// The number of `Group`, `Call` and `Negate` entries in `pending`.
     nesting: usize,
     /// Whether a number or `(` must come next.
     wants_operand: bool,
     /// The token before this one.
-    previous: Option<Span>,
+    previous_token: Option<Span>,
 }
 
 const fn precedence(operation: Operation) -> u8 {
@@ -143,9 +147,9 @@ impl<'t> Parser<'t> {
             finished: Vec::new(),
             pending: Vec::new(),
             nesting: 0,
-            calls: Vec::new(),
+            open_calls: Vec::new(),
             wants_operand: true,
-            previous: None,
+            previous_token: None,
         }
     }
 
@@ -156,7 +160,7 @@ impl<'t> Parser<'t> {
         } else {
             self.consume_operator(token)?;
         }
-        self.previous = Some(span);
+        self.previous_token = Some(span);
         Ok(())
     }
 
@@ -166,12 +170,12 @@ impl<'t> Parser<'t> {
                 self.push_node(NodeKind::Literal(value), span, span)?;
                 self.close_operand()
             }
-            TokenKind::Open => self.nest(Pending::Group, span),
-            TokenKind::Operator(Operation::Sub) => self.nest(Pending::Negate, span),
+            TokenKind::Open => self.open_nested(Pending::Group, span),
+            TokenKind::Operator(Operation::Sub) => self.open_nested(Pending::Negate, span),
             TokenKind::Operator(operation) => Err(self.missing_left(operation, span)),
             TokenKind::Call(name) => {
-                self.calls.push((name, self.finished.len()));
-                self.nest(Pending::Call, span)
+                self.open_calls.push((name, self.finished.len()));
+                self.open_nested(Pending::Call, span)
             }
             TokenKind::Text(text) if self.is_in_call() => {
                 self.push_node(NodeKind::Text(text), span, span)?;
@@ -199,6 +203,7 @@ impl<'t> Parser<'t> {
                 {
                     return Err(misplaced_string(*span));
                 }
+                // Equal precedence reduces too, which makes `1-2-3` mean `(1-2)-3`.
                 self.reduce_while(|waiting| precedence(waiting) >= precedence(operation))?;
                 self.pending.push((Pending::Binary(operation), span));
                 self.wants_operand = true;
@@ -234,13 +239,13 @@ impl<'t> Parser<'t> {
 
     /// How many arguments of the innermost call have been read.
     fn argument_count(&self) -> usize {
-        self.calls
+        self.open_calls
             .last()
-            .map_or(0, |(_, first)| self.finished.len() - first)
+            .map_or(0, |(_, first_argument)| self.finished.len() - first_argument)
     }
 
     fn next_argument(&mut self, comma: Span) -> Result<(), ParseError> {
-        self.reduce_while(|_| true)?;
+        self.reduce_all()?;
         if !self.is_in_call() {
             return Err(syntax_error(
                 "a comma separates the arguments of a call",
@@ -263,12 +268,12 @@ impl<'t> Parser<'t> {
 
     fn close_call(&mut self, close: Span) -> Result<(), ParseError> {
         if let Some((_, open)) = self.pending.pop()
-            && let Some((name, first)) = self.calls.pop()
+            && let Some((name, first_argument)) = self.open_calls.pop()
         {
             self.nesting -= 1;
             let arguments = self
                 .finished
-                .drain(first..)
+                .drain(first_argument..)
                 .map(|argument| argument.node)
                 .collect();
             self.push_node(NodeKind::Call { name, arguments }, open.join(close), open)?;
@@ -276,7 +281,7 @@ impl<'t> Parser<'t> {
         self.close_operand()
     }
 
-    fn nest(&mut self, pending: Pending, span: Span) -> Result<(), ParseError> {
+    fn open_nested(&mut self, pending: Pending, span: Span) -> Result<(), ParseError> {
         if self.nesting == self.limits.depth {
             let message = format!("nested deeper than {}", self.limits.depth);
             let diagnostic = Diagnostic::new(code::TOO_DEEP, message)
@@ -322,10 +327,10 @@ impl<'t> Parser<'t> {
         Ok(())
     }
 
-    /// Builds the operations on top of the stack that satisfy `binds`.
-    fn reduce_while(&mut self, binds: impl Fn(Operation) -> bool) -> Result<(), ParseError> {
+    /// Builds the operations on top of the stack that satisfy `should_reduce`.
+    fn reduce_while(&mut self, should_reduce: impl Fn(Operation) -> bool) -> Result<(), ParseError> {
         while let Some(&(Pending::Binary(operation), sign)) = self.pending.last() {
-            if !binds(operation) {
+            if !should_reduce(operation) {
                 break;
             }
             self.pending.pop();
@@ -341,8 +346,13 @@ impl<'t> Parser<'t> {
         Ok(())
     }
 
+    /// Builds all pending operations, back to the innermost open parenthesis.
+    fn reduce_all(&mut self) -> Result<(), ParseError> {
+        self.reduce_while(|_| true)
+    }
+
     fn close_group(&mut self, close: Span) -> Result<(), ParseError> {
-        self.reduce_while(|_| true)?;
+        self.reduce_all()?;
         if self.is_in_call() {
             return self.close_call(close);
         }
@@ -355,6 +365,7 @@ impl<'t> Parser<'t> {
             ));
         };
         self.nesting -= 1;
+        // Parentheses make no node. They only widen the span of what they enclose.
         if let Some(finished) = self.finished.last_mut() {
             finished.span = open.join(close);
             if let Some(node) = self.nodes.get_mut(finished.node as usize) {
@@ -368,7 +379,7 @@ impl<'t> Parser<'t> {
         if self.wants_operand {
             return Err(self.missing_at_end());
         }
-        self.reduce_while(|_| true)?;
+        self.reduce_all()?;
         if let Some(&(_, open)) = self.pending.last() {
             return Err(syntax_error(
                 "this `(` is never closed",
@@ -390,8 +401,10 @@ impl<'t> Parser<'t> {
                 "remove this `+`",
             );
         }
-        let doubled = self.previous.and_then(|p| self.text.get(p.start..span.end));
-        let help = match doubled {
+        let last_two_tokens = self
+            .previous_token
+            .and_then(|previous| self.text.get(previous.start..span.end));
+        let help = match last_two_tokens {
             Some("**") => "powers are not supported; multiply instead, `3*3`",
             Some("//") => "division is exact; use one `/`",
             _ => "write a number or `(` before it",

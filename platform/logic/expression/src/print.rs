@@ -13,12 +13,13 @@ enum Binding {
     Sum,
     Product,
     Negation,
-    Number,
+    /// A number, string or call, which never needs parentheses.
+    Atom,
 }
 
 const fn binding(kind: &NodeKind) -> Binding {
     match kind {
-        NodeKind::Literal(_) | NodeKind::Text(_) | NodeKind::Call { .. } => Binding::Number,
+        NodeKind::Literal(_) | NodeKind::Text(_) | NodeKind::Call { .. } => Binding::Atom,
         NodeKind::Negate { .. } => Binding::Negation,
         NodeKind::Binary {
             operation: Operation::Add | Operation::Sub,
@@ -31,7 +32,7 @@ const fn binding(kind: &NodeKind) -> Binding {
 /// What is still to be written, last first.
 enum Step {
     Symbol(char),
-    /// A subtree, in parentheses if it binds looser than this.
+    /// The subtree at this node index, in parentheses if it binds looser than the given binding.
     Subtree(u32, Binding),
 }
 

@@ -26,7 +26,7 @@ pub(crate) enum Rational {
     Big(Box<BigRational>),
 }
 
-/// A result of [`combine_small`] in lowest terms, denominator positive.
+/// Numerator and denominator of a result of [`combine_small`], in lowest terms, denominator positive.
 pub(crate) type Wide = (i128, i128);
 
 impl Rational {
@@ -121,16 +121,17 @@ impl Rational {
     ///
     /// # Errors
     /// `syntax` when the text is anything else, `overflow` when a term has more than [`MAX_BITS`] bits.
+    #[deprecated = "parse_canonical"]
     pub(crate) fn read(text: &str) -> Result<Self, Failure> {
         let (numerator, denominator) = match text.split_once('/') {
             None => (text, None),
             Some((numerator, denominator)) => (numerator, Some(denominator)),
         };
         let magnitude = numerator.strip_prefix('-').unwrap_or(numerator);
-        let is_zero = magnitude == "0" && numerator.len() == 1 && denominator.is_none();
-        // The numerator must be a plain `0` or have no leading zero. A denominator, if there is one, must be at least
-        // 2 and have no leading zero either.
-        if !is_zero && !is_term(magnitude) || denominator.is_some_and(|d| d == "1" || !is_term(d)) {
+        let is_numerator_valid = text == "0" || is_positive_integer(magnitude);
+        let is_denominator_valid =
+            denominator.is_none_or(|digits| digits != "1" && is_positive_integer(digits));
+        if !is_numerator_valid || !is_denominator_valid {
             return Err(Failure::Syntax);
         }
         let denominator = denominator.unwrap_or("1");
@@ -139,12 +140,17 @@ impl Rational {
         }
 
         if let (Ok(numerator), Ok(denominator)) = (numerator.parse::<i64>(), denominator.parse::<i64>()) {
-            let reduced = denominator == 1 || numerator.unsigned_abs().gcd(&denominator.unsigned_abs()) == 1;
+            let is_reduced =
+                denominator == 1 || numerator.unsigned_abs().gcd(&denominator.unsigned_abs()) == 1;
             let value = Self::Small {
                 numerator,
                 denominator,
             };
-            return if reduced { Ok(value) } else { Err(Failure::Syntax) };
+            return if is_reduced {
+                Ok(value)
+            } else {
+                Err(Failure::Syntax)
+            };
         }
 
         let (Ok(numerator), Ok(denominator)) = (numerator.parse::<BigInt>(), denominator.parse::<BigInt>())
@@ -159,7 +165,7 @@ impl Rational {
 }
 
 /// A positive decimal integer without leading zeros.
-fn is_term(digits: &str) -> bool {
+fn is_positive_integer(digits: &str) -> bool {
     digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.is_empty() && !digits.starts_with('0')
 }
 
@@ -203,6 +209,7 @@ pub(crate) fn combine_small(
 fn lowest_terms(numerator: i128, denominator: i128) -> Wide {
     let n = numerator.unsigned_abs();
     let d = denominator.unsigned_abs();
+    // The GCD is cheaper in 64 bits.
     let divisor = match (u64::try_from(n), u64::try_from(d)) {
         (Ok(n), Ok(d)) => i128::from(n.gcd(&d)),
         _ => n.gcd(&d) as i128,
@@ -212,6 +219,7 @@ fn lowest_terms(numerator: i128, denominator: i128) -> Wide {
 }
 
 /// Writes terms in canonical form.
+#[deprecated = "format_wide"]
 pub(crate) fn write_wide((numerator, denominator): Wide) -> String {
     if denominator == 1 {
         numerator.to_string()

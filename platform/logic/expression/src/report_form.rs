@@ -20,9 +20,9 @@ use crate::code;
 /// ```
 pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
     let end = text.len();
-    let rest = trimmed(text);
+    let rest = skip_whitespace(text);
     let at = end - rest.len();
-    let Some(name) = rest.strip_prefix('"') else {
+    let Some(after_quote) = rest.strip_prefix('"') else {
         return Err(error_at(
             "a string in double quotes is missing",
             text,
@@ -31,14 +31,15 @@ pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
         ));
     };
 
-    let length = name
+    // The string must be closed before the line ends.
+    let closing_quote = after_quote
         .find(['"', '\n', '\r'])
-        .filter(|found| name[*found..].starts_with('"'));
-    let Some(length) = length else {
+        .filter(|found| after_quote[*found..].starts_with('"'));
+    let Some(closing_quote) = closing_quote else {
         return Err(error_at("the string is not closed", text, at, "opened here"));
     };
 
-    let rest = trimmed(&name[length + 1..]);
+    let rest = skip_whitespace(&after_quote[closing_quote + 1..]);
     let at = end - rest.len();
     let Some(rest) = rest.strip_prefix(':') else {
         return Err(error_at(
@@ -49,7 +50,7 @@ pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
         ));
     };
 
-    let part = trimmed(rest);
+    let part = skip_whitespace(rest);
     if part.is_empty() {
         return Err(error_at(
             "the expression is missing behind the colon",
@@ -61,7 +62,7 @@ pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
     Ok(part)
 }
 
-fn trimmed(text: &str) -> &str {
+fn skip_whitespace(text: &str) -> &str {
     text.trim_start_matches(|character: char| character.is_ascii_whitespace())
 }
 

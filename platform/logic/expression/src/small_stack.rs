@@ -61,7 +61,7 @@ fn minus_signs_100_000_deep_need_no_stack() {
 #[test]
 fn a_chain_of_60_000_tasks_needs_no_stack() {
     on_a_small_stack(|| {
-        for (first, last) in [("1", "60000"), ("1/0", "error:div_by_zero")] {
+        for (first, expected) in [("1", "60000"), ("1/0", "error:div_by_zero")] {
             let text = format!("{first}{}", "+1".repeat(59_999));
             let expression = parse_with(&text, UNBOUNDED).unwrap();
             let mut frontier = Frontier::new(expression.dag()).clone();
@@ -70,7 +70,10 @@ fn a_chain_of_60_000_tasks_needs_no_stack() {
                 let Some(task) = ready.first() else { break };
                 frontier.complete(task.index, apply(task.operation, &task.left, &task.right));
             }
-            assert_eq!(frontier.answer().map(|o| o.to_string()).as_deref(), Some(last));
+            assert_eq!(
+                frontier.answer().map(|o| o.to_string()).as_deref(),
+                Some(expected)
+            );
             assert!(format!("{frontier:?}").len() > 60_000);
         }
     });

@@ -62,7 +62,7 @@ impl<'t> Lexer<'t> {
 
     /// The next token, or why there is none here; `None` at the end of the text.
     pub(crate) fn next_token(&mut self) -> Option<Result<Token, ParseError>> {
-        let start = self.skip(self.position, |byte| byte.is_ascii_whitespace());
+        let start = self.end_of_run(self.position, |byte| byte.is_ascii_whitespace());
         self.position = start;
         let kind = match *self.text.as_bytes().get(start)? {
             b'+' => TokenKind::Operator(Operation::Add),
@@ -72,10 +72,10 @@ impl<'t> Lexer<'t> {
             b'(' => TokenKind::Open,
             b')' => TokenKind::Close,
             b',' if self.has_seen_call => TokenKind::Comma,
-            b'"' if self.has_seen_call => return Some(self.string(start)),
-            b'0'..=b'9' | b'.' => return Some(self.number(start)),
+            b'"' if self.has_seen_call => return Some(self.read_string(start)),
+            b'0'..=b'9' | b'.' => return Some(self.read_number(start)),
             byte if byte.is_ascii_alphabetic() || byte == b'_' => {
-                return Some(self.call(start).ok_or_else(|| self.word(start)));
+                return Some(self.read_call(start).ok_or_else(|| self.reject_word(start)));
             }
             _ => {
                 let (diagnostic, length) = character::diagnose(self.text.get(start..)?, start);
@@ -92,38 +92,36 @@ impl<'t> Lexer<'t> {
     }
 
     /// First position from `from` on whose byte does not satisfy `accept`.
-    fn skip(&self, from: usize, accept: impl Fn(u8) -> bool) -> usize {
+    fn end_of_run(&self, from: usize, accept: impl Fn(u8) -> bool) -> usize {
         let rest = self.text.as_bytes().get(from..).unwrap_or_default();
         from + rest.iter().take_while(|byte| accept(**byte)).count()
     }
 
-    fn byte(&self, at: usize) -> Option<u8> {
+    fn byte_at(&self, at: usize) -> Option<u8> {
         self.text.as_bytes().get(at).copied()
     }
 
-    /// The start of `range`, for a message. Only called where the range is ASCII.
+    /// The text from `start` to `end`, shortened for a message. Only called where that text is ASCII.
     fn excerpt(&self, start: usize, end: usize) -> String {
         let piece = self
             .text
             .get(start..end.min(start + MAX_EXCERPT_BYTES))
             .unwrap_or_default();
-        format!(
-            "{piece}{}",
-            if end > start + MAX_EXCERPT_BYTES {
-                "..."
-            } else {
-                ""
-            }
-        )
+        let ellipsis = if end > start + MAX_EXCERPT_BYTES {
+            "..."
+        } else {
+            ""
+        };
+        format!("{piece}{ellipsis}")
     }
 
     /// The name and `(` at `start`, if a call begins there.
-    fn call(&mut self, start: usize) -> Option<Token> {
+    fn read_call(&mut self, start: usize) -> Option<Token> {
         // There are no variables, so a `-` after a letter cannot be a subtraction.
-        let end = self.skip(start, is_name_byte);
-        let open = self.skip(end, |byte| byte.is_ascii_whitespace());
+        let end = self.end_of_run(start, is_name_byte);
+        let open = self.end_of_run(end, |byte| byte.is_ascii_whitespace());
         let name = self.text.get(start..end)?;
-        if !self.allows_calls || self.byte(open) != Some(b'(') || !is_name(name) {
+        if !self.allows_calls || self.byte_at(open) != Some(b'(') || !is_name(name) {
             return None;
         }
 
@@ -136,11 +134,12 @@ impl<'t> Lexer<'t> {
     }
 
     /// The string whose quote is at `start`. After an error its end is unknown, so nothing more is read.
-    fn string(&mut self, start: usize) -> Result<Token, ParseError> {
+    fn read_string(&mut self, start: usize) -> Result<Token, ParseError> {
         self.position = self.text.len();
         let mut characters = self.text[start..].char_indices().skip(1);
         let mut text = String::new();
 
+        // The closing quote returns the token; the loop only breaks with an error.
         let (message, span) = loop {
             let Some((offset, character)) = characters.next() else {
                 break ("this string is never closed", Span::new(start, start + 1));
@@ -173,8 +172,8 @@ impl<'t> Lexer<'t> {
         ))
     }
 
-    fn number(&mut self, start: usize) -> Result<Token, ParseError> {
-        let end = self.skip(start, |byte| byte.is_ascii_digit() || byte == b'.');
+    fn read_number(&mut self, start: usize) -> Result<Token, ParseError> {
+        let end = self.end_of_run(start, |byte| byte.is_ascii_digit() || byte == b'.');
         if let Some((end, problem, help)) = self.unsupported_notation(start, end) {
             self.position = end;
             let diagnostic = Diagnostic::new(code::NUMBER, format!("{problem} are not supported"))
@@ -208,9 +207,10 @@ impl<'t> Lexer<'t> {
 
     /// A known notation for numbers that is not supported: where it ends, its name and the suggested fix.
     fn unsupported_notation(&self, start: usize, end: usize) -> Option<(usize, &'static str, &'static str)> {
-        let word_end = |from: usize| self.skip(from, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let next_byte = self.byte(end)?.to_ascii_lowercase();
-        let is_zero = end == start + 1 && self.byte(start) == Some(b'0');
+        let word_end =
+            |from: usize| self.end_of_run(from, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let next_byte = self.byte_at(end)?.to_ascii_lowercase();
+        let is_zero = end == start + 1 && self.byte_at(start) == Some(b'0');
         if next_byte == b'_' {
             return Some((word_end(end), "digit separators", "write the digits without `_`"));
         }
@@ -222,14 +222,16 @@ impl<'t> Lexer<'t> {
             ));
         }
 
-        let sign_len = usize::from(matches!(self.byte(end + 1), Some(b'+' | b'-')));
+        // An exponent is `e`, an optional sign, and at least one digit.
+        let sign_len = usize::from(matches!(self.byte_at(end + 1), Some(b'+' | b'-')));
+        let exponent_start = end + 1 + sign_len;
         if next_byte == b'e'
             && self
-                .byte(end + 1 + sign_len)
+                .byte_at(exponent_start)
                 .is_some_and(|byte| byte.is_ascii_digit())
         {
             return Some((
-                word_end(end + 1 + sign_len),
+                word_end(exponent_start),
                 "exponents",
                 "write all digits, `1500` for `1.5e3`",
             ));
@@ -267,8 +269,8 @@ impl<'t> Lexer<'t> {
     }
 
     /// The error for a run of letters: a name for infinity or not-a-number, or an identifier, which the grammar does not have.
-    fn word(&mut self, start: usize) -> ParseError {
-        let end = self.skip(start, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    fn reject_word(&mut self, start: usize) -> ParseError {
+        let end = self.end_of_run(start, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
         self.position = end;
         let span = Span::new(start, end);
         let excerpt = self.excerpt(start, end);

@@ -28,6 +28,7 @@ named!(
 
 impl Protocol {
     /// Replicas that a set may have, the default first: 3f+1, in `vote` and `direct` 2f+1.
+    #[deprecated = "replica_counts"]
     pub const fn sizes(self) -> &'static [u8] {
         match self {
             Self::Pbft | Self::Collect => &[4, 7],
@@ -210,7 +211,7 @@ pub struct Limits {
     /// Accepted requests without an outcome; above it, 429.
     pub pending: usize,
     /// Bytes of their texts; above it, 429.
-    #[serde(default = "pending_bytes")]
+    #[serde(default = "default_pending_bytes")]
     pub pending_bytes: usize,
     /// Bytes of a request body; above it, 413.
     pub body: usize,
@@ -337,6 +338,7 @@ impl PlatformConfig {
     }
 
     /// Faulty replicas tolerated per set, f = (n-1)/3 (in `vote` and `direct` (n-1)/2); 0 without replicas.
+    #[deprecated = "max_faulty"]
     pub const fn faulty(&self) -> u8 {
         match self.protocol {
             Protocol::None => 0,
@@ -381,6 +383,7 @@ impl PlatformConfig {
             .max(Duration::from_secs(1));
         let mut rules = Rules::new(
             self.bounds,
+            // The configured threshold is per slot.
             self.threshold.saturating_mul(self.slots),
             self.timing.scale_down_after,
             stale_after,
@@ -414,6 +417,7 @@ impl PlatformConfig {
                 .and_then(|operation| self.work_of(operation))
                 .map(|work| ServiceTime {
                     mean: work.mean,
+                    // Both random distributions have a standard deviation equal to their mean.
                     variation: match work.distribution {
                         WorkDistribution::Fixed => 0.0,
                         WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
@@ -423,6 +427,7 @@ impl PlatformConfig {
     }
 
     /// Whether tasks of this operation have a service time; whole expressions have those of all their operations.
+    #[deprecated = "has_service_time"]
     pub fn takes_time(&self, operation: Operation) -> bool {
         match self.dispatch {
             Dispatch::Event | Dispatch::Report => self.work_of(operation).is_some(),
@@ -481,7 +486,7 @@ impl Default for Timing {
 
 /// Room for about 4,000 requests of the largest size. With requests of a thousand bytes the limit on their number is
 /// reached first.
-const fn pending_bytes() -> usize {
+const fn default_pending_bytes() -> usize {
     256 << 20
 }
 
@@ -489,7 +494,8 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             pending: 20_000,
-            pending_bytes: pending_bytes(),
+            pending_bytes: default_pending_bytes(),
+            // The longest expression, and room for what surrounds it.
             body: 64 * 1024 + 1024,
             headers: 16 * 1024,
             connections: 4096,

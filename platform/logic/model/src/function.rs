@@ -15,7 +15,8 @@ pub const MAX_INPUT_BYTES: usize = 16 << 10;
 pub const MAX_OUTPUT_BYTES: usize = 16 << 10;
 /// Bytes of what one call adds to the log: its standard error as UTF-8, and the cause of its failure.
 pub const MAX_CALL_LOG_BYTES: usize = 8 << 10;
-/// CPU time after which a call is stopped. Fuel does not bound it: instructions differ a thousandfold in duration.
+/// CPU time after which a call is stopped. The limit on instructions (fuel) does not bound it,
+/// because instructions differ a thousandfold in duration.
 pub const MAX_CALL_TIME: Duration = Duration::from_secs(10);
 /// Bytes of a function's variables, each as `NAME=VALUE` and a NUL.
 pub const MAX_VARIABLE_BYTES: usize = 4 << 10;
@@ -25,7 +26,7 @@ pub const MAX_VARIABLES: usize = 64;
 pub const MAX_SYNTHETIC_FUNCTIONS: usize = 500;
 /// Calls of one module that a member runs at a time.
 pub const CALLS_PER_MODULE: usize = 2;
-/// The same limit across all modules. Each call may take all the memory that a guest can have.
+/// Calls that a member runs at a time, across all modules. Each call may take all the memory that a guest can have.
 pub const CALLS_PER_MEMBER: usize = CALLS_PER_MODULE + 1;
 /// The environment variable that gives the gateway and its clients the token for changing functions.
 pub const TOKEN_VARIABLE: &str = "TALLY_DEPLOY_TOKEN";
@@ -34,6 +35,7 @@ pub const NAME_RULE: &str =
     "a function's name is a letter and up to 62 letters, digits, `_` and `-`, and does not end in `-`";
 
 /// Whether a function may have this name.
+#[deprecated = "is_function_name"]
 pub fn is_name(name: &str) -> bool {
     name.len() < 64
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -72,8 +74,9 @@ impl Variables {
             return Err(format!("the variable `{name}` is given twice"));
         }
 
-        let all = self.iter().chain([(name, value)]);
-        let bytes: usize = all.map(|(name, value)| name.len() + value.len() + 2).sum();
+        let with_new = self.iter().chain([(name, value)]);
+        // The two extra bytes are the `=` and the NUL.
+        let bytes: usize = with_new.map(|(name, value)| name.len() + value.len() + 2).sum();
         if self.0.len() == MAX_VARIABLES || bytes > MAX_VARIABLE_BYTES {
             return Err(format!(
                 "a function has at most {MAX_VARIABLES} variables, of {} KiB in all",
@@ -115,8 +118,8 @@ impl Version {
 }
 
 /// The name in `NAME@VERSION`, if that is a synthetic function.
-pub fn synthetic_name(pinned: &str) -> Option<&str> {
-    let (name, version) = pinned.split_once('@')?;
+pub fn synthetic_name(name_and_version: &str) -> Option<&str> {
+    let (name, version) = name_and_version.split_once('@')?;
     // The scheduler asks this for every task, so the version is not parsed.
     let is_synthetic = version.len() == 64 && version.bytes().all(|digit| digit == b'0');
     is_synthetic.then_some(name)
@@ -184,6 +187,7 @@ impl std::str::FromStr for Version {
                 b'a'..=b'f' => digit - b'a' + 10,
                 _ => return Err(expected),
             };
+            // Two digits make a byte, the high half first.
             bytes[index / 2] = bytes[index / 2] << 4 | value;
         }
         Ok(Self(bytes))

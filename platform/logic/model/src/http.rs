@@ -15,7 +15,8 @@ pub const MAX_BODY_BYTES: usize = 256 << 10;
 pub const MAX_HEAD_BYTES: usize = 16 << 10;
 /// The most headers of a request or response.
 pub const MAX_HEADERS: usize = 100;
-/// Bytes of a request as JSON. Escapes at most double its head.
+/// Bytes of a request as JSON. Base64 turns three bytes of the body into four. Escapes at most double the head,
+/// and a third share is left for the other fields.
 pub const MAX_REQUEST_JSON_BYTES: usize = MAX_BODY_BYTES.div_ceil(3) * 4 + 3 * MAX_HEAD_BYTES;
 /// Headers that concern one connection, and are passed on in neither direction (RFC 9110, 7.6.1).
 pub const HOP_BY_HOP_HEADERS: [&str; 9] = [
@@ -59,7 +60,7 @@ impl HttpRequest {
         self.method.len() + self.target.len() + header_bytes(&self.headers)
     }
 
-    /// About the bytes that it occupies.
+    /// Its approximate size in bytes.
     pub fn bytes(&self) -> usize {
         self.head_bytes() + self.body.len()
     }
@@ -101,7 +102,7 @@ impl HttpResponse {
     /// What replicas certify for it: `http`, the status, and the BLAKE3 digest of the number of headers, their names and
     /// values, the body, and the request's seed. Numbers have eight bytes, big-endian, and each text follows its length.
     ///
-    /// Reading an outcome takes no credentials. Without the seed, its reader could test guesses of the response.
+    /// The seed salts the digest: anybody can read an outcome, and could otherwise test guesses of the response.
     pub fn outcome(&self, seed: &str) -> Outcome {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&(self.headers.len() as u64).to_be_bytes());
@@ -116,7 +117,7 @@ impl HttpResponse {
         Outcome::Text(format!("http {} {}", self.status, hasher.finalize()))
     }
 
-    /// About the bytes that it occupies.
+    /// Its approximate size in bytes.
     pub fn bytes(&self) -> usize {
         header_bytes(&self.headers) + self.body.len()
     }

@@ -35,17 +35,15 @@ impl std::fmt::Debug for RequestId {
 impl std::str::FromStr for RequestId {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let expected = ParseIdError {
+        let error = ParseIdError {
             expected: "a request id of 32 lower-case hexadecimal digits",
         };
-        if text.len() != 32
-            || !text
-                .bytes()
-                .all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
-        {
-            return Err(expected);
+        // `from_str_radix` alone would also accept upper case and a leading `+`.
+        let is_lower_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        if text.len() != 32 || !text.bytes().all(is_lower_hex) {
+            return Err(error);
         }
-        u128::from_str_radix(text, 16).map(Self).map_err(|_| expected)
+        u128::from_str_radix(text, 16).map(Self).map_err(|_| error)
     }
 }
 
@@ -70,13 +68,13 @@ impl std::fmt::Display for TaskId {
 impl std::str::FromStr for TaskId {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let expected = ParseIdError {
+        let error = ParseIdError {
             expected: "a task id such as `<request id>.0`",
         };
-        let (request, index) = text.split_once('.').ok_or(expected.clone())?;
+        let (request, index) = text.split_once('.').ok_or(error.clone())?;
         Ok(Self {
             request: request.parse()?,
-            index: index.parse().map_err(|_| expected)?,
+            index: index.parse().map_err(|_| error)?,
         })
     }
 }
@@ -112,14 +110,14 @@ impl std::fmt::Display for SetId {
 impl std::str::FromStr for SetId {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let expected = ParseIdError {
+        let error = ParseIdError {
             expected: "a set id such as `add-3`",
         };
-        let (layer, number) = text.split_once('-').ok_or(expected.clone())?;
-        let layer = Layer::from_name(layer).ok_or(expected.clone())?;
+        let (layer, number) = text.split_once('-').ok_or(error.clone())?;
+        let layer = Layer::from_name(layer).ok_or(error.clone())?;
         Ok(Self {
             layer,
-            number: number.parse().map_err(|_| expected)?,
+            number: number.parse().map_err(|_| error)?,
         })
     }
 }
@@ -172,18 +170,18 @@ impl std::fmt::Display for NodeId {
 impl std::str::FromStr for NodeId {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let expected = ParseIdError {
+        let error = ParseIdError {
             expected: "a node id such as `control`, `add-3/worker` or `add-3/replica-0`",
         };
         if text == "control" {
             return Ok(Self::Control);
         }
-        let (set, member) = text.split_once('/').ok_or(expected.clone())?;
+        let (set, member) = text.split_once('/').ok_or(error.clone())?;
         let set = set.parse()?;
         match member.strip_prefix("replica-") {
-            Some(index) => Ok(Self::Replica(set, index.parse().map_err(|_| expected)?)),
+            Some(index) => Ok(Self::Replica(set, index.parse().map_err(|_| error)?)),
             None if member == "worker" => Ok(Self::Worker(set)),
-            None => Err(expected),
+            None => Err(error),
         }
     }
 }

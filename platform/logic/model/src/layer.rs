@@ -76,6 +76,7 @@ impl Layer {
             return Some(Self::Shared);
         }
         match name.strip_prefix("fn") {
+            // The comparison rejects other spellings of the number, such as `fn01` and `fn+1`.
             Some(number) => Self::of_function(number.parse().ok()?).filter(|layer| layer.to_string() == name),
             None => Operation::from_name(name).map(Self::from),
         }
@@ -130,6 +131,7 @@ crate::text::text_serde!(Layer);
 #[serde(transparent, bound(deserialize = "T: Default + Deserialize<'de>"))]
 pub struct ByLayer<T> {
     values: Vec<T>,
+    /// What indexing refers to for a layer beyond `values`.
     #[serde(skip)]
     default: T,
 }

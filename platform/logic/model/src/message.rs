@@ -61,26 +61,25 @@ impl Job {
 
     /// Whether it passes an HTTP request to a function.
     pub fn is_http(&self) -> bool {
+        // A request is a JSON object, whereas arguments are a JSON array.
         self.right.starts_with('{') && self.runs_module()
     }
 
     /// The name of the function whose module it runs, if any.
     pub fn function_name(&self) -> Option<&str> {
-        let (name, _) = self.left.split_once('@')?;
+        let (name, _version) = self.left.split_once('@')?;
         self.runs_module().then_some(name)
     }
 
     /// The bytes that are hashed and signed: every field that is set, each text with its length, so that no two jobs have
     /// the same bytes.
+    #[deprecated = "canonical_bytes"]
     pub fn canonical(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(32 + self.left.len() + self.right.len());
         bytes.extend_from_slice(&self.task.request.0.to_be_bytes());
         bytes.extend_from_slice(&self.task.index.to_be_bytes());
         bytes.push(self.operation.index() as u8);
-        for text in [Some(&self.left), Some(&self.right), self.expression.as_ref()]
-            .into_iter()
-            .flatten()
-        {
+        for text in [&self.left, &self.right].into_iter().chain(&self.expression) {
             bytes.extend_from_slice(&(text.len() as u32).to_be_bytes());
             bytes.extend_from_slice(text.as_bytes());
         }

@@ -128,9 +128,10 @@ impl Observation {
     /// About a node, the set it belongs to, and its layer.
     pub fn with_node(mut self, node: NodeId) -> Self {
         self.node = Some(node);
-        self.set = node.set().or(self.set);
-        self.operation = node.set().map(|set| set.layer).or(self.operation);
-        self
+        match node.set() {
+            Some(set) => self.with_set(set),
+            None => self,
+        }
     }
 
     /// About a set.
@@ -141,6 +142,7 @@ impl Observation {
     }
 
     /// About a layer.
+    #[deprecated = "with_layer"]
     pub const fn with_operation(mut self, layer: Layer) -> Self {
         self.operation = Some(layer);
         self

@@ -24,7 +24,7 @@ impl Operation {
     /// The operations that a task can have.
     pub const TASKS: [Self; 5] = [Self::Add, Self::Sub, Self::Mul, Self::Div, Self::Call];
 
-    /// The character a user types.
+    /// The character a user types; for a call, the parenthesis after the name.
     pub const fn symbol(self) -> char {
         match self {
             Self::Add => '+',
@@ -48,14 +48,15 @@ impl Operation {
 
     /// The reverse of [`Operation::name`].
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::TASKS.into_iter().find(|op| op.name() == name)
+        Self::TASKS.into_iter().find(|operation| operation.name() == name)
     }
 
     /// Parses the symbol or the name of an arithmetic operator.
+    #[deprecated = "from_symbol_or_name"]
     pub fn from_text(text: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
-            .find(|op| op.name() == text || text.chars().eq([op.symbol()]))
+            .find(|operation| operation.name() == text || text.chars().eq([operation.symbol()]))
     }
 
     /// Position in [`Operation::TASKS`]. Jobs are signed and sent with it.

@@ -24,8 +24,8 @@ pub enum Failure {
     Deadline,
     /// Received five times without success.
     DeadLettered,
-    /// The replica set could not certify in time. Reserved: a task that one set does not certify goes to another for as long as it
-    /// takes, so nothing ends in it.
+    /// The replica set could not certify in time. No request ends in this failure: a task is retried on other sets
+    /// until one certifies it.
     QuorumUnavailable,
     /// The answer, with the certificates of its tasks, is larger than a message of its queue may be.
     AnswerTooLarge,
@@ -92,7 +92,7 @@ impl Failure {
 
     /// The reverse of [`Failure::name`].
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|f| f.name() == name)
+        Self::ALL.into_iter().find(|failure| failure.name() == name)
     }
 
     /// Whether only an expression that calls a function can end in it.
@@ -181,6 +181,7 @@ impl Outcome {
     }
 
     /// The bytes that are hashed, signed and voted on.
+    #[deprecated = "canonical_bytes"]
     pub fn canonical(&self) -> Vec<u8> {
         self.text().into_owned().into_bytes()
     }

@@ -24,13 +24,13 @@ impl ResourceRequests {
         cpu_millis: 10,
         memory_mib: 16,
     };
-    /// On kind, the workers use about this much CPU for each slot that is busy with tasks of 70 ms.
-    const MILLIS_PER_SLOT: u32 = 6;
+    /// On a `kind` cluster, the workers use about this much CPU for each slot that is busy with tasks of 70 ms.
+    const MILLICORES_PER_SLOT: u32 = 6;
     /// The millicores of a member in a set with a worker and replicas. A set of five then requests a little more CPU
     /// than the gateway.
-    const AGREEING_MILLIS: u32 = 25;
+    const CONSENSUS_MEMBER_MILLICORES: u32 = 25;
     /// What all members together may request, so that they fit on a two-core node beside the control plane.
-    const BUDGET_MILLIS: u32 = 1_000;
+    const BUDGET_MILLICORES: u32 = 1_000;
 }
 
 impl PlatformConfig {
@@ -78,10 +78,13 @@ impl PlatformConfig {
 
     /// The layer that takes a job.
     pub fn layer_of_job(&self, job: &Job) -> Layer {
-        match (job.operation, job.left.split_once('@')) {
-            (Operation::Call, Some((name, _version))) => self.layer_of_function(name),
-            (operation, _) => self.layer_of(operation),
+        // The left operand of a call is its function, as `NAME@VERSION`.
+        if job.operation == Operation::Call
+            && let Some((name, _version)) = job.left.split_once('@')
+        {
+            return self.layer_of_function(name);
         }
+        self.layer_of(job.operation)
     }
 
     /// The fewest sets that a layer keeps.
@@ -105,6 +108,7 @@ impl PlatformConfig {
     }
 
     /// The configuration as it applies to one layer.
+    #[deprecated = "for_layer"]
     pub fn of_layer(&self, layer: Layer) -> Cow<'_, Self> {
         let mut config = Cow::Borrowed(self);
         if self.timing_of(layer) != self.timing {
@@ -112,6 +116,7 @@ impl PlatformConfig {
         }
 
         if self.on_demand_layers().contains(&layer) {
+            // Such a layer scales from zero with its load, whatever the policy. A fixed number of sets only caps it.
             let config = config.to_mut();
             config.bounds.min = 0;
             if let Scaler::Fixed(sets) = self.scaler {
@@ -122,25 +127,29 @@ impl PlatformConfig {
         config
     }
 
-    /// What each member requests. Slots and agreement raise its CPU, as far as the most members that the platform can
-    /// have still fit on a small node.
+    /// What each member requests. More slots and consensus raise its CPU request, but only so far that the
+    /// platform at its largest still fits on a small node.
+    #[deprecated = "member_resource_requests"]
     pub fn member_requests(&self) -> ResourceRequests {
         let template = ResourceRequests::TEMPLATE;
-        let mut wanted_millis =
-            template.cpu_millis + self.slots.saturating_sub(1) * ResourceRequests::MILLIS_PER_SLOT;
-        if self.replicas_per_set() > 0 && self.protocol.has_worker() {
-            wanted_millis = wanted_millis.max(ResourceRequests::AGREEING_MILLIS);
+        let mut wanted_millicores =
+            template.cpu_millis + self.slots.saturating_sub(1) * ResourceRequests::MILLICORES_PER_SLOT;
+        let runs_consensus = self.replicas_per_set() > 0 && self.protocol.has_worker();
+        if runs_consensus {
+            wanted_millicores = wanted_millicores.max(ResourceRequests::CONSENSUS_MEMBER_MILLICORES);
         }
 
-        let sets = match self.scaler {
+        let max_sets_per_layer = match self.scaler {
             Scaler::Fixed(sets) => sets,
             _ => self.bounds.max,
         };
-        let pods = sets * self.initial_layers().len() as u32 * self.members_per_set()
+        let max_pods = max_sets_per_layer * self.initial_layers().len() as u32 * self.members_per_set()
             + self.scaling.spares.unwrap_or(0);
-        let affordable_millis = ResourceRequests::BUDGET_MILLIS / pods.max(1);
+        let affordable_millicores = ResourceRequests::BUDGET_MILLICORES / max_pods.max(1);
         ResourceRequests {
-            cpu_millis: wanted_millis.min(affordable_millis).max(template.cpu_millis),
+            cpu_millis: wanted_millicores
+                .min(affordable_millicores)
+                .max(template.cpu_millis),
             ..template
         }
     }

@@ -52,6 +52,7 @@ impl QueueName {
             Self::Inbound => 0,
             Self::Outbound => 1,
             Self::Layer(Layer::Call | Layer::Shared | Layer::Function(_)) => 8,
+            // The four operators follow `Inbound` and `Outbound`.
             Self::Layer(layer) => 2 + layer.index(),
             Self::Faults => 6,
             Self::Dead => 7,

@@ -17,9 +17,11 @@ pub struct Drift {
 impl Drift {
     /// The bit of a work key that marks an affected request. The plan sets it, so that every world and repetition affects
     /// the same requests.
+    #[deprecated = "WORK_KEY_BIT"]
     pub const BIT: u64 = 1 << 63;
 
     /// The work key with the bit set or cleared.
+    #[deprecated = "mark_work_key"]
     pub const fn mark(work_key: u64, drifted: bool) -> u64 {
         if drifted {
             work_key | Self::BIT
@@ -101,5 +103,8 @@ impl Default for Scaling {
 
 /// Where in an autoscaler's sync period a load begins. Steps of the golden ratio spread consecutive seeds evenly over it.
 pub fn sync_phase(period: Duration, seed: u64) -> Duration {
-    period.mul_f64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) as f64 / u64::MAX as f64)
+    /// 2^64 divided by the golden ratio.
+    const GOLDEN_STEP: u64 = 0x9E37_79B9_7F4A_7C15;
+    let fraction = seed.wrapping_mul(GOLDEN_STEP) as f64 / u64::MAX as f64;
+    period.mul_f64(fraction)
 }

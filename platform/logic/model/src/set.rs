@@ -66,8 +66,8 @@ pub struct SetRecord {
     pub founded: Option<Epoch>,
     /// Its state.
     pub state: SetState,
-    /// Index of the leading replica: drawn by seed and epoch in `collect` (the report's randomised election), the primary that
-    /// f+1 replicas last named to the worker in `pbft`.
+    /// Index of the leading replica. In `collect` it is drawn from the seed and the epoch (the report's randomised
+    /// election). In `pbft` it is the primary that f+1 replicas last reported to the worker.
     pub leader: u8,
     /// The worker, once it is up.
     pub worker: Option<Member>,

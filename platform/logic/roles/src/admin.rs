@@ -34,7 +34,7 @@ use probed::ProbedMember;
 use readiness::Readiness;
 
 /// The most members that are probed; a platform within its bounds has fewer.
-const MEMBERS_MAX: usize = 8192;
+const MAX_PROBED_MEMBERS: usize = 8192;
 
 /// The events that an [`Admin`] handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ pub struct Admin {
     records: BTreeMap<SetId, SetRecord>,
     probed: BTreeMap<NodeId, ProbedMember>,
     /// Fault events that are not durable yet.
-    sending: BTreeMap<Token, FaultEvent>,
+    faults_in_flight: BTreeMap<Token, FaultEvent>,
     last_token: Token,
     /// Probe timeouts are ignored until this time, because the admin itself ran late.
     starved_until: Instant,
@@ -139,7 +139,7 @@ impl Admin {
             started: false,
             records: BTreeMap::new(),
             probed: BTreeMap::new(),
-            sending: BTreeMap::new(),
+            faults_in_flight: BTreeMap::new(),
             last_token: 0,
             starved_until: Instant::ZERO,
             has_leaders: config.leader_change().is_some(),
@@ -148,8 +148,9 @@ impl Admin {
         }
     }
 
-    fn start(&mut self, out: &mut Vec<Command>) {
-        if !std::mem::replace(&mut self.started, true) {
+    fn start_watches_once(&mut self, out: &mut Vec<Command>) {
+        if !self.started {
+            self.started = true;
             for prefix in [SETS_PREFIX, LOAD_PREFIX] {
                 out.push(Command::Port(PortCommand::Watch {
                     prefix: prefix.to_owned(),
@@ -158,7 +159,7 @@ impl Admin {
         }
     }
 
-    fn sets_changed(&mut self, now: Instant, changes: Vec<Change>) {
+    fn on_sets_changed(&mut self, now: Instant, changes: Vec<Change>) {
         for change in changes {
             let name = change.key.strip_prefix(SETS_PREFIX);
             let Some(id) = name.and_then(|name| name.parse::<SetId>().ok()) else {
@@ -167,13 +168,14 @@ impl Admin {
             let record = change
                 .value
                 .and_then(|stored| serde_json::from_str::<SetRecord>(&stored.value).ok());
-            // The fleet watches the members of sets that are starting. It stops those of a draining set, and repairs none.
+            // Starting and draining sets are not probed: the fleet watches the former itself, and never repairs the latter.
             let record =
                 record.filter(|record| !matches!(record.state, SetState::Starting | SetState::Draining));
 
             let members: Vec<Member> = record.iter().flat_map(SetRecord::members).cloned().collect();
-            self.probed
-                .retain(|node, _| node.set() != Some(id) || members.iter().any(|m| m.node == *node));
+            self.probed.retain(|node, _| {
+                node.set() != Some(id) || members.iter().any(|member| member.node == *node)
+            });
             for member in members {
                 self.register(now, member);
             }
@@ -184,7 +186,7 @@ impl Admin {
         }
     }
 
-    fn load_changed(&mut self, now: Instant, changes: &[Change]) {
+    fn on_load_changed(&mut self, now: Instant, changes: &[Change]) {
         let was_idle = self.activity.is_idle();
         let values = changes
             .iter()
@@ -193,6 +195,7 @@ impl Admin {
         for report in values.filter_map(|stored| serde_json::from_str(&stored.value).ok()) {
             self.activity.on_report(now, &report);
         }
+        // Clients are waiting again, so probes planned with the long idle interval are brought forward.
         if was_idle && !self.activity.is_idle() {
             for (&node, probed) in &mut self.probed {
                 probed.probe_within(now, node, self.config.interval);
@@ -217,7 +220,7 @@ impl Admin {
     }
 
     /// Marks a member as unready if it alone has an overdue probe.
-    fn check_overdue(&mut self, now: Instant) {
+    fn mark_unready_if_overdue(&mut self, now: Instant) {
         let mut overdue = None;
         for (&node, probed) in &mut self.probed {
             if probed.check_overdue(now) {
@@ -253,7 +256,8 @@ impl Admin {
         let known = self.probed.get_mut(&member.node);
         if let Some(probed) = known.filter(|probed| probed.incarnation == member.incarnation) {
             probed.address = member.address;
-        } else if self.probed.contains_key(&member.node) || self.probed.len() < MEMBERS_MAX {
+        } else if self.probed.contains_key(&member.node) || self.probed.len() < MAX_PROBED_MEMBERS {
+            // A new incarnation takes over the entry of the old one, so the limit does not apply to it.
             let probed = ProbedMember::new(&member, now, self.config.interval);
             self.probed.insert(member.node, probed);
         }
@@ -279,7 +283,11 @@ impl Admin {
         } else {
             self.config.interval
         };
-        if probed.is_some_and(|probed| probed.record_success(now, interval)) {
+        let Some(probed) = probed else {
+            return;
+        };
+        let is_fault_cleared = probed.record_success(now, interval);
+        if is_fault_cleared {
             out.push(Command::Observe(
                 Observation::new(now, Step::FaultCleared).with_node(node),
             ));
@@ -297,7 +305,7 @@ impl Admin {
     fn on_probe_timeout(&mut self, now: Instant, node: NodeId, incarnation: u32, out: &mut Vec<Command>) {
         // After a stall, probe timeouts may arrive before the overdue wake-up.
         self.detect_starvation(now);
-        let evidence = if now < self.starved_until {
+        let weight = if now < self.starved_until {
             0
         } else if self.most_are_silent() {
             MASS_TIMEOUT_WEIGHT
@@ -306,7 +314,7 @@ impl Admin {
         } else {
             TIMEOUT_WEIGHT
         };
-        self.on_probe_missed(now, node, incarnation, evidence, out);
+        self.on_probe_missed(now, node, incarnation, weight, out);
     }
 
     fn most_are_silent(&self) -> bool {
@@ -319,7 +327,7 @@ impl Admin {
         now: Instant,
         node: NodeId,
         incarnation: u32,
-        evidence: u32,
+        weight: u32,
         out: &mut Vec<Command>,
     ) {
         let known = self.probed.get_mut(&node);
@@ -327,7 +335,7 @@ impl Admin {
             return;
         };
 
-        let (misses, evidence) = probed.record_miss(now, self.config.interval, evidence);
+        let (misses, total_weight) = probed.record_miss(now, self.config.interval, weight);
         if !probed.is_raised() {
             let missed = Observation::new(now, Step::ProbeMissed)
                 .with_node(node)
@@ -335,8 +343,9 @@ impl Admin {
             out.push(Command::Observe(missed));
         }
 
-        let has_enough_evidence = evidence >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
+        let has_enough_evidence = total_weight >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
         if !has_enough_evidence {
+            // If its stream broke too, the member has probably exited, so it is probed again without waiting.
             probed.confirm_exit(now);
         }
         if has_enough_evidence && probed.may_raise(now) && !mutant::is(Mutant::IgnoreSilence) {
@@ -368,7 +377,7 @@ impl Admin {
             probed.raise(now);
         }
         self.last_token += 1;
-        self.sending.insert(self.last_token, event);
+        self.faults_in_flight.insert(self.last_token, event);
         out.push(Command::Port(PortCommand::Send {
             token: self.last_token,
             queue: QueueName::Faults,
@@ -377,7 +386,7 @@ impl Admin {
     }
 
     fn on_sent(&mut self, now: Instant, token: Token, ok: bool, out: &mut Vec<Command>) {
-        let Some(event) = self.sending.remove(&token) else {
+        let Some(event) = self.faults_in_flight.remove(&token) else {
             return;
         };
         if ok {
@@ -394,7 +403,7 @@ impl Admin {
     }
 
     /// Sends every probe that is due.
-    fn probe_due(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn send_due_probes(&mut self, now: Instant, out: &mut Vec<Command>) {
         let mut timed_out = Vec::new();
         for (&node, probed) in &mut self.probed {
             if now < probed.due() {
@@ -426,14 +435,14 @@ impl Machine for Admin {
     type Command = Command;
 
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
-        self.start(out);
+        self.start_watches_once(out);
         match event {
             Event::Port(PortEvent::Changed(prefix, changes)) if prefix == SETS_PREFIX => {
-                self.sets_changed(now, changes);
+                self.on_sets_changed(now, changes);
             }
             Event::Port(PortEvent::Sent(token, answer)) => self.on_sent(now, token, answer.is_ok(), out),
             Event::Port(PortEvent::Changed(prefix, changes)) if prefix == LOAD_PREFIX => {
-                self.load_changed(now, &changes);
+                self.on_load_changed(now, &changes);
             }
             Event::Port(PortEvent::PutDone(token, result)) => {
                 self.readiness.on_written(token, result.is_ok());
@@ -453,7 +462,7 @@ impl Machine for Admin {
                 if let Some(probed) = self.probed.get_mut(&node) {
                     probed.on_disconnect(now);
                 }
-                self.probe_due(now, out);
+                self.send_due_probes(now, out);
             }
         }
         self.publish_readiness(out);
@@ -461,9 +470,9 @@ impl Machine for Admin {
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.detect_starvation(now);
-        self.start(out);
-        self.check_overdue(now);
-        self.probe_due(now, out);
+        self.start_watches_once(out);
+        self.mark_unready_if_overdue(now);
+        self.send_due_probes(now, out);
         self.publish_readiness(out);
     }
 

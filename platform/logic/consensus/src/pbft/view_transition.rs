@@ -32,23 +32,23 @@ impl Replica {
             .unwrap_or(next)
     }
 
-    /// Stops taking part in the current view and sends VIEW-CHANGE for `target`.
+    /// Stops taking part in the current view and sends VIEW-CHANGE for `target_view`.
     pub(super) fn start_view_change(
         &mut self,
         membership: &Membership,
-        target: u32,
+        target_view: u32,
         out: &mut Vec<Outgoing>,
     ) {
-        if !self.is_voter() || !self.view.may_change_to(target) {
+        if !self.is_voter() || !self.view.may_change_to(target_view) {
             return;
         }
 
-        self.view = View::awaited(target);
+        self.view = View::awaited(target_view);
         self.changes.entered = None;
         self.timer.stop();
 
         let mut change = ViewChange {
-            view: target,
+            view: target_view,
             member: self.me,
             stable: self.checkpoints.stable.clone(),
             prepared: self.log.prepared(),
@@ -82,6 +82,7 @@ impl Replica {
         if let Some(known) = self.changes.get(change.member)
             && known.view >= change.view
         {
+            // Only the latest VIEW-CHANGE of a member counts. A retransmission of it is not an error.
             return if *known == change {
                 Ok(())
             } else {
@@ -89,15 +90,15 @@ impl Replica {
             };
         }
 
-        let base = self.epochs.base();
-        // The primary of that view puts this message into its NEW-VIEW, where others check every signature. So it must check
-        // them all too.
+        let epoch_start = self.epochs.base();
+        // A backup need not verify proofs for which its own log has a certificate. The new primary verifies them all,
+        // because it puts this message into its NEW-VIEW, which others reject if a signature is invalid.
         let is_new_primary = primary(membership, change.view) == self.me;
         let has_certificate = |proof: &PreparedProof| !is_new_primary && self.log.has_certificate(proof);
         change.check(
             &mut self.signer,
             membership,
-            base,
+            epoch_start,
             self.settings.window,
             has_certificate,
         )?;
@@ -105,8 +106,8 @@ impl Replica {
 
         // If f+1 members have left the view, at least one is correct, so this member follows without waiting for its
         // timer.
-        if let Some(target) = self.changes.view_to_join(self.view(), membership.weak_quorum()) {
-            self.start_view_change(membership, target, out);
+        if let Some(target_view) = self.changes.view_to_join(self.view(), membership.weak_quorum()) {
+            self.start_view_change(membership, target_view, out);
         }
         self.send_new_view(membership, out);
         Ok(())
@@ -203,21 +204,23 @@ impl Replica {
         let mut members: Vec<u8> = changes.iter().map(|change| change.member).collect();
         members.sort_unstable();
         members.dedup();
-        if members.len() != changes.len()
+        let has_duplicates = members.len() != changes.len();
+        if has_duplicates
             || members.len() < usize::from(membership.quorum())
             || changes.iter().any(|change| change.view != view)
         {
             return Err(Refusal::Certificate);
         }
 
-        let base = self.epochs.base();
+        let epoch_start = self.epochs.base();
         for change in changes {
+            // A stored VIEW-CHANGE is our own, or was checked when it arrived.
             if self.changes.get(change.member) != Some(change) {
                 let has_certificate = |proof: &PreparedProof| self.log.has_certificate(proof);
                 change.check(
                     &mut self.signer,
                     membership,
-                    base,
+                    epoch_start,
                     self.settings.window,
                     has_certificate,
                 )?;
@@ -226,7 +229,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Enters a view: puts the PRE-PREPAREs of its NEW-VIEW (O) into the log and prepares all of them again.
+    /// Enters a view: puts the PRE-PREPAREs of its NEW-VIEW (the set O in the paper) into the log and prepares all of them again.
     fn enter_view(
         &mut self,
         membership: &Membership,
@@ -235,7 +238,7 @@ impl Replica {
         plan: &NewViewPlan,
         out: &mut Vec<Outgoing>,
     ) {
-        let missed = !self.is_changing();
+        let missed_view_change = !self.is_changing();
         self.view = View::entered(view);
         self.timer.stop();
         if let Some(proof) = &plan.stable {
@@ -252,9 +255,9 @@ impl Replica {
                 self.log.entry(pre_prepare.sequence).pre_prepare = Some(pre_prepare.clone());
             }
         }
-        let mut needed = self.log.digests();
-        needed.push(Self::null_digest(membership));
-        self.batches.retain(needed);
+        let mut needed_batches = self.log.digests();
+        needed_batches.push(Self::null_digest(membership));
+        self.batches.retain(needed_batches);
 
         let sequences = new_view
             .orders
@@ -271,7 +274,7 @@ impl Replica {
         self.make_checkpoint(membership, out);
 
         // A member that missed the view change has probably missed more.
-        if missed || !self.missing_batches().is_empty() || self.checkpoints.ahead.is_some() {
+        if missed_view_change || !self.missing_batches().is_empty() || self.checkpoints.ahead.is_some() {
             self.send_status(membership, out);
         }
         self.replay_future_votes(membership, out);
