@@ -21,6 +21,11 @@ use crate::replica::{MemberIdentity, Outgoing, Refusals, Replica, SignatureCount
 
 /// Requests whose jobs are remembered, to find the jobs of a reply.
 const MAX_REQUESTS: usize = 256;
+/// Proposals that are remembered, to find the outcomes behind a vote. Each carries one request.
+const MAX_PROPOSALS: usize = MAX_REQUESTS;
+
+/// The slot and timestamp that identify a worker's request.
+type RequestKey = (u8, u64);
 
 /// Wraps a replica of any protocol.
 #[derive(Debug)]
@@ -29,10 +34,9 @@ pub(crate) struct Corruptible {
     inner: Box<dyn Replica>,
     membership: Option<Membership>,
     corrupted: bool,
-    /// The jobs of a request, by slot and timestamp.
-    jobs: BTreeMap<(u8, u64), Vec<Digest>>,
-    /// The keys of `jobs`, oldest first.
-    order: VecDeque<(u8, u64)>,
+    job_digests: BTreeMap<RequestKey, Vec<Digest>>,
+    /// The keys of `job_digests`, oldest first.
+    arrival_order: VecDeque<RequestKey>,
     /// The batches that a leader of `collect` has proposed lately, the newest last.
     proposals: VecDeque<Proposal>,
 }
@@ -40,12 +44,11 @@ pub(crate) struct Corruptible {
 #[derive(Debug)]
 struct Proposal {
     sequence: u64,
-    /// The slot and timestamp of the worker's request.
-    request: (u8, u64),
+    request: RequestKey,
     outcomes: Vec<Outcome>,
 }
 
-/// The value plus one; an error becomes 0.
+/// The value plus one; any other outcome becomes 0.
 pub(crate) fn wrong(outcome: &Outcome) -> Outcome {
     match outcome {
         Outcome::Value(value) => apply(Operation::Add, value, "1"),
@@ -60,8 +63,8 @@ impl Corruptible {
             inner,
             membership: None,
             corrupted: false,
-            jobs: BTreeMap::new(),
-            order: VecDeque::new(),
+            job_digests: BTreeMap::new(),
+            arrival_order: VecDeque::new(),
             proposals: VecDeque::new(),
         }
     }
@@ -69,16 +72,18 @@ impl Corruptible {
     fn remember_job_digests(&mut self, slot: u8, timestamp: u64, items: &[Item]) {
         let suite = self.identity.config.suite;
         let digests = items.iter().map(|item| job_digest(suite, &item.job)).collect();
-        if self.jobs.insert((slot, timestamp), digests).is_none() {
-            self.order.push_back((slot, timestamp));
+        if self.job_digests.insert((slot, timestamp), digests).is_none() {
+            self.arrival_order.push_back((slot, timestamp));
         }
-        while self.order.len() > MAX_REQUESTS {
-            if let Some(old) = self.order.pop_front() {
-                self.jobs.remove(&old);
+        while self.arrival_order.len() > MAX_REQUESTS {
+            if let Some(oldest) = self.arrival_order.pop_front() {
+                self.job_digests.remove(&oldest);
             }
         }
     }
 
+    /// Remembers the jobs of an incoming message. A false result is signed together with its jobs, which the outgoing
+    /// votes and replies do not contain.
     fn record_jobs(&mut self, message: &Message) {
         match &message.body {
             Body::Propose(propose) => {
@@ -87,7 +92,7 @@ impl Corruptible {
             Body::PrePrepare(pre_prepare) => {
                 let propose = &pre_prepare.propose;
                 self.remember_job_digests(propose.slot, propose.timestamp, &propose.items);
-                if self.proposals.len() == MAX_REQUESTS {
+                if self.proposals.len() == MAX_PROPOSALS {
                     self.proposals.pop_front();
                 }
                 if self.corrupted {
@@ -121,8 +126,8 @@ impl Corruptible {
             return;
         };
 
-        for sent in out {
-            match &mut sent.message.body {
+        for outgoing in out {
+            match &mut outgoing.message.body {
                 Body::Pbft(body) => {
                     if let pbft::Body::Reply(reply) = &mut **body {
                         self.falsify_reply(membership, reply);
@@ -151,14 +156,15 @@ impl Corruptible {
             return;
         };
         // A vote lists its outcomes only if they differ from the leader's.
-        let correct = if commit.outcomes.is_empty() {
+        let correct_outcomes = if commit.outcomes.is_empty() {
             &proposal.outcomes
         } else {
             &commit.outcomes
         };
-        let outcomes: Vec<Outcome> = correct.iter().map(wrong).collect();
+        let outcomes: Vec<Outcome> = correct_outcomes.iter().map(wrong).collect();
         if let Some(ballot) = self.ballot(proposal.request, commit.sequence, &outcomes) {
-            (commit.root, commit.outcomes) = (ballot.root, outcomes);
+            commit.root = ballot.root;
+            commit.outcomes = outcomes;
             commit.signature = self
                 .identity
                 .keys
@@ -178,13 +184,13 @@ impl Corruptible {
     }
 
     /// What to sign for `outcomes`; none if the jobs of the request (slot, timestamp) are no longer remembered.
-    fn ballot(&self, request: (u8, u64), sequence: u64, outcomes: &[Outcome]) -> Option<Ballot> {
-        let jobs = self.jobs.get(&request)?;
+    fn ballot(&self, request: RequestKey, sequence: u64, outcomes: &[Outcome]) -> Option<Ballot> {
+        let job_digests = self.job_digests.get(&request)?;
         let suite = self.identity.config.suite;
         Some(Ballot {
             sequence,
-            leaves: jobs.len() as u16,
-            root: merkle::root(suite, leaves(suite, jobs, outcomes)),
+            leaves: job_digests.len() as u16,
+            root: merkle::root(suite, leaves(suite, job_digests, outcomes)),
         })
     }
 }

@@ -7,7 +7,7 @@ use blake3::hazmat::{ContextKey, HasherExt as _, hash_derive_key_context};
 use smallvec::SmallVec;
 use tally_model::{Job, Outcome, Suite};
 
-/// A digest of either suite; MD5 fills the first 16 bytes.
+/// A hash value. The configured *suite* of algorithms decides the hash function; MD5 fills only the first 16 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Digest(pub [u8; 32]);
 
@@ -41,7 +41,7 @@ impl std::fmt::Debug for Digest {
 /// come together are hashed in parallel.
 const BUFFER_BYTES: usize = 4_096;
 /// Bytes of the length before a part.
-const PREFIX_BYTES: usize = 4;
+const LENGTH_PREFIX_BYTES: usize = 4;
 
 /// The kind of data that is digested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,20 +49,23 @@ pub(crate) enum Domain {
     Job,
     Batch,
     Leaf,
+    /// An inner node of a Merkle tree.
     Node,
     Reply,
     Proof,
     Request,
+    /// A PBFT batch. `Batch` is a batch of `collect`.
     Order,
     History,
     State,
+    /// A VIEW-CHANGE or a NEW-VIEW.
     Change,
     Membership,
 }
 
 /// The keys that BLAKE3 derives from the contexts, in the order of [`Domain`]. Deriving them once halves the cost of a
 /// short digest.
-static CONTEXTS: LazyLock<[ContextKey; Domain::ALL.len()]> =
+static CONTEXT_KEYS: LazyLock<[ContextKey; Domain::ALL.len()]> =
     LazyLock::new(|| Domain::ALL.map(|domain| hash_derive_key_context(domain.context())));
 
 impl Domain {
@@ -112,15 +115,16 @@ pub(crate) fn digest(suite: Suite, domain: Domain, parts: &[&[u8]]) -> Digest {
 pub(crate) fn digest_each(suite: Suite, domain: Domain, feed: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Digest {
     match suite {
         Suite::Modern => {
-            let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXTS[domain as usize]);
+            let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXT_KEYS[domain as usize]);
             let mut buffer = SmallVec::<[u8; BUFFER_BYTES]>::new();
             feed(&mut |part| {
-                if buffer.len() + PREFIX_BYTES + part.len() > BUFFER_BYTES {
+                if buffer.len() + LENGTH_PREFIX_BYTES + part.len() > BUFFER_BYTES {
                     hasher.update(&buffer);
                     buffer.clear();
                 }
                 buffer.extend_from_slice(&(part.len() as u32).to_be_bytes());
-                if PREFIX_BYTES + part.len() > BUFFER_BYTES {
+                if LENGTH_PREFIX_BYTES + part.len() > BUFFER_BYTES {
+                    // The part does not fit even an empty buffer, so it is hashed directly.
                     hasher.update(&buffer).update(part);
                     buffer.clear();
                 } else {
@@ -150,7 +154,7 @@ pub(crate) fn digest_each(suite: Suite, domain: Domain, feed: impl FnOnce(&mut d
 pub(crate) fn digest_pair(suite: Suite, domain: Domain, left: Digest, right: Digest) -> Digest {
     match suite {
         Suite::Modern => {
-            let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXTS[domain as usize]);
+            let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXT_KEYS[domain as usize]);
             hasher.update([left.0, right.0].as_flattened());
             Digest(*hasher.finalize().as_bytes())
         }
@@ -202,13 +206,13 @@ mod tests {
     /// The digest does not depend on how parts are buffered, whatever their lengths.
     #[test]
     fn parts_are_digested_in_their_order_whatever_their_lengths() {
-        let near = BUFFER_BYTES - 2 * PREFIX_BYTES;
+        let near = BUFFER_BYTES - 2 * LENGTH_PREFIX_BYTES;
         for lengths in [
             vec![0, 0],
             vec![near, 0, 3],
-            vec![1, near, PREFIX_BYTES, 1],
-            vec![BUFFER_BYTES - PREFIX_BYTES, 1],
-            vec![5, BUFFER_BYTES - PREFIX_BYTES + 1, 5],
+            vec![1, near, LENGTH_PREFIX_BYTES, 1],
+            vec![BUFFER_BYTES - LENGTH_PREFIX_BYTES, 1],
+            vec![5, BUFFER_BYTES - LENGTH_PREFIX_BYTES + 1, 5],
             vec![3 * BUFFER_BYTES, 7, 2 * BUFFER_BYTES],
         ] {
             let parts: Vec<Vec<u8>> = lengths

@@ -52,6 +52,7 @@ impl Voter {
     pub fn vote(&mut self, job: &Job, outcome: &Outcome) -> Option<Certificate> {
         let membership = self.membership.as_ref()?;
         let member = self.signer.identity.index();
+        // Another key at this index means that this replica has been replaced.
         if &membership.replica(member)?.key != self.signer.identity.keys.public_key() {
             return None;
         }
@@ -86,19 +87,21 @@ pub struct Poll {
 impl Poll {
     /// Adds a result. Returns the certificate once, when `quorum` results of one epoch match.
     pub fn add(&mut self, new: SignedResult, quorum: usize) -> Option<Certificate> {
-        if self
+        let is_outdated = self
             .results
             .iter()
-            .any(|old| old.member() == new.member() && old.epoch() > new.epoch())
-        {
+            .any(|old| old.member() == new.member() && old.epoch() > new.epoch());
+        if is_outdated {
             return None;
         }
+        // The new result replaces its member's earlier one. (A mutant is a bug that the simulation plants on purpose.)
         if !mutant::is(Mutant::RepeatedVote) {
             self.results.retain(|old| old.member() != new.member());
         }
         let mut certificate = new.certificate.clone();
         self.results.push(new);
 
+        // Only the new result can have completed a quorum, so the votes that match it are collected.
         certificate.votes = self
             .results
             .iter()
@@ -118,11 +121,13 @@ impl Poll {
     }
 
     /// The certified outcome, once there is one.
+    #[deprecated = "certified_outcome"]
     pub const fn decided(&self) -> Option<&Outcome> {
         self.decided.as_ref()
     }
 
     /// The results that contradict the certified outcome. Each proves that its signer is faulty.
+    #[deprecated = "dissenting_results"]
     pub fn dissent(&self) -> impl Iterator<Item = &SignedResult> {
         self.results.iter().filter(|result| {
             self.decided()

@@ -51,10 +51,11 @@ pub struct Peer {
 /// The members of one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
+    /// What every signature in this epoch is bound to, so that it is valid nowhere else.
     pub(crate) scope: Scope,
     leader: u8,
     size: u8,
-    count_leader: bool,
+    leader_vote_counts: bool,
     protocol: Protocol,
     founded: Option<Epoch>,
     worker: Option<Peer>,
@@ -110,7 +111,7 @@ impl Membership {
                 Protocol::Collect | Protocol::None => record.leader,
             },
             size,
-            count_leader: config.count_leader_vote || config.protocol != Protocol::Collect,
+            leader_vote_counts: config.count_leader_vote || config.protocol != Protocol::Collect,
             protocol: config.protocol,
             founded: record.founded,
             worker,
@@ -143,7 +144,8 @@ impl Membership {
         self.size
     }
 
-    /// f = (n-1)/3; in `vote` (n-1)/2.
+    /// f, the number of faulty replicas that the set tolerates: (n-1)/3, or (n-1)/2 in `vote` and `direct`.
+    #[deprecated = "max_faulty"]
     pub const fn faulty(&self) -> u8 {
         let others = self.size.saturating_sub(1);
         match self.protocol {
@@ -152,7 +154,7 @@ impl Membership {
         }
     }
 
-    /// 2f+1.
+    /// 2f+1: among 3f+1 replicas, any two groups of this size share a correct member.
     pub fn quorum(&self) -> u8 {
         if mutant::is(Mutant::SmallQuorum) {
             return self.faulty() * 2;
@@ -171,6 +173,7 @@ impl Membership {
     }
 
     /// The epoch in which the set was first complete; none before.
+    #[deprecated = "founding_epoch"]
     pub(crate) const fn founded(&self) -> Option<Epoch> {
         self.founded
     }
@@ -185,12 +188,14 @@ impl Membership {
 
     /// Whether a vote of `member` counts. With `count_leader_vote = false`, the literal reading of the report, the
     /// leader's does not.
+    #[deprecated = "counts_vote_of"]
     pub const fn counts(&self, member: u8) -> bool {
-        self.count_leader || member != self.leader
+        self.leader_vote_counts || member != self.leader
     }
 
     /// Digest of the members and their keys.
     pub(crate) fn digest(&self) -> Digest {
+        // The worker has no index, so it is listed under one that no replica has.
         let worker = self.worker.iter().map(|peer| (u8::MAX, peer));
         let members: Vec<String> = self
             .replicas()
@@ -205,11 +210,13 @@ impl Membership {
     }
 
     /// Whether the replica at `index` is the same in `next`.
+    #[deprecated = "keeps_replica"]
     pub(crate) fn keeps(&self, next: &Self, index: u8) -> bool {
         self.replica(index).is_some() && self.replica(index) == next.replica(index)
     }
 
     /// How many replicas were replaced in `next`.
+    #[deprecated = "count_replaced_in"]
     pub(crate) fn replaced_in(&self, next: &Self) -> usize {
         (0..self.size).filter(|index| !self.keeps(next, *index)).count()
     }
@@ -230,6 +237,7 @@ impl Membership {
     }
 
     /// Every replica that is up except the one at `except`.
+    #[deprecated = "other_replicas"]
     pub(crate) fn others(&self, except: u8) -> impl Iterator<Item = (u8, NodeId)> {
         let set = self.scope.set;
         self.replicas

@@ -25,21 +25,22 @@ impl Path {
     /// The root that follows from `leaf` and the path; none if the path's length does not fit its index.
     pub(crate) fn root(&self, suite: Suite, leaf: Digest) -> Option<Digest> {
         let mut index = self.index;
-        let mut width = self.leaves;
-        if index >= width || self.siblings.len() > MAX_PATH {
+        let mut level_width = self.leaves;
+        if index >= level_width || self.siblings.len() > MAX_PATH {
             return None;
         }
 
         let mut siblings = self.siblings.iter();
         let mut hash = leaf;
-        while width > 1 {
+        while level_width > 1 {
+            // An odd index is a right child. An even one is a left child, unless it is last and has no sibling.
             if index % 2 == 1 {
                 hash = parent_digest(suite, *siblings.next()?, hash);
-            } else if index + 1 < width {
+            } else if index + 1 < level_width {
                 hash = parent_digest(suite, hash, *siblings.next()?);
             }
             index /= 2;
-            width = width.div_ceil(2);
+            level_width = level_width.div_ceil(2);
         }
         siblings.next().is_none().then_some(hash)
     }
@@ -72,6 +73,8 @@ impl Tree {
     /// The path of every leaf.
     pub(crate) fn paths(&self) -> Vec<Path> {
         let leaves = self.levels.first().map_or(0, Vec::len);
+        // `index >> height` is the leaf's ancestor at that height, and `^ 1` gives that ancestor's sibling.
+        // Leaf 5, for example, has the ancestors 5, 2, 1 and so the siblings 4, 3, 0.
         let siblings = |index: usize| {
             let levels = self.levels.iter().enumerate();
             levels.filter_map(move |(height, level)| level.get((index >> height) ^ 1).copied())
@@ -96,7 +99,7 @@ fn parent_level(suite: Suite, level: &[Digest]) -> Vec<Digest> {
         .chunks(2)
         .map(|pair| match pair {
             [left, right] => parent_digest(suite, *left, *right),
-            odd => odd.first().copied().unwrap_or(Digest([0; 32])),
+            unpaired => unpaired.first().copied().unwrap_or(Digest([0; 32])),
         })
         .collect()
 }

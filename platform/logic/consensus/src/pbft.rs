@@ -29,7 +29,7 @@
 //!
 //! # Bounds
 //!
-//! Log: L entries. Requests waiting: one per slot. Votes for future views: 32 per sender. Checkpoint votes: 8 per member.
+//! Log: one window of entries (L in the paper). Requests waiting: one per slot. Votes for future views: 32 per sender. Checkpoint votes: 8 per member.
 //! VIEW-CHANGEs: one per member. A NEW-VIEW with a full window is about 0.13 MB for n = 7 in `modern`, 0.4 MB in `report`.
 
 mod batch;
@@ -85,8 +85,8 @@ pub const EAGER_SLOTS: usize = 2;
 const MAX_SMALL_REQUEST_BYTES: usize = 8 * 1024;
 /// The maximum number of batches that one STATUS asks for.
 pub const MAX_MISSING_BATCHES: usize = 16;
-/// The largest L: sequence numbers between the low and the high watermark, and so the most certificates in a
-/// VIEW-CHANGE.
+/// The maximum number of sequence numbers that the log accepts above the last stable checkpoint. It also limits the
+/// certificates in a VIEW-CHANGE.
 pub const MAX_WINDOW: usize = 256;
 /// The maximum number of batches whose votes are retransmitted at a time to a lagging member.
 const MAX_RESENT_BATCHES: usize = 8;

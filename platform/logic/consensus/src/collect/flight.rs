@@ -14,11 +14,13 @@ use super::leaves;
 #[derive(Debug)]
 pub(super) struct InFlightBatch {
     pub(super) propose: Propose,
+    #[deprecated = "job_digests"]
     pub(super) digests: Vec<Digest>,
+    #[deprecated = "proposed_at"]
     pub(super) proposed: Instant,
     /// When to send it again.
     pub(super) resend_at: Instant,
-    /// When to report the leader if it has not answered; none once that was done.
+    /// When to report the leader as faulty if it has not answered. `None` once it has been reported.
     pub(super) suspect_at: Option<Instant>,
 }
 
@@ -26,7 +28,9 @@ pub(super) struct InFlightBatch {
 #[derive(Debug)]
 pub(super) struct CertifiedBatch {
     pub(super) outcomes: Vec<Outcome>,
+    /// One encoded certificate per job.
     pub(super) certificates: Vec<Vec<u8>>,
+    #[deprecated = "vote_count"]
     pub(super) votes: u8,
 }
 
@@ -36,7 +40,7 @@ impl InFlightBatch {
         &self,
         reply: Reply,
         membership: &Membership,
-        check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
+        is_signature_valid: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
     ) -> Result<CertifiedBatch, CertificateError> {
         if reply.outcomes.len() != self.digests.len() {
             return Err(CertificateError::Malformed);
@@ -49,7 +53,7 @@ impl InFlightBatch {
             leaves: self.digests.len() as u16,
             root: tree.root(),
         };
-        let votes = ballot.verify(&reply.votes, membership, check)?;
+        let votes = ballot.verify(&reply.votes, membership, is_signature_valid)?;
 
         let certificates = tree
             .paths()

@@ -49,6 +49,8 @@ impl Follower {
         }
     }
 
+    /// Votes on a new batch, or repeats the earlier vote if the batch is a retransmission.
+    #[deprecated = "on_pre_prepare"]
     pub(super) fn pre_prepare(
         &mut self,
         signer: &mut Signer,
@@ -98,8 +100,9 @@ impl Follower {
             root: merkle::root(suite, leaves(suite, &digests, &outcomes)),
         };
 
-        let agrees = outcomes == pre_prepare.outcomes;
-        let leader_ballot = if agrees {
+        // The leader signed its own outcomes, so its signature is verified against those, even if they are wrong.
+        let agrees_with_leader = outcomes == pre_prepare.outcomes;
+        let leader_ballot = if agrees_with_leader {
             own_ballot
         } else {
             Ballot {
@@ -115,7 +118,7 @@ impl Follower {
             sequence: own_ballot.sequence,
             member: self.index,
             root: own_ballot.root,
-            outcomes: if agrees { Vec::new() } else { outcomes },
+            outcomes: if agrees_with_leader { Vec::new() } else { outcomes },
             signature: signer.sign(&own_ballot.statement(&membership.scope, self.index)),
         })
     }
@@ -142,7 +145,8 @@ impl Follower {
 }
 
 impl LastVote {
-    /// True if it repeats the slot's last batch, false if it is newer.
+    /// True if it repeats the slot's last batch, false if it is newer. An older batch is refused, and so is a
+    /// different one with the same timestamp.
     fn is_duplicate(&self, pre_prepare: &PrePrepare) -> Result<bool, Refusal> {
         let propose = &pre_prepare.propose;
         if propose.timestamp < self.timestamp {
@@ -151,10 +155,14 @@ impl LastVote {
         if propose.timestamp > self.timestamp {
             return Ok(false);
         }
-        let same = pre_prepare.sequence == self.sequence
+        let is_identical = pre_prepare.sequence == self.sequence
             && propose.signature == self.worker_signature
             && pre_prepare.signature == self.leader_signature;
-        if same { Ok(true) } else { Err(Refusal::Conflict) }
+        if is_identical {
+            Ok(true)
+        } else {
+            Err(Refusal::Conflict)
+        }
     }
 }
 

@@ -33,11 +33,17 @@ pub(super) struct Leader {
     index: u8,
     quorum_timeout: Duration,
     last_sequence: u64,
-    /// (timestamp, sequence) of the last batch of each slot.
-    slots: BTreeMap<u8, (u64, u64)>,
+    last_batch_by_slot: BTreeMap<u8, LastBatch>,
     /// The recent batches and their votes, by sequence number.
     rounds: BTreeMap<u64, Round>,
     vote_monitor: VoteMonitor,
+}
+
+/// The numbers that the worker and the leader gave to a slot's last batch.
+#[derive(Clone, Copy, Debug)]
+struct LastBatch {
+    timestamp: u64,
+    sequence: u64,
 }
 
 impl Leader {
@@ -46,7 +52,7 @@ impl Leader {
             index,
             quorum_timeout,
             last_sequence: 0,
-            slots: BTreeMap::new(),
+            last_batch_by_slot: BTreeMap::new(),
             rounds: BTreeMap::new(),
             vote_monitor: VoteMonitor::new(quorum_timeout),
         }
@@ -59,6 +65,7 @@ impl Leader {
     }
 
     /// Handles the worker's proposal: starts a round for a new batch, or answers a retransmission.
+    #[deprecated = "on_propose"]
     pub(super) fn propose(
         &mut self,
         signer: &mut Signer,
@@ -68,7 +75,7 @@ impl Leader {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         check_bounds(membership, &propose)?;
-        if let Some((timestamp, sequence)) = self.slots.get(&propose.slot).copied() {
+        if let Some(LastBatch { timestamp, sequence }) = self.last_batch_by_slot.get(&propose.slot).copied() {
             if propose.timestamp < timestamp {
                 return Err(Refusal::Stale);
             }
@@ -82,7 +89,13 @@ impl Leader {
 
         self.last_sequence += 1;
         let sequence = self.last_sequence;
-        self.slots.insert(propose.slot, (propose.timestamp, sequence));
+        self.last_batch_by_slot.insert(
+            propose.slot,
+            LastBatch {
+                timestamp: propose.timestamp,
+                sequence,
+            },
+        );
         let round = self.start_round(signer, membership, now, propose, digests, out);
         self.rounds.insert(sequence, round);
 
@@ -162,6 +175,7 @@ impl Leader {
     }
 
     /// Verifies and records a follower's vote, and answers the worker if it completes a quorum.
+    #[deprecated = "on_commit"]
     pub(super) fn commit(
         &mut self,
         signer: &mut Signer,
@@ -176,7 +190,7 @@ impl Leader {
             root,
             ..
         } = commit;
-        let behind = self.is_behind(sequence);
+        let has_later_batches = sequence < self.last_sequence;
         let round = self.rounds.get_mut(&sequence).ok_or(Refusal::UnknownSequence)?;
         if member == self.index || membership.replica(member).is_none() {
             return Err(Refusal::NotAMember);
@@ -191,6 +205,7 @@ impl Leader {
         let statement = ballot.statement(&membership.scope, member);
         signer.verify_replica(membership, member, &statement, &commit.signature)?;
         // A vote that differs from the leader's carries its own outcomes, which must match the root that it signed.
+        // A compacted round has dropped its jobs along with its `pre_prepare`, so it cannot check that.
         if root != round.ballot.root && round.pre_prepare.is_some() {
             let suite = membership.suite();
             if merkle::root(suite, leaves(suite, &round.digests, &commit.outcomes)) != root
@@ -202,7 +217,7 @@ impl Leader {
 
         round.record(member, root, commit.signature, commit.outcomes);
         let unanimous = round.is_unanimous(membership);
-        self.vote_monitor.on_vote(now, member, behind);
+        self.vote_monitor.on_vote(now, member, has_later_batches);
         self.reply_if_certified(signer, membership, sequence, out);
 
         if unanimous && self.vote_monitor.on_unanimous() {
@@ -212,18 +227,13 @@ impl Leader {
         // again.
         if unanimous
             && self
-                .slots
+                .last_batch_by_slot
                 .values()
-                .all(|&(_, last_sequence)| last_sequence != sequence)
+                .all(|last| last.sequence != sequence)
         {
             self.rounds.remove(&sequence);
         }
         Ok(())
-    }
-
-    /// Whether batches after `sequence` were sent out.
-    fn is_behind(&self, sequence: u64) -> bool {
-        sequence < self.last_sequence
     }
 
     /// Answers the worker if 2f+1 votes match and it has no answer yet.
@@ -329,8 +339,13 @@ impl Leader {
         while self.rounds.len() > MAX_ROUNDS {
             self.rounds.pop_first();
         }
-        let last_of_each_slot: Vec<u64> = self.slots.values().map(|(_, sequence)| *sequence).collect();
+        let last_of_each_slot: Vec<u64> = self
+            .last_batch_by_slot
+            .values()
+            .map(|last| last.sequence)
+            .collect();
         for (sequence, round) in self.rounds.iter_mut().rev().skip(MAX_FULL_ROUNDS) {
+            // This round is already compacted, so an earlier call has visited the older ones.
             if round.pre_prepare.is_none() {
                 break;
             }

@@ -23,7 +23,7 @@ pub(super) struct QuorumTimeout {
     /// A timeout expired in this epoch, and nothing was certified since.
     timed_out: bool,
     /// The leader that found no quorum, and the epoch in which it first reported that; none if a batch was certified since.
-    without_quorum: Option<(LeaderId, Epoch)>,
+    leader_without_quorum: Option<(LeaderId, Epoch)>,
 }
 
 impl QuorumTimeout {
@@ -32,7 +32,7 @@ impl QuorumTimeout {
             base,
             doublings: 0,
             timed_out: false,
-            without_quorum: None,
+            leader_without_quorum: None,
         }
     }
 
@@ -42,6 +42,7 @@ impl QuorumTimeout {
     }
 
     /// By how much the timeout exceeds its base.
+    #[deprecated = "extra_time"]
     pub(super) fn grace(&self) -> Duration {
         self.timeout().saturating_sub(self.base)
     }
@@ -51,29 +52,30 @@ impl QuorumTimeout {
         self.timed_out = true;
     }
 
-    /// Another epoch begins. `unanswered`: batches of earlier epochs still wait for an answer.
-    pub(super) fn on_new_epoch(&mut self, unanswered: bool) {
-        if std::mem::take(&mut self.timed_out) && unanswered {
+    /// Doubles the timeout if it expired in the last epoch and batches are still unanswered.
+    pub(super) fn on_new_epoch(&mut self, has_unanswered_batches: bool) {
+        if std::mem::take(&mut self.timed_out) && has_unanswered_batches {
             self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
         }
     }
 
-    /// A batch was certified, `took` after it was proposed. If that is under a quarter of the timeout, the timeout is halved, down to its
+    /// A batch was certified, `latency` after it was proposed. If that is under a quarter of the timeout, the timeout is halved, down to its
     /// base.
-    pub(super) fn on_certified(&mut self, took: Duration) {
+    pub(super) fn on_certified(&mut self, latency: Duration) {
         self.timed_out = false;
-        self.without_quorum = None;
-        if took < self.timeout() / 4 {
+        self.leader_without_quorum = None;
+        if latency < self.timeout() / 4 {
             self.doublings = self.doublings.saturating_sub(1);
         }
     }
 
-    /// `leader` found no quorum. True if it found none in an earlier epoch either, although members were replaced since.
+    /// Records that `leader` found no quorum. True if it found none in an earlier epoch either, although members were replaced since.
+    #[deprecated = "record_no_quorum"]
     pub(super) fn no_quorum(&mut self, leader: LeaderId, epoch: Epoch) -> bool {
-        match self.without_quorum {
-            Some((known, since)) if known == leader => since < epoch,
+        match self.leader_without_quorum {
+            Some((earlier_leader, since)) if earlier_leader == leader => since < epoch,
             _ => {
-                self.without_quorum = Some((leader, epoch));
+                self.leader_without_quorum = Some((leader, epoch));
                 false
             }
         }

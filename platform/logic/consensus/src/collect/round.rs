@@ -30,16 +30,20 @@ pub(super) enum Phase {
 /// A batch and its votes. Its jobs and outcomes are dropped when it is kept only to recognise late votes.
 #[derive(Debug)]
 pub(super) struct Round {
+    /// What the leader itself voted for.
+    #[deprecated = "leader_ballot"]
     pub(super) ballot: Ballot,
     pub(super) phase: Phase,
+    /// The batch as it was sent to the followers. `None` once the round is compacted.
     pub(super) pre_prepare: Option<Box<PrePrepare>>,
+    #[deprecated = "job_digests"]
     pub(super) digests: Vec<Digest>,
     pub(super) resend_at: Option<Instant>,
     pub(super) resend_count: u32,
     /// By member: the Merkle root that it voted for, and its signature.
     votes: BTreeMap<u8, (Digest, Signature)>,
     /// The outcomes behind each root that differs from the leader's.
-    dissent: BTreeMap<Digest, Vec<Outcome>>,
+    dissenting_outcomes: BTreeMap<Digest, Vec<Outcome>>,
 }
 
 /// How a vote compares with the member's earlier one.
@@ -54,6 +58,7 @@ pub(super) enum VoteStatus {
 }
 
 impl Round {
+    /// A round that collects no votes yet, like a failed one. The caller starts it by setting `phase` and `resend_at`.
     pub(super) fn new(ballot: Ballot, pre_prepare: PrePrepare, digests: Vec<Digest>) -> Self {
         Self {
             ballot,
@@ -63,7 +68,7 @@ impl Round {
             resend_at: None,
             resend_count: 0,
             votes: BTreeMap::new(),
-            dissent: BTreeMap::new(),
+            dissenting_outcomes: BTreeMap::new(),
         }
     }
 
@@ -71,7 +76,7 @@ impl Round {
     pub(super) fn compact(&mut self) {
         self.pre_prepare = None;
         self.digests = Vec::new();
-        self.dissent.clear();
+        self.dissenting_outcomes.clear();
         self.resend_at = None;
         if let Phase::Certified(reply) = &mut self.phase {
             reply.outcomes = Vec::new();
@@ -87,10 +92,11 @@ impl Round {
     }
 
     /// Records a verified vote, the first one of its member.
+    #[deprecated = "record_vote"]
     pub(super) fn record(&mut self, member: u8, root: Digest, signature: Signature, outcomes: Vec<Outcome>) {
         self.votes.entry(member).or_insert((root, signature));
         if root != self.ballot.root && self.pre_prepare.is_some() {
-            self.dissent.entry(root).or_insert(outcomes);
+            self.dissenting_outcomes.entry(root).or_insert(outcomes);
         }
     }
 
@@ -105,6 +111,7 @@ impl Round {
     }
 
     /// Outcomes and votes of the result that has 2f+1 votes that count, if there is one.
+    #[deprecated = "certified_result"]
     pub(super) fn quorum(&self, membership: &Membership) -> Option<(Vec<Outcome>, Vec<Vote>)> {
         let root = self.leading_root(membership);
         let votes: Vec<Vote> = self
@@ -124,12 +131,13 @@ impl Round {
         let outcomes = if root == self.ballot.root {
             self.pre_prepare.as_ref()?.outcomes.clone()
         } else {
-            self.dissent.get(&root)?.clone()
+            self.dissenting_outcomes.get(&root)?.clone()
         };
         Some((outcomes, votes))
     }
 
     /// Members whose vote is not among those for the leading result.
+    #[deprecated = "members_without_matching_vote"]
     pub(super) fn missing(&self, membership: &Membership) -> Vec<u8> {
         let root = self.leading_root(membership);
         (0..membership.size())

@@ -11,12 +11,14 @@ pub(super) struct VoteMonitor {
     timeout: Duration,
     /// By member: since when it has owed a vote.
     pending_since: BTreeMap<u8, Instant>,
+    /// The members that have owed a vote for the whole timeout.
     silent: BTreeSet<u8>,
     /// When to report the silent ones again.
     next_report: Option<Instant>,
     /// All members have voted on one batch since a member was last silent.
     all_voted: bool,
     /// How many reports were sent.
+    #[deprecated = "reports_sent"]
     pub(super) number: u64,
 }
 
@@ -37,17 +39,17 @@ impl VoteMonitor {
         self.pending_since.entry(member).or_insert(now);
     }
 
-    /// `member` voted; `behind` if its votes on later batches are still outstanding.
-    pub(super) fn on_vote(&mut self, now: Instant, member: u8, behind: bool) {
+    /// Records a vote of `member`. If it still owes votes on later batches, its timeout starts again.
+    pub(super) fn on_vote(&mut self, now: Instant, member: u8, owes_later_votes: bool) {
         self.silent.remove(&member);
-        if behind {
+        if owes_later_votes {
             self.pending_since.insert(member, now);
         } else {
             self.pending_since.remove(&member);
         }
     }
 
-    /// All members voted on one batch. True if that was not so before.
+    /// Records that all members voted on one batch. True if that is news, which the worker should be told.
     pub(super) fn on_unanimous(&mut self) -> bool {
         let changed = !self.all_voted && self.silent.is_empty();
         self.all_voted |= changed;
@@ -55,27 +57,30 @@ impl VoteMonitor {
     }
 
     /// Finds followers that fell silent. True if they have to be reported, for the first time or again.
+    #[deprecated = "detect_silence"]
     pub(super) fn check(&mut self, now: Instant) -> bool {
-        let late: Vec<u8> = self
+        let newly_silent: Vec<u8> = self
             .pending_since
             .iter()
             .filter(|(member, since)| now.since(**since) >= self.timeout && !self.silent.contains(member))
             .map(|(member, _)| *member)
             .collect();
-        let changed = !late.is_empty();
-        self.silent.extend(late);
+        let has_newly_silent = !newly_silent.is_empty();
+        self.silent.extend(newly_silent);
         if self.silent.is_empty() {
             self.next_report = None;
             return false;
         }
         self.all_voted = false;
         let is_repeat_due = self.next_report.is_some_and(|at| at <= now);
-        if changed || is_repeat_due {
+        let should_report = has_newly_silent || is_repeat_due;
+        if should_report {
             self.next_report = Some(now + self.timeout);
         }
-        changed || is_repeat_due
+        should_report
     }
 
+    #[deprecated = "silent_members"]
     pub(super) fn silent(&self) -> Vec<u8> {
         self.silent.iter().copied().collect()
     }

@@ -72,7 +72,7 @@ pub struct Reconfig {
     pub epoch: Epoch,
     /// Digest of the new members and their keys.
     pub membership: Digest,
-    /// The view it begins with, below n; its primary stays a member.
+    /// The epoch's first view. It is below the number of replicas, and its primary is a member of both epochs.
     pub view: u32,
 }
 
@@ -109,7 +109,8 @@ pub struct Commit {
     pub member: u8,
     /// Digest of the batch.
     pub digest: Digest,
-    /// For this receiver: a MAC under the key of the pair in `modern`, a signature in `report`.
+    /// Authenticates the sender to one receiver: a MAC under their shared key in the suite `modern`, and a signature
+    /// in the suite `report`.
     pub tag: Signature,
 }
 
@@ -126,7 +127,7 @@ pub struct Reply {
     pub member: u8,
     /// One per job.
     pub outcomes: Arc<[Outcome]>,
-    /// The signature over (sequence, jobs, root over (job, outcome)).
+    /// Signs the sequence number, the number of jobs, and the Merkle root of the jobs with their outcomes.
     pub signature: Signature,
 }
 
@@ -180,10 +181,10 @@ pub struct ViewChange {
     pub view: u32,
     /// Index of the sender.
     pub member: u8,
-    /// C: proves its last stable checkpoint; none before the first one.
+    /// The proof of its last stable checkpoint (C in the paper); none before the first one.
     pub stable: Option<CheckpointProof>,
-    /// P: for each sequence number above the checkpoint, in ascending order, the prepared certificate of the highest
-    /// view. Shared, because it is broadcast and then repeated in the NEW-VIEW.
+    /// For each sequence number above the checkpoint, in ascending order, the prepared certificate of the highest
+    /// view (P in the paper). Shared, because it is broadcast and then repeated in the NEW-VIEW.
     pub prepared: Arc<[PreparedProof]>,
     /// The member's signature.
     pub signature: Signature,
@@ -203,9 +204,9 @@ pub struct Order {
 /// NEW-VIEW: the primary of a view begins it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewView {
-    /// V: 2f+1 VIEW-CHANGEs for this view.
+    /// 2f+1 VIEW-CHANGEs for this view (V in the paper).
     pub changes: Vec<ViewChange>,
-    /// O: the PRE-PREPAREs that follow from V; ascending without gaps.
+    /// The PRE-PREPAREs that follow from `changes`, ascending without gaps (O in the paper).
     pub orders: Vec<Order>,
     /// The new primary's signature.
     pub signature: Signature,

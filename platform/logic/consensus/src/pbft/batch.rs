@@ -2,7 +2,7 @@
 //! which the primary builds the next batch.
 //!
 //! A worker acts as several PBFT clients, one per *slot*. A request's *timestamp* is a counter that grows with each
-//! request of its client. `content` and `contents` are the digests of requests, which are computed only once.
+//! request of its client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use crate::statement::Scope;
 
 impl Batch {
     /// The digests of its requests, in order.
+    #[deprecated = "request_digests"]
     pub(super) fn contents(&self, suite: Suite) -> Vec<RequestDigests> {
         let requests = self.requests.iter();
         requests
@@ -28,7 +29,7 @@ impl Batch {
     }
 
     /// The digest by which it is ordered, over its requests and their signatures.
-    pub(super) fn digest(&self, suite: Suite, contents: &[RequestDigests]) -> Digest {
+    pub(super) fn digest(&self, suite: Suite, request_digests: &[RequestDigests]) -> Digest {
         let reconfig = self.reconfig.map(|reconfig| {
             [
                 &reconfig.epoch.0.to_be_bytes()[..],
@@ -38,8 +39,8 @@ impl Batch {
             .concat()
         });
         digest_each(suite, Domain::Order, |add| {
-            for (content, request) in contents.iter().zip(&self.requests) {
-                add(&content.digest.0);
+            for (digests, request) in request_digests.iter().zip(&self.requests) {
+                add(&digests.digest.0);
                 add(&request.signature);
             }
             if let Some(reconfig) = &reconfig {
@@ -65,12 +66,11 @@ impl Batch {
             return Err(Refusal::OutOfBounds);
         }
         // No client may have two requests in one batch.
-        let mut earlier = &self.requests[..];
-        while let Some((last, before)) = earlier.split_last() {
-            if before.iter().any(|request| request.client() == last.client()) {
+        for (index, request) in self.requests.iter().enumerate() {
+            let earlier = &self.requests[..index];
+            if earlier.iter().any(|other| other.client() == request.client()) {
                 return Err(Refusal::OutOfBounds);
             }
-            earlier = before;
         }
         self.requests
             .iter()
@@ -84,11 +84,13 @@ impl Request {
         if self.slot >= SLOTS || self.items.is_empty() || self.items.len() > MAX_BATCH {
             return Err(Refusal::OutOfBounds);
         }
-        // An HTTP request can be larger than a batch by itself. The state stays small, because it holds only outcomes.
+        // A single job may exceed the limit, because a function call can carry a large HTTP request. That does not
+        // enlarge the replicated state, which holds only outcomes.
         let is_oversized = self.items.len() > 1 && self.bytes() > BATCH_BYTES;
         if scope.set.layer.serves(Operation::Call) && is_oversized {
             return Err(Refusal::OutOfBounds);
         }
+        // Only the first slots take large requests, because all slots' last answers must fit in one state transfer.
         if usize::from(self.slot) >= EAGER_SLOTS && self.bytes() > MAX_SMALL_REQUEST_BYTES {
             return Err(Refusal::OutOfBounds);
         }
@@ -111,6 +113,7 @@ impl Request {
 #[derive(Debug)]
 pub(super) struct StoredBatch {
     pub(super) batch: Batch,
+    #[deprecated = "request_digests"]
     pub(super) contents: Vec<RequestDigests>,
 }
 
@@ -119,8 +122,13 @@ pub(super) struct StoredBatch {
 pub(super) struct Batches(BTreeMap<Digest, Arc<StoredBatch>>);
 
 impl Batches {
-    pub(super) fn insert(&mut self, digest: Digest, batch: Batch, contents: Vec<RequestDigests>) {
-        let stored = || Arc::new(StoredBatch { batch, contents });
+    pub(super) fn insert(&mut self, digest: Digest, batch: Batch, request_digests: Vec<RequestDigests>) {
+        let stored = || {
+            Arc::new(StoredBatch {
+                batch,
+                contents: request_digests,
+            })
+        };
         self.0.entry(digest).or_insert_with(stored);
     }
 
@@ -139,7 +147,7 @@ impl Batches {
     }
 }
 
-/// Requests that were verified and not executed, one per client, oldest first.
+/// Requests that were verified and not executed, at most one per client.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     /// Sorted by client; a worker has only a few.
@@ -154,7 +162,7 @@ struct PendingRequest {
     /// Its position in the order of arrival.
     arrival: u64,
     request: Request,
-    content: RequestDigests,
+    digests: RequestDigests,
 }
 
 impl Pending {
@@ -162,6 +170,7 @@ impl Pending {
         self.find(client).map(|entry| &entry.request)
     }
 
+    /// The index of the client's request, or as `Err` the index at which to insert one.
     fn position(&self, client: ClientId) -> Result<usize, usize> {
         self.waiting.binary_search_by_key(&client, |entry| entry.client)
     }
@@ -171,9 +180,10 @@ impl Pending {
     }
 
     /// The digests of a batch's requests. Those of pending requests are reused.
+    #[deprecated = "request_digests"]
     pub(super) fn contents(&self, batch: &Batch, suite: Suite) -> Vec<RequestDigests> {
         let digests_of = |request: &Request| match self.find(request.client()) {
-            Some(known) if known.request == *request => known.content.clone(),
+            Some(known) if known.request == *request => known.digests.clone(),
             _ => RequestDigests::of(suite, request),
         };
         batch.requests.iter().map(digests_of).collect()
@@ -186,7 +196,7 @@ impl Pending {
     }
 
     /// Inserts a request, replacing an earlier one of the same client.
-    pub(super) fn put(&mut self, request: Request, content: RequestDigests) {
+    pub(super) fn put(&mut self, request: Request, digests: RequestDigests) {
         if self.is_new(&request) {
             self.arrivals += 1;
             let client = request.client();
@@ -194,7 +204,7 @@ impl Pending {
                 client,
                 arrival: self.arrivals,
                 request,
-                content,
+                digests,
             };
             match self.position(client) {
                 Ok(index) => self.waiting[index] = entry,
@@ -247,18 +257,19 @@ impl Pending {
         candidates.sort_by_key(|entry| entry.arrival);
 
         let mut batch = Batch::default();
-        let mut contents = Vec::new();
+        let mut request_digests = Vec::new();
         let mut jobs = 0;
         let mut bytes = 0;
-        for PendingRequest { request, content, .. } in candidates {
+        for PendingRequest { request, digests, .. } in candidates {
             jobs += request.items.len();
             bytes += request.bytes();
+            // The first request is taken whatever its size, or a large one would block the queue.
             if !batch.requests.is_empty() && (jobs > MAX_BATCH || bytes > BATCH_BYTES) {
                 break;
             }
             batch.requests.push(request.clone());
-            contents.push(content.clone());
+            request_digests.push(digests.clone());
         }
-        (batch, contents)
+        (batch, request_digests)
     }
 }

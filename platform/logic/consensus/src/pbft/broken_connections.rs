@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tally_model::{Instant, NodeId};
 
-/// The members, with their grace periods.
+/// The broken connections, by the index of the member.
 #[derive(Debug, Default)]
 pub(super) struct BrokenConnections(BTreeMap<u8, Disconnect>);
 
@@ -42,13 +42,12 @@ impl BrokenConnections {
         self.0.insert(member, replaced);
     }
 
-    /// A message of `from` was read.
+    /// Takes a message as a sign that its sender is alive, unless it may have been sent before the connection broke.
+    #[deprecated = "on_message"]
     pub(super) fn received(&mut self, now: Instant, from: NodeId) {
         if let NodeId::Replica(_, member) = from
-            && self
-                .0
-                .get(&member)
-                .is_some_and(|disconnect| disconnect.ignore_until.is_some_and(|until| until <= now))
+            && let Some(disconnect) = self.0.get(&member)
+            && disconnect.ignore_until.is_some_and(|until| until <= now)
         {
             self.0.remove(&member);
         }
@@ -59,10 +58,12 @@ impl BrokenConnections {
     }
 
     /// When `member` is presumed dead.
+    #[deprecated = "presumed_dead_at"]
     pub(super) fn at(&self, member: u8) -> Option<Instant> {
         self.0.get(&member).map(|disconnect| disconnect.dead_at)
     }
 
+    #[deprecated = "is_presumed_dead"]
     pub(super) fn expired(&self, now: Instant, member: u8) -> bool {
         self.at(member).is_some_and(|at| at <= now)
     }

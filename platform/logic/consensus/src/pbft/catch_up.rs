@@ -22,11 +22,13 @@ impl Replica {
         let stable = self.stable_sequence();
         let has_pending =
             !self.pending.is_empty() || self.log.ordered_after(self.executed()).next().is_some();
-        let has_commits = || {
+        let has_unexecuted_commits = || {
             self.log
                 .after(self.executed())
                 .any(|(_, entry)| !entry.commits.is_empty())
         };
+
+        let has_unstable_checkpoint = || !self.checkpoints.own_after(self.me, stable).is_empty();
 
         match self.replica_status() {
             ReplicaStatus::Outsider => false,
@@ -37,13 +39,14 @@ impl Replica {
                     || has_pending
                     || self.checkpoints.ahead.is_some()
                     || !self.future_votes.is_empty()
-                    || has_commits()
-                    || !self.checkpoints.own_after(self.me, stable).is_empty()
+                    || has_unexecuted_commits()
+                    || has_unstable_checkpoint()
             }
         }
     }
 
-    /// Batches of which this member has only the digest.
+    /// Batches of which this member has only the digest. Executed ones count too, because a new view votes on them
+    /// again; but not during a view change, when this member does not vote.
     pub(super) fn missing_batches(&self) -> Vec<Digest> {
         self.log
             .iter()
@@ -55,14 +58,14 @@ impl Replica {
             .collect()
     }
 
-    /// This member's STATUS for the replica `to`. If `asks` is true, the receiver answers with its own STATUS.
-    fn own_status(&mut self, membership: &Membership, to: u8, asks: bool) -> Body {
+    /// This member's STATUS for the replica `to`. If `wants_answer` is true, the receiver answers with its own STATUS.
+    fn own_status(&mut self, membership: &Membership, to: u8, wants_answer: bool) -> Body {
         let mut status = Status {
             member: self.me,
             executed: self.executed(),
             stable: self.stable_sequence(),
             changing: self.is_changing(),
-            asks,
+            asks: wants_answer,
             missing: self.missing_batches(),
             tag: Signature::new(),
         };
@@ -107,7 +110,7 @@ impl Replica {
     }
 
     /// Sends `member` the PRE-PREPAREs of the next batches after `executed`, and this member's votes on them.
-    fn resend(&mut self, membership: &Membership, member: u8, executed: u64, out: &mut Vec<Outgoing>) {
+    fn resend_votes(&mut self, membership: &Membership, member: u8, executed: u64, out: &mut Vec<Outgoing>) {
         if self.is_changing() {
             return;
         }
@@ -124,6 +127,8 @@ impl Replica {
                 continue;
             };
             let mut bodies = Vec::new();
+            // The primary wrote the PRE-PREPARE itself. One without requests (a null request or a change of members)
+            // is not resent.
             if let Some(pre_prepare) = &entry.pre_prepare
                 && let Some(batch) = self.batches.get(pre_prepare.digest)
                 && !batch.requests.is_empty()
@@ -168,10 +173,9 @@ impl Replica {
         self.signer
             .check_tag(membership, member, &statement, &status.tag)?;
 
-        if !self
-            .status_limiter
-            .admits(now, view, status, self.settings.status_after / 2)
-        {
+        // Answering is expensive, so a member must not be able to ask without limit.
+        let min_interval = self.settings.status_after / 2;
+        if !self.status_limiter.admits(now, view, status, min_interval) {
             return Ok(());
         }
 
@@ -183,7 +187,7 @@ impl Replica {
         self.send_view(membership, to, view, status, out);
         self.send_state(membership, to, status, out);
         if view == self.view() && !status.changing {
-            self.resend(membership, member, status.executed, out);
+            self.resend_votes(membership, member, status.executed, out);
         }
         for digest in &status.missing {
             if let Some(batch) = self.batches.get(*digest) {
@@ -211,9 +215,9 @@ impl Replica {
                 out.push(self.message_to(membership, to, Body::ViewChange(change.clone())));
             }
         } else if (view < self.view() || (view == self.view() && status.changing))
-            && let Some(new) = &self.changes.entered
+            && let Some(new_view) = &self.changes.entered
         {
-            out.push(self.message_to(membership, to, Body::NewView(new.clone())));
+            out.push(self.message_to(membership, to, Body::NewView(new_view.clone())));
         }
     }
 
@@ -261,6 +265,7 @@ impl Replica {
             self.batches.insert(digest, batch, contents);
         }
 
+        // A member votes only on batches that it has, so votes may have been waiting for these.
         if !self.is_changing() {
             let sequences: Vec<u64> = self
                 .log

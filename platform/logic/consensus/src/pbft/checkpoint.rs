@@ -12,17 +12,19 @@ use crate::certificate::Vote;
 use crate::digest::Digest;
 use crate::message::pbft::{Checkpoint, CheckpointProof};
 
-/// Checkpoints remembered per member; more than fit between the watermarks, twice over.
+/// Checkpoints remembered per member; more than twice as many as fit in the log's window.
 const MAX_VOTES_PER_MEMBER: usize = 8;
 
 /// Votes, proofs and states.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
     /// The proof of the last stable checkpoint; none before the first of the epoch.
+    #[deprecated = "stable_proof"]
     pub(super) stable: Option<CheckpointProof>,
-    /// This member's states with their digests, from the last stable checkpoint on.
+    /// This member's snapshots with their digests, by sequence number, from the last stable checkpoint on.
     pub(super) snapshots: BTreeMap<u64, (Digest, Vec<u8>)>,
     /// The proof of a later state, which this member has not reached yet.
+    #[deprecated = "unreached_proof"]
     pub(super) ahead: Option<CheckpointProof>,
     /// By member, then by sequence number: the digest of the state that the member signed, and its signature.
     votes: BTreeMap<u8, BTreeMap<u64, (Digest, Signature)>>,
@@ -37,17 +39,19 @@ impl Checkpoints {
     }
 
     /// Whether a vote is above the stable checkpoint and not a duplicate.
+    #[deprecated = "is_new_vote"]
     pub(super) fn is_new(&self, vote: &Checkpoint) -> bool {
         let stable = self.stable.as_ref();
-        let old = stable.is_some_and(|stable| vote.sequence <= stable.sequence);
-        let known = self
+        let is_obsolete = stable.is_some_and(|stable| vote.sequence <= stable.sequence);
+        let is_duplicate = self
             .votes
             .get(&vote.member)
             .is_some_and(|votes| votes.contains_key(&vote.sequence));
-        !old && !known
+        !is_obsolete && !is_duplicate
     }
 
     /// Records a vote whose signature was checked. Returns the proof if `quorum` votes match.
+    #[deprecated = "record_vote"]
     pub(super) fn record(&mut self, vote: Checkpoint, epoch: Epoch, quorum: u8) -> Option<CheckpointProof> {
         let Checkpoint {
             sequence,
@@ -65,7 +69,9 @@ impl Checkpoints {
             .votes
             .iter()
             .filter_map(|(member, votes)| {
-                let (_, signature) = votes.get(&sequence).filter(|(voted, _)| *voted == digest)?;
+                let (_, signature) = votes
+                    .get(&sequence)
+                    .filter(|(voted_digest, _)| *voted_digest == digest)?;
                 Some(Vote {
                     member: *member,
                     signature: signature.clone(),
@@ -81,7 +87,8 @@ impl Checkpoints {
         })
     }
 
-    /// Own votes above `after`, to be repeated.
+    /// The votes of member `me` for sequence numbers above `after`.
+    #[deprecated = "own_votes_after"]
     pub(super) fn own_after(&self, me: u8, after: u64) -> Vec<Checkpoint> {
         self.votes
             .get(&me)
@@ -98,6 +105,7 @@ impl Checkpoints {
     }
 
     /// Whether `proof` is later than the stable checkpoint.
+    #[deprecated = "is_newer_than_stable"]
     pub(super) fn is_newer(&self, proof: &CheckpointProof) -> bool {
         let stable = self.stable.as_ref();
         stable.is_none_or(|stable| proof.sequence > stable.sequence)

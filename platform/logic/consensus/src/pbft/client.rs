@@ -36,13 +36,13 @@ pub struct Client {
     has_primary: bool,
     effort: SignatureCounts,
     membership: Option<Arc<Membership>>,
-    waiting: VecDeque<Item>,
+    waiting_jobs: VecDeque<Item>,
     /// The unanswered requests, by slot.
     in_flight: BTreeMap<u8, InFlightRequest>,
     /// The last timestamp of any slot; each slot's timestamps grow.
-    timestamp: u64,
+    last_timestamp: u64,
     /// The last view that each replica reported.
-    views: BTreeMap<u8, u32>,
+    reported_views: BTreeMap<u8, u32>,
     /// Replicas whose connection broke and that sent nothing since.
     broken_connections: BrokenConnections,
     /// The epoch and leader that were reported last.
@@ -50,7 +50,8 @@ pub struct Client {
     /// The view assumed until f+1 replicas have reported theirs. A new epoch keeps the primary if it is still a member.
     assumed_view: u32,
     reply_monitor: ReplyMonitor,
-    early: EarlyMessages,
+    /// Messages of a later epoch, kept until it begins here.
+    early_messages: EarlyMessages,
     refused: Refusals,
 }
 
@@ -63,15 +64,15 @@ impl Client {
             identity,
             effort: SignatureCounts::default(),
             membership: None,
-            waiting: VecDeque::new(),
+            waiting_jobs: VecDeque::new(),
             in_flight: BTreeMap::new(),
-            timestamp: 0,
-            views: BTreeMap::new(),
+            last_timestamp: 0,
+            reported_views: BTreeMap::new(),
             broken_connections: BrokenConnections::default(),
             reported_leader: None,
             assumed_view: 0,
             reply_monitor: ReplyMonitor::new(timeout),
-            early: EarlyMessages::default(),
+            early_messages: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }
@@ -82,9 +83,9 @@ impl Client {
 
     /// The view in which at least one correct replica is: the (f+1)-th highest reported.
     fn view(&self, membership: &Membership) -> u32 {
-        let mut views: Vec<u32> = self.views.values().copied().collect();
-        views.sort_unstable_by(|a, b| b.cmp(a));
-        views
+        let mut reported_views: Vec<u32> = self.reported_views.values().copied().collect();
+        reported_views.sort_unstable_by(|a, b| b.cmp(a));
+        reported_views
             .get(usize::from(membership.faulty()))
             .copied()
             .unwrap_or(self.assumed_view)
@@ -103,22 +104,28 @@ impl Client {
             if !self.should_send(slot) {
                 return;
             }
-            let items = take_batch(&mut self.waiting).into();
-            self.timestamp += 1;
-            self.send_request(&membership, now, slot, self.timestamp, items, out);
+            let items = take_batch(&mut self.waiting_jobs).into();
+            self.last_timestamp += 1;
+            self.send_request(&membership, now, slot, self.last_timestamp, items, out);
         }
     }
 
     /// Whether enough jobs wait to start a request in this free slot.
     fn should_send(&self, slot: u8) -> bool {
         if self.in_flight.len() < EAGER_SLOTS {
-            return !self.waiting.is_empty();
+            return !self.waiting_jobs.is_empty();
         }
-        let bytes = |items: usize| self.waiting.iter().take(items).map(Item::bytes).sum::<usize>();
+        let request_bytes = || {
+            self.waiting_jobs
+                .iter()
+                .take(MAX_BATCH)
+                .map(Item::bytes)
+                .sum::<usize>()
+        };
         // Only a full request is sent now. Outside the eager slots it must also be small, or the replicas would refuse
         // it.
-        self.waiting.len() >= MAX_BATCH
-            && (usize::from(slot) < EAGER_SLOTS || bytes(MAX_BATCH) <= MAX_SMALL_REQUEST_BYTES)
+        self.waiting_jobs.len() >= MAX_BATCH
+            && (usize::from(slot) < EAGER_SLOTS || request_bytes() <= MAX_SMALL_REQUEST_BYTES)
     }
 
     fn send_request(
@@ -137,23 +144,23 @@ impl Client {
             items,
             signature: Signature::new(),
         };
-        let content = RequestDigests::of(membership.suite(), &request);
+        let digests = RequestDigests::of(membership.suite(), &request);
         self.effort.signed += 1;
         request.signature = self
             .identity
             .keys
-            .sign(&statement::request(&membership.scope, content.digest));
+            .sign(&statement::request(&membership.scope, digests.digest));
 
         let leader = primary(membership, self.view(membership));
         if !self.has_primary || self.broken_connections.contains(leader) {
             broadcast(membership, &request, out);
         } else {
-            out.push(send(membership, leader, &request));
+            out.push(send_event(membership, leader, &request));
         }
 
         let resend_at = now + self.resend_after();
         self.in_flight
-            .insert(slot, InFlightRequest::new(request, content.jobs, resend_at));
+            .insert(slot, InFlightRequest::new(request, digests.jobs, resend_at));
     }
 
     fn dispatch(
@@ -198,14 +205,14 @@ impl Client {
 
         let slot = reply.slot;
         let effort = &mut self.effort;
-        let received = flight.on_reply(membership, reply, |statement, signature| {
+        let quorum = flight.on_reply(membership, reply, |statement, signature| {
             effort.verified += 1;
             peer.key.verify(statement, signature)
         })?;
-        self.views.insert(member, view);
+        self.reported_views.insert(member, view);
         self.broken_connections
             .received(now, NodeId::Replica(membership.set(), member));
-        if received == ReplyQuorum::Waiting {
+        if quorum == ReplyQuorum::Waiting {
             return Ok(());
         }
 
@@ -241,7 +248,8 @@ impl Client {
         }
         let epoch = membership.epoch();
         let leader = primary(membership, self.view(membership));
-        if self.reported_leader.replace((epoch, leader)) != Some((epoch, leader)) {
+        if self.reported_leader != Some((epoch, leader)) {
+            self.reported_leader = Some((epoch, leader));
             out.push(ClientEvent::PrimaryChanged { epoch, leader });
         }
     }
@@ -283,24 +291,26 @@ impl crate::Client for Client {
             return Ok(());
         }
         let next = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
-        let known = self.membership.as_deref();
-        if next.founded().is_none() || !is_newer_membership(known, record.epoch, &next) {
+        let current = self.membership.as_deref();
+        // A set that has never been complete cannot serve requests yet.
+        if next.founded().is_none() || !is_newer_membership(current, record.epoch, &next) {
             return Ok(());
         }
 
-        let leader = known.map_or(0, |known| primary(known, self.view(known)));
-        let is_leader_replaced = known.is_some_and(|known| !known.keeps(&next, leader));
+        let leader = current.map_or(0, |current| primary(current, self.view(current)));
+        let is_leader_replaced = current.is_some_and(|current| !current.keeps(&next, leader));
         let epoch = next.epoch();
         let next = Arc::new(next);
-        let same_epoch = known.is_some_and(|known| known.epoch() == epoch);
+        let same_epoch = current.is_some_and(|current| current.epoch() == epoch);
 
         self.membership = Some(next.clone());
         if !same_epoch {
+            // The primary of view v is replica v mod n, so this view has the same primary.
             self.assumed_view = leader.into();
-            self.views.clear();
+            self.reported_views.clear();
             self.broken_connections = BrokenConnections::default();
             if is_leader_replaced {
-                // Its successor is a learner, so requests go to all members until replies name the new primary.
+                // Its successor cannot lead yet, so requests go to all members until replies name the new primary.
                 self.broken_connections.on_disconnect(now, leader, Duration::ZERO);
             }
             self.reply_monitor = ReplyMonitor::new(self.identity.config.timing.quorum_timeout);
@@ -313,24 +323,24 @@ impl crate::Client for Client {
         }
 
         self.send_waiting(now, out);
-        for (from, message) in self.early.release(epoch) {
+        for (from, message) in self.early_messages.release(epoch) {
             self.handle(now, from, message, out);
         }
         Ok(())
     }
 
     fn submit(&mut self, now: Instant, item: Item, out: &mut Vec<ClientEvent>) {
-        self.waiting.push_back(item);
+        self.waiting_jobs.push_back(item);
         self.send_waiting(now, out);
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ClientEvent>) {
-        let known = self.membership.as_ref().map(|known| known.epoch());
+        let current = self.membership.as_ref().map(|current| current.epoch());
         let result = if Some(message.set) != self.identity.node.set() {
             Err(Refusal::OtherSet)
-        } else if known.is_none_or(|known| message.epoch > known) {
-            self.early.push(from, message)
-        } else if known.is_some_and(|known| message.epoch < known) {
+        } else if current.is_none_or(|current| message.epoch > current) {
+            self.early_messages.push(from, message)
+        } else if current.is_some_and(|current| message.epoch < current) {
             Err(Refusal::OtherEpoch)
         } else {
             self.dispatch(now, message, out)
@@ -377,6 +387,7 @@ impl crate::Client for Client {
         };
         let grace = Settings::of(&self.identity.config).grace;
         let newly_broken = self.broken_connections.on_disconnect(now, index, grace);
+        // The backups need the requests, so that the next primary can order them.
         if newly_broken && self.has_primary && index == primary(&membership, self.view(&membership)) {
             for flight in self.in_flight.values() {
                 broadcast(&membership, &flight.request, out);
@@ -413,11 +424,11 @@ impl crate::Client for Client {
 
 fn broadcast(membership: &Membership, request: &Request, out: &mut Vec<ClientEvent>) {
     for (index, _) in membership.replicas() {
-        out.push(send(membership, index, request));
+        out.push(send_event(membership, index, request));
     }
 }
 
-fn send(membership: &Membership, index: u8, request: &Request) -> ClientEvent {
+fn send_event(membership: &Membership, index: u8, request: &Request) -> ClientEvent {
     ClientEvent::Send(Outgoing {
         to: NodeId::Replica(membership.set(), index),
         message: Message {

@@ -27,9 +27,11 @@ pub struct ClientId {
 /// The last reply to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastReply {
+    /// The client's counter in the request that was answered.
     pub(super) timestamp: u64,
     pub(super) sequence: u64,
     pub(super) outcomes: Arc<[Outcome]>,
+    /// The Merkle root of the jobs and their outcomes, which the reply signs.
     pub(super) root: Digest,
 }
 
@@ -74,11 +76,12 @@ impl ClientTable {
         if mutant::is(Mutant::NoDedupe) {
             return Freshness::New;
         }
-        if self
+        // The keys are sorted by incarnation first, so the last one belongs to the newest worker.
+        let is_worker_replaced = self
             .0
             .last_key_value()
-            .is_some_and(|(last, _)| last.incarnation > client.incarnation)
-        {
+            .is_some_and(|(newest, _)| newest.incarnation > client.incarnation);
+        if is_worker_replaced {
             return Freshness::Stale;
         }
         match self.0.get(&client) {
@@ -88,6 +91,7 @@ impl ClientTable {
         }
     }
 
+    #[deprecated = "last_reply"]
     pub(super) fn last(&self, client: ClientId) -> Option<&LastReply> {
         self.0.get(&client)
     }
@@ -114,9 +118,9 @@ impl ClientTable {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let clients = reader.u32()?;
+        let client_count = reader.u32()?;
         let mut table = BTreeMap::new();
-        for _ in 0..clients {
+        for _ in 0..client_count {
             let client = ClientId {
                 incarnation: reader.u32()?,
                 slot: reader.u8()?,
@@ -124,9 +128,9 @@ impl ClientTable {
             let timestamp = reader.u64()?;
             let sequence = reader.u64()?;
             let root = reader.digest()?;
-            let count = reader.u32()?;
+            let outcome_count = reader.u32()?;
             let mut outcomes = Vec::new();
-            for _ in 0..count {
+            for _ in 0..outcome_count {
                 let text = String::from_utf8(reader.bytes()?.to_vec()).ok()?;
                 outcomes.push(Outcome::try_from(text).ok()?);
             }

@@ -42,19 +42,22 @@ pub(super) struct Epochs {
     /// Memberships that the control plane announced and that have not been ordered yet.
     announced: BTreeMap<Epoch, Arc<Membership>>,
     replica_status: ReplicaStatus,
-    base: u64,
+    start_sequence: u64,
 }
 
 impl Epochs {
+    #[deprecated = "previous_epoch_end"]
     pub(super) const fn ended(&self) -> Option<&EpochEnd> {
         self.ended.as_ref()
     }
 
     /// The members of the current epoch; none until the control plane announced one.
+    #[deprecated = "current_membership"]
     pub(super) fn current(&self) -> Option<Arc<Membership>> {
         self.current.clone()
     }
 
+    #[deprecated = "current_epoch"]
     pub(super) fn number(&self) -> Option<Epoch> {
         self.current.as_ref().map(|members| members.epoch())
     }
@@ -64,8 +67,9 @@ impl Epochs {
     }
 
     /// The sequence number at which the epoch began; nothing at or below it is voted on.
+    #[deprecated = "start_sequence"]
     pub(super) const fn base(&self) -> u64 {
-        self.base
+        self.start_sequence
     }
 
     pub(super) fn announced(&self, epoch: Epoch) -> Option<Arc<Membership>> {
@@ -92,28 +96,31 @@ impl Epochs {
         }
     }
 
-    /// Begins the epoch of `next` above the sequence number `base`. Returns the members of the epoch before.
+    /// Begins the epoch of `next` above the sequence number `start_sequence`. Returns the members of the epoch before.
     pub(super) fn begin(
         &mut self,
         next: Arc<Membership>,
         replica_status: ReplicaStatus,
-        base: u64,
+        start_sequence: u64,
     ) -> Option<Arc<Membership>> {
         self.announced.retain(|epoch, _| *epoch > next.epoch());
-        (self.replica_status, self.base) = (replica_status, base);
+        self.replica_status = replica_status;
+        self.start_sequence = start_sequence;
         self.current.replace(next)
     }
 
-    /// A learner has copied a certified state of an epoch that began at `base`, and votes from now on.
-    pub(super) const fn promote(&mut self, base: u64) {
+    /// A learner has copied a certified state of an epoch that began at `start_sequence`, and votes from now on.
+    #[deprecated = "promote_to_voter"]
+    pub(super) const fn promote(&mut self, start_sequence: u64) {
         self.replica_status = ReplicaStatus::Voter;
-        self.base = base;
+        self.start_sequence = start_sequence;
     }
 
     /// The change of members that the primary of `view` should order, if any: to the newest membership that replaces at most f replicas.
+    #[deprecated = "reconfig_to_propose"]
     pub(super) fn proposal(&self, membership: &Membership, view: u32) -> Option<Reconfig> {
         let mut newest_first = self.announced.values().rev();
-        let next = newest_first.find(|next| may_follow(membership, next))?;
+        let next = newest_first.find(|next| replaces_at_most_f(membership, next))?;
         // The primary keeps its role if it stays a member. Otherwise the lowest index that stays takes over.
         let stays = |index: &u8| membership.keeps(next, *index);
         let first_primary = std::iter::once(primary(membership, view))
@@ -122,15 +129,18 @@ impl Epochs {
         Some(Reconfig {
             epoch: next.epoch(),
             membership: next.digest(),
+            // The primary of view v is replica v mod n.
             view: u32::from(first_primary),
         })
     }
 
-    /// Whether the same change of members was announced here, and it replaces at most f of them.
+    /// Whether the same change of members was announced here, it replaces at most f of them, and its first primary
+    /// stays a member.
+    #[deprecated = "accepts_reconfig"]
     pub(super) fn agrees(&self, membership: &Membership, reconfig: &Reconfig) -> bool {
         self.announced.get(&reconfig.epoch).is_some_and(|next| {
             next.digest() == reconfig.membership
-                && may_follow(membership, next)
+                && replaces_at_most_f(membership, next)
                 && reconfig.view < u32::from(membership.size())
                 && membership.keeps(next, primary(membership, reconfig.view))
         })
@@ -138,6 +148,6 @@ impl Epochs {
 }
 
 /// Whether `next` replaces at most f of the replicas of `membership`.
-fn may_follow(membership: &Membership, next: &Membership) -> bool {
+fn replaces_at_most_f(membership: &Membership, next: &Membership) -> bool {
     membership.replaced_in(next) <= usize::from(membership.faulty())
 }

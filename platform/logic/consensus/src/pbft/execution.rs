@@ -33,14 +33,17 @@ pub struct Executed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Execution {
     /// The sequence number of the last executed batch.
+    #[deprecated = "last_executed"]
     pub(super) executed: u64,
     history: Digest,
-    /// The epoch that execution has reached.
+    /// The epoch (version of the membership) that execution has reached.
     pub(super) epoch: Epoch,
-    /// The sequence number at which it began.
+    /// The sequence number at which that epoch began.
+    #[deprecated = "epoch_start"]
     pub(super) base: u64,
-    /// The view it began with.
+    /// The view with which that epoch began.
     pub(super) first_view: u32,
+    #[deprecated = "client_table"]
     pub(super) table: ClientTable,
 }
 
@@ -75,7 +78,7 @@ impl Execution {
             self.first_view = reconfig.view;
         }
 
-        for (request, content) in stored.batch.requests.iter().zip(&stored.contents) {
+        for (request, digests) in stored.batch.requests.iter().zip(&stored.contents) {
             let client = request.client();
             if self.table.freshness(client, request.timestamp) != Freshness::New {
                 continue;
@@ -85,7 +88,7 @@ impl Execution {
             let reply = LastReply {
                 timestamp: request.timestamp,
                 sequence: self.executed,
-                root: merkle::root(suite, leaves(suite, &content.jobs, &outcomes)),
+                root: merkle::root(suite, leaves(suite, &digests.jobs, &outcomes)),
                 outcomes: outcomes.clone(),
             };
             self.table.record(client, reply);

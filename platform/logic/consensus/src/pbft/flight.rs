@@ -29,7 +29,7 @@ pub(super) enum ReplyQuorum {
 pub(super) struct InFlightRequest {
     pub(super) request: Request,
     pub(super) resend_at: Instant,
-    digests: Arc<[Digest]>,
+    job_digests: Arc<[Digest]>,
     /// The first valid reply of each member.
     replies: ByMember<VerifiedReply>,
 }
@@ -42,12 +42,29 @@ struct VerifiedReply {
     reply: Reply,
 }
 
+/// What two replies must agree on to match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Claim {
+    sequence: u64,
+    root: Digest,
+}
+
+impl VerifiedReply {
+    fn claim(&self) -> Claim {
+        Claim {
+            sequence: self.reply.sequence,
+            root: self.tree.root(),
+        }
+    }
+}
+
 /// A request that was answered.
 #[derive(Debug)]
 pub(super) struct Completed {
     /// The outcome and certificate of each job.
     pub(super) results: Vec<(Outcome, Vec<u8>)>,
     /// Whose replies are in the certificate.
+    #[deprecated = "signers"]
     pub(super) members: Vec<u8>,
     /// Members that sent another answer.
     pub(super) dissenters: Vec<u8>,
@@ -62,11 +79,11 @@ fn matching_replies_needed(membership: &Membership) -> usize {
 }
 
 impl InFlightRequest {
-    pub(super) fn new(request: Request, digests: Arc<[Digest]>, resend_at: Instant) -> Self {
+    pub(super) fn new(request: Request, job_digests: Arc<[Digest]>, resend_at: Instant) -> Self {
         Self {
             request,
             resend_at,
-            digests,
+            job_digests,
             replies: ByMember::default(),
         }
     }
@@ -76,39 +93,45 @@ impl InFlightRequest {
         &mut self,
         membership: &Membership,
         reply: Reply,
-        check: impl FnOnce(&[u8], &[u8]) -> bool,
+        is_signature_valid: impl FnOnce(&[u8], &[u8]) -> bool,
     ) -> Result<ReplyQuorum, Refusal> {
         if self.replies.get(reply.member).is_some() {
             return Ok(ReplyQuorum::Waiting);
         }
-        if reply.outcomes.len() != self.digests.len() {
+        if reply.outcomes.len() != self.job_digests.len() {
             return Err(Refusal::Outcomes);
         }
 
         let suite = membership.suite();
         // If another member sent the same outcomes, their tree exists already.
-        let matching = self
+        let same_outcomes = self
             .replies
             .iter()
-            .find(|(_, known)| known.reply.outcomes == reply.outcomes);
-        let tree = match matching {
-            Some((_, known)) => known.tree.clone(),
-            None => Arc::new(Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes))),
+            .find(|(_, verified)| verified.reply.outcomes == reply.outcomes);
+        let tree = match same_outcomes {
+            Some((_, verified)) => verified.tree.clone(),
+            None => Arc::new(Tree::over(
+                suite,
+                leaves(suite, &self.job_digests, &reply.outcomes),
+            )),
         };
 
         let ballot = Ballot {
             sequence: reply.sequence,
-            leaves: self.digests.len() as u16,
+            leaves: self.job_digests.len() as u16,
             root: tree.root(),
         };
         let statement = ballot.reply_statement(&membership.scope, reply.member);
-        if !check(&statement, &reply.signature) {
+        if !is_signature_valid(&statement, &reply.signature) {
             return Err(Refusal::Signature);
         }
 
-        let claimed = (reply.sequence, tree.root());
+        let claim = Claim {
+            sequence: reply.sequence,
+            root: tree.root(),
+        };
         self.replies.insert(reply.member, VerifiedReply { tree, reply });
-        let matching = self.matching(claimed).count();
+        let matching = self.matching(claim).count();
         Ok(if matching >= matching_replies_needed(membership) {
             ReplyQuorum::Reached
         } else {
@@ -116,26 +139,26 @@ impl InFlightRequest {
         })
     }
 
-    /// The replies that name the `claimed` sequence number and Merkle root.
-    fn matching(&self, claimed: (u64, Digest)) -> impl Iterator<Item = (&Tree, &Reply)> {
+    /// The replies that make this claim, each with its Merkle tree.
+    fn matching(&self, claim: Claim) -> impl Iterator<Item = (&Tree, &Reply)> {
         self.replies
             .iter()
-            .filter(move |(_, known)| (known.reply.sequence, known.tree.root()) == claimed)
-            .map(|(_, known)| (&*known.tree, &known.reply))
+            .filter(move |(_, verified)| verified.claim() == claim)
+            .map(|(_, verified)| (&*verified.tree, &verified.reply))
     }
 
     /// The answer of f+1 members, with one certificate per job; none if there is no such answer.
     pub(super) fn certify(&self, membership: &Membership) -> Option<Completed> {
-        let need = matching_replies_needed(membership);
-        let claimed = self
+        let needed = matching_replies_needed(membership);
+        let claim = self
             .replies
             .iter()
-            .map(|(_, known)| (known.reply.sequence, known.tree.root()))
-            .find(|claimed| self.matching(*claimed).count() >= need)?;
-        let (tree, first) = self.matching(claimed).next()?;
+            .map(|(_, verified)| verified.claim())
+            .find(|claim| self.matching(*claim).count() >= needed)?;
+        let (tree, first) = self.matching(claim).next()?;
 
         let votes: Vec<Vote> = self
-            .matching(claimed)
+            .matching(claim)
             .map(|(_, reply)| Vote {
                 member: reply.member,
                 signature: reply.signature.clone(),
@@ -144,11 +167,12 @@ impl InFlightRequest {
         let results = tree
             .paths()
             .into_iter()
-            .zip(self.digests.iter().zip(first.outcomes.iter()))
+            .zip(self.job_digests.iter().zip(first.outcomes.iter()))
             .map(|(path, (job, outcome))| {
                 let certificate = Certificate {
                     set: membership.set(),
                     epoch: membership.epoch(),
+                    // Replies are signed without a view, and no leader collected them.
                     view: 0,
                     sequence: first.sequence,
                     leader: NO_COLLECTOR,

@@ -11,7 +11,7 @@ use crate::message::pbft::Body;
 use crate::replica::Refusal;
 
 /// Messages kept per sender, so that a faulty one cannot crowd out the others.
-const PER_SENDER: usize = 32;
+const MAX_MESSAGES_PER_SENDER: usize = 32;
 
 /// Per sender: the view of each message, and the message.
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl FutureVotes {
         let buffered = self.0.entry(member).or_default();
         let buffered_bytes: usize = buffered.iter().map(|(_, body)| operand_bytes(body)).sum();
         let max_bytes = BATCH_BYTES * settings.pipeline as usize;
-        if buffered.len() >= PER_SENDER || buffered_bytes + operand_bytes(&body) > max_bytes {
+        if buffered.len() >= MAX_MESSAGES_PER_SENDER || buffered_bytes + operand_bytes(&body) > max_bytes {
             return Err(Refusal::OtherView);
         }
         buffered.push((view, body));
@@ -66,12 +66,12 @@ impl FutureVotes {
     pub(super) fn release(&mut self, view: u32) -> Vec<Body> {
         let mut due = Vec::new();
         for buffered in self.0.values_mut() {
-            let (now, future): (Vec<_>, Vec<_>) = std::mem::take(buffered)
+            let (of_this_view, of_later_views): (Vec<_>, Vec<_>) = std::mem::take(buffered)
                 .into_iter()
                 .filter(|(message_view, _)| *message_view >= view)
                 .partition(|(message_view, _)| *message_view == view);
-            due.extend(now.into_iter().map(|(_, body)| body));
-            *buffered = future;
+            due.extend(of_this_view.into_iter().map(|(_, body)| body));
+            *buffered = of_later_views;
         }
         due
     }

@@ -25,11 +25,14 @@ pub(super) struct Entry {
     /// COMMITs of this view, the member's own included.
     pub(super) commits: ByMember<Digest>,
     /// Whether it is prepared in this view.
+    #[deprecated = "is_prepared"]
     pub(super) prepared: bool,
     /// What was committed here, in this view or an earlier one.
+    #[deprecated = "committed_digest"]
     pub(super) committed: Option<Digest>,
     /// The prepared certificate of the highest view. It outlives its view: without it a later view could replace what was
     /// committed.
+    #[deprecated = "prepared_proof"]
     pub(super) proof: Option<PreparedProof>,
 }
 
@@ -45,7 +48,7 @@ impl Entry {
         epoch: Epoch,
         view: u32,
         primary: u8,
-        need: u8,
+        prepares_needed: u8,
     ) -> Option<PreparedProof> {
         let pre_prepare = self.pre_prepare.as_ref()?;
         let matching = || {
@@ -53,7 +56,7 @@ impl Entry {
                 .iter()
                 .filter(|(member, (digest, _))| *member != primary && *digest == pre_prepare.digest)
         };
-        if matching().count() < usize::from(need) {
+        if matching().count() < usize::from(prepares_needed) {
             return None;
         }
 
@@ -62,7 +65,7 @@ impl Entry {
                 member,
                 signature: signature.clone(),
             })
-            .take(usize::from(need))
+            .take(usize::from(prepares_needed))
             .collect();
         Some(PreparedProof {
             epoch,
@@ -88,7 +91,8 @@ impl Entry {
         self.proof = None;
     }
 
-    /// Members that committed to the accepted PRE-PREPARE.
+    /// How many members sent a COMMIT for the accepted PRE-PREPARE.
+    #[deprecated = "matching_commits"]
     pub(super) fn committers(&self) -> usize {
         let digest = self.digest();
         self.commits
@@ -106,7 +110,7 @@ pub(super) struct Log {
     /// Begins with sequence number `low + 1`; none where no message has come yet.
     entries: VecDeque<Option<Entry>>,
     /// Dropped entries, kept to reuse their allocations.
-    spare: Vec<Entry>,
+    spare_entries: Vec<Entry>,
 }
 
 impl Log {
@@ -115,21 +119,23 @@ impl Log {
             low: 0,
             window,
             entries: VecDeque::new(),
-            spare: Vec::new(),
+            spare_entries: Vec::new(),
         }
     }
 
     /// The low watermark (h in OSDI'99).
+    #[deprecated = "low_watermark"]
     pub(super) const fn low(&self) -> u64 {
         self.low
     }
 
     /// The high watermark (H in OSDI'99).
+    #[deprecated = "high_watermark"]
     pub(super) const fn high(&self) -> u64 {
         self.low.saturating_add(self.window)
     }
 
-    /// h < n <= H.
+    /// Whether `sequence` is between the watermarks.
     pub(super) const fn accepts(&self, sequence: u64) -> bool {
         self.low < sequence && sequence <= self.high()
     }
@@ -157,8 +163,8 @@ impl Log {
         if self.entries.len() <= index {
             self.entries.resize_with(index + 1, || None);
         }
-        let spare = &mut self.spare;
-        self.entries[index].get_or_insert_with(|| spare.pop().unwrap_or_default())
+        let spare_entries = &mut self.spare_entries;
+        self.entries[index].get_or_insert_with(|| spare_entries.pop().unwrap_or_default())
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
@@ -167,13 +173,16 @@ impl Log {
 
     /// Sequence numbers above `after`, ascending.
     pub(super) fn after(&self, after: u64) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
-        let first = self.index(after.saturating_add(1)).unwrap_or_default();
-        let first = first.min(self.entries.len());
+        let first_index = self.index(after.saturating_add(1)).unwrap_or_default();
+        let first_index = first_index.min(self.entries.len());
         let low = self.low;
         self.entries
-            .range(first..)
+            .range(first_index..)
             .enumerate()
-            .filter_map(move |(offset, entry)| Some((low + 1 + (first + offset) as u64, entry.as_ref()?)))
+            .filter_map(move |(offset, entry)| {
+                let sequence = low + 1 + (first_index + offset) as u64;
+                Some((sequence, entry.as_ref()?))
+            })
     }
 
     /// Sequence numbers above `after` that were ordered in this view, ascending.
@@ -195,19 +204,20 @@ impl Log {
         own.is_some_and(|own| (own.view, own.digest) == (proof.view, proof.digest))
     }
 
-    /// Ends an epoch: the next one begins after `base`.
-    pub(super) fn restart(&mut self, base: u64) {
-        self.low = base;
+    /// Ends an epoch: the next one begins after `epoch_start`.
+    pub(super) fn restart(&mut self, epoch_start: u64) {
+        self.low = epoch_start;
         self.entries.clear();
     }
 
     /// Moves the low watermark up and drops everything at and below it.
+    #[deprecated = "raise_low_watermark"]
     pub(super) fn advance(&mut self, stable: u64) {
         while self.low < stable && !self.entries.is_empty() {
             self.low += 1;
             if let Some(mut entry) = self.entries.pop_front().flatten() {
                 entry.clear();
-                self.spare.push(entry);
+                self.spare_entries.push(entry);
             }
         }
         self.low = self.low.max(stable);
@@ -218,14 +228,15 @@ impl Log {
         for slot in &mut self.entries {
             if let Some(entry) = slot {
                 entry.leave_view();
+                if entry.proof.is_none() && entry.committed.is_none() {
+                    *slot = None;
+                }
             }
-            *slot = slot
-                .take()
-                .filter(|entry| entry.proof.is_some() || entry.committed.is_some());
         }
     }
 
-    /// P: the certificates above the low watermark.
+    /// The prepared certificates above the low watermark (P in OSDI'99).
+    #[deprecated = "prepared_proofs"]
     pub(super) fn prepared(&self) -> Arc<[PreparedProof]> {
         self.iter().filter_map(|(_, entry)| entry.proof.clone()).collect()
     }

@@ -26,7 +26,7 @@ impl Replica {
                 return;
             }
 
-            let (batch, contents) = match self.epochs.proposal(membership, self.view()) {
+            let (batch, request_digests) = match self.epochs.proposal(membership, self.view()) {
                 Some(reconfig) => {
                     let change = Batch {
                         requests: Vec::new(),
@@ -43,7 +43,7 @@ impl Replica {
             }
 
             let scope = scope(membership, self.view());
-            let digest = batch.digest(scope.suite, &contents);
+            let digest = batch.digest(scope.suite, &request_digests);
             let statement = statement::pre_prepare(&scope, sequence, self.me, digest);
             let signature = self.signer.sign(&statement);
             self.log.entry(sequence).pre_prepare = Some(Order {
@@ -51,7 +51,7 @@ impl Replica {
                 digest,
                 signature: signature.clone(),
             });
-            self.batches.insert(digest, batch.clone(), contents);
+            self.batches.insert(digest, batch.clone(), request_digests);
 
             let pre_prepare = PrePrepare {
                 sequence,
@@ -92,14 +92,14 @@ impl Replica {
         }
 
         let scope = scope(membership, self.view());
-        let contents = self.pending.contents(&batch, scope.suite);
-        let digest = batch.digest(scope.suite, &contents);
+        let request_digests = self.pending.contents(&batch, scope.suite);
+        let digest = batch.digest(scope.suite, &request_digests);
         if let Some(known) = self.log.get(sequence).and_then(|entry| entry.digest()) {
             if known != digest {
                 return Err(Refusal::Conflict);
             }
             // A NEW-VIEW names batches by digest only, so this one may have been missing. The digest matches; no signature is needed.
-            self.batches.insert(digest, batch, contents);
+            self.batches.insert(digest, batch, request_digests);
             self.send_prepare(membership, sequence, out);
             self.advance(membership, sequence, out);
             return Ok(());
@@ -110,21 +110,22 @@ impl Replica {
         let statement = statement::pre_prepare(&scope, sequence, primary, digest);
         self.signer
             .verify_replica(membership, primary, &statement, &signature)?;
-        for (request, content) in batch.requests.iter().zip(&contents) {
+        for (request, digests) in batch.requests.iter().zip(&request_digests) {
             // A pending request was verified when it arrived.
             if self.pending.get(request.client()) != Some(request) {
-                self.verify_request(membership, request, content)?;
+                self.verify_request(membership, request, digests)?;
             }
         }
 
-        for (request, content) in batch.requests.iter().zip(&contents) {
+        // The requests become pending here too, so that they outlive this view if its primary fails.
+        for (request, digests) in batch.requests.iter().zip(&request_digests) {
             let table = &self.execution.table;
             let is_new = table.freshness(request.client(), request.timestamp) == Freshness::New;
             if is_new && self.pending.is_new(request) {
-                self.pending.put(request.clone(), content.clone());
+                self.pending.put(request.clone(), digests.clone());
             }
         }
-        self.batches.insert(digest, batch, contents);
+        self.batches.insert(digest, batch, request_digests);
         self.log.entry(sequence).pre_prepare = Some(Order {
             sequence,
             digest,
@@ -150,17 +151,18 @@ impl Replica {
         let Some(digest) = self.log.get(sequence).and_then(|entry| entry.digest()) else {
             return;
         };
-        let voted = self
+        let has_voted = self
             .log
             .get(sequence)
             .is_some_and(|entry| entry.prepares.get(self.me).is_some());
         let Some(batch) = self.batches.get(digest) else {
             return;
         };
+        // A change of members gets a vote only if the control plane announced it to this member too.
         let agrees = batch
             .reconfig
             .is_none_or(|change| self.epochs.agrees(membership, &change));
-        if voted || !agrees {
+        if has_voted || !agrees {
             return;
         }
 
@@ -247,6 +249,7 @@ impl Replica {
             match entry.commits.get(member) {
                 Some(known) if *known != digest => return Err(Refusal::DoubleVote),
                 Some(_) => return Ok(()),
+                // There are enough votes already, so this one is not worth verifying.
                 None if entry.committed.is_some() => return Ok(()),
                 None => {}
             }
@@ -262,6 +265,7 @@ impl Replica {
     }
 
     /// Marks a sequence number as prepared and as committed once it has the votes, and executes what is committed.
+    #[deprecated = "advance_phase"]
     pub(super) fn advance(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
         let epoch = membership.epoch();
         let view = self.view();
@@ -317,6 +321,7 @@ impl Replica {
     }
 
     /// Executes what is committed, in order and without gaps.
+    #[deprecated = "execute_committed"]
     pub(super) fn execute(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
         loop {
             let next = self.executed() + 1;
@@ -327,18 +332,19 @@ impl Replica {
                 return;
             };
             if self.execution.epoch > membership.epoch() {
-                return; // That was the last batch of the epoch.
+                return; // The epoch's last batch has already been executed.
             }
 
-            let done = self.execution.apply(membership.suite(), digest, &stored);
+            let executed_batch = self.execution.apply(membership.suite(), digest, &stored);
             self.timer.progress();
-            for (client, timestamp) in &done.requests {
+            for (client, timestamp) in &executed_batch.requests {
                 self.pending.remove_executed(*client, *timestamp);
                 self.reply(membership, *client, out);
             }
+            // This also drops the requests that were skipped as repeated or stale.
             self.pending.remove_batch(&stored.batch);
 
-            self.recent.push_back(done);
+            self.recent.push_back(executed_batch);
             while self.recent.len() as u64 > self.settings.window {
                 self.recent.pop_front();
             }

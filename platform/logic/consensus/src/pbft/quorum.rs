@@ -11,21 +11,21 @@ use crate::replica::Refusal;
 use crate::signer::Signer;
 use crate::statement::Statement;
 
-/// The primary of a view: v mod n.
+/// The primary of a view: the replicas take turns, in the order of their indexes.
 pub(super) fn primary(membership: &Membership, view: u32) -> u8 {
     (view % u32::from(membership.size().max(1))) as u8
 }
 
-/// Checks that at least `need` distinct members signed their statements.
+/// Checks that at least `needed` distinct members signed their statements.
 fn check_votes(
     signer: &mut Signer,
     membership: &Membership,
     votes: &[Vote],
-    need: u8,
+    needed: u8,
     statement: impl Fn(u8) -> Statement,
 ) -> Result<(), Refusal> {
-    let distinct: BTreeSet<u8> = votes.iter().map(|vote| vote.member).collect();
-    if distinct.len() != votes.len() || votes.len() < usize::from(need) {
+    let distinct_members: BTreeSet<u8> = votes.iter().map(|vote| vote.member).collect();
+    if distinct_members.len() != votes.len() || votes.len() < usize::from(needed) {
         return Err(Refusal::Certificate);
     }
     votes.iter().try_for_each(|vote| {
@@ -34,7 +34,7 @@ fn check_votes(
 }
 
 impl CheckpointProof {
-    /// 2f+1 members of its epoch signed the same state.
+    /// Checks that 2f+1 members of its epoch signed the same state.
     pub(super) fn check(&self, signer: &mut Signer, membership: &Membership) -> Result<(), Refusal> {
         if self.epoch != membership.epoch() {
             return Err(Refusal::OtherEpoch);
@@ -46,7 +46,7 @@ impl CheckpointProof {
 }
 
 impl PreparedProof {
-    /// Its view's primary ordered it, and 2f distinct backups prepared the same.
+    /// Checks that the view's primary ordered the batch, and that 2f distinct backups prepared the same.
     pub(super) fn check(&self, signer: &mut Signer, membership: &Membership) -> Result<(), Refusal> {
         if self.epoch != membership.epoch() {
             return Err(Refusal::OtherEpoch);
@@ -56,10 +56,10 @@ impl PreparedProof {
         if self.prepares.iter().any(|vote| vote.member == primary) {
             return Err(Refusal::Certificate);
         }
-        let order = pre_prepare(&scope, self.sequence, primary, self.digest);
-        signer.verify_replica(membership, primary, &order, &self.signature)?;
-        let need = 2 * membership.faulty();
-        check_votes(signer, membership, &self.prepares, need, |member| {
+        let pre_prepare_statement = pre_prepare(&scope, self.sequence, primary, self.digest);
+        signer.verify_replica(membership, primary, &pre_prepare_statement, &self.signature)?;
+        let needed = 2 * membership.faulty();
+        check_votes(signer, membership, &self.prepares, needed, |member| {
             prepare(&scope, self.sequence, member, self.digest)
         })
     }
@@ -70,7 +70,11 @@ pub(super) fn prepares_needed(membership: &Membership) -> u8 {
     if mutant::is(Mutant::CommitUnprepared) {
         return 0;
     }
-    2 * membership.faulty() - u8::from(mutant::is(Mutant::PrimaryPrepares))
+    let needed = 2 * membership.faulty();
+    if mutant::is(Mutant::PrimaryPrepares) {
+        return needed - 1;
+    }
+    needed
 }
 
 /// COMMITs that are needed to execute: 2f+1.

@@ -28,18 +28,19 @@ use crate::replica::{Outgoing, Refusal};
 impl Replica {
     /// The control plane announces a membership.
     pub(super) fn on_announcement(&mut self, now: Instant, next: Membership, out: &mut Vec<Outgoing>) {
-        let known = match self.epochs.current() {
-            Some(known) if self.is_voter() => known,
+        let current = match self.epochs.current() {
+            Some(current) if self.is_voter() => current,
             _ => {
                 self.join(Arc::new(next));
                 return;
             }
         };
 
-        // A primary that hangs will not order its own replacement, and its connections stay open.
-        if known.replaced_in(&next) <= usize::from(known.faulty()) {
-            for (member, _) in known.others(self.me) {
-                if !known.keeps(&next, member) {
+        // A primary that hangs will not order its own replacement, and its connections stay open. So members that are
+        // being replaced count as dead at once, unless there are too many for the change to be accepted.
+        if current.replaced_in(&next) <= usize::from(current.faulty()) {
+            for (member, _) in current.others(self.me) {
+                if !current.keeps(&next, member) {
                     self.broken_connections.on_replacement(now, member);
                 }
             }
@@ -53,18 +54,22 @@ impl Replica {
             .map(|(sequence, _)| sequence)
             .collect();
         for sequence in sequences {
-            self.send_prepare(&known, sequence, out);
+            self.send_prepare(&current, sequence, out);
         }
-        self.execute(&known, out);
+        self.execute(&current, out);
     }
 
     /// Joins an epoch without having been in the last one: as a voter if the set is new, else as a learner.
     fn join(&mut self, next: Arc<Membership>) {
-        let replica_status = match (self.is_member_of(&next), next.founded() == Some(next.epoch())) {
-            (false, _) => ReplicaStatus::Outsider,
-            (true, true) => ReplicaStatus::Voter,
-            (true, false) => ReplicaStatus::Learner,
+        let is_new_set = next.founded() == Some(next.epoch());
+        let replica_status = if !self.is_member_of(&next) {
+            ReplicaStatus::Outsider
+        } else if is_new_set {
+            ReplicaStatus::Voter
+        } else {
+            ReplicaStatus::Learner
         };
+        // The empty state belongs to the first epoch of the set, whenever this member joins.
         if self.executed() == 0
             && let Some(founded) = next.founded()
         {
@@ -82,11 +87,11 @@ impl Replica {
 
     /// Begins an epoch: drops the votes and timers of the last one.
     fn begin(&mut self, next: Arc<Membership>, replica_status: ReplicaStatus) {
-        let base = self.execution.base;
+        let epoch_start = self.execution.base;
         self.signer.derive_session_keys(&next, self.me);
-        if let Some(before) = self.epochs.begin(next.clone(), replica_status, base) {
+        if let Some(previous) = self.epochs.begin(next.clone(), replica_status, epoch_start) {
             self.broken_connections
-                .retain(|member| before.keeps(&next, member));
+                .retain(|member| previous.keeps(&next, member));
         }
         self.pending.clear();
         self.replies.clear();
@@ -96,7 +101,7 @@ impl Replica {
         self.status_limiter = StatusLimiter::default();
         self.timer = Timer::new(self.settings.base_timeout);
         self.view = View::entered(self.execution.first_view);
-        self.log.restart(base);
+        self.log.restart(epoch_start);
         self.prune();
     }
 
@@ -116,27 +121,29 @@ impl Replica {
 
     /// Enters the next epoch if the state at its beginning is stable. Returns whether it did.
     pub(super) fn enter_next_epoch(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) -> bool {
-        let base = self.execution.base;
-        if self.execution.epoch <= membership.epoch() || self.executed() != base {
+        let epoch_start = self.execution.base;
+        let has_executed_reconfig = self.execution.epoch > membership.epoch();
+        if !has_executed_reconfig || self.executed() != epoch_start {
             return false;
         }
         let proof = self
             .checkpoints
             .stable
             .clone()
-            .filter(|proof| proof.sequence == base);
+            .filter(|proof| proof.sequence == epoch_start);
         let (Some(proof), Some(next)) = (proof, self.epochs.announced(self.execution.epoch)) else {
             return false;
         };
 
-        if let Some((_, snapshot)) = self.checkpoints.snapshots.get(&base) {
+        if let Some((_, snapshot)) = self.checkpoints.snapshots.get(&epoch_start) {
             let snapshot = snapshot.clone();
             self.epochs.end(State { proof, snapshot });
         }
 
-        let replica_status = match (self.is_member_of(&next), self.replica_status()) {
-            (false, _) => ReplicaStatus::Outsider,
-            (true, replica_status) => replica_status,
+        let replica_status = if self.is_member_of(&next) {
+            self.replica_status()
+        } else {
+            ReplicaStatus::Outsider
         };
         self.begin(next.clone(), replica_status);
         // Signed with the new keys, so that new members can verify it.
@@ -182,13 +189,7 @@ impl Replica {
         if status_in(&message).is_some() {
             return Err(Refusal::OtherEpoch); // It will be sent again.
         }
-        let state = match &message.body {
-            crate::Body::Pbft(body) => match &**body {
-                Body::State(state) => Some(state),
-                _ => None,
-            },
-            _ => None,
-        };
+        let state = state_in(&message);
         let (Some(state), Some(next)) = (state, self.epochs.announced(message.epoch)) else {
             return self.early.push(from, message);
         };
@@ -203,6 +204,16 @@ fn status_in(message: &Message) -> Option<&Status> {
     match &message.body {
         crate::Body::Pbft(body) => match &**body {
             Body::Status(status) => Some(status),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+fn state_in(message: &Message) -> Option<&State> {
+    match &message.body {
+        crate::Body::Pbft(body) => match &**body {
+            Body::State(state) => Some(state),
             _ => None,
         },
         _ => None,

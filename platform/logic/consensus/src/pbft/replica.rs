@@ -37,6 +37,7 @@ use crate::signer::{Macs, Signer};
 pub struct Replica {
     pub(super) signer: Signer,
     /// This replica's index in its set.
+    #[deprecated = "own_index"]
     pub(super) me: u8,
     pub(super) settings: Settings,
     pub(super) epochs: Epochs,
@@ -48,16 +49,20 @@ pub struct Replica {
     pub(super) execution: Execution,
     pub(super) replies: Replies,
     pub(super) checkpoints: Checkpoints,
+    #[deprecated = "view_changes"]
     pub(super) changes: ViewChanges,
     /// The view-change timer, which expires if the primary makes no progress.
+    #[deprecated = "view_change_timer"]
     pub(super) timer: Timer,
     pub(super) status_timer: StatusTimer,
     pub(super) status_limiter: StatusLimiter,
     pub(super) future_votes: FutureVotes,
     pub(super) broken_connections: BrokenConnections,
     /// Messages of a later epoch (version of the membership), kept until it begins here.
+    #[deprecated = "early_messages"]
     pub(super) early: EarlyMessages,
     refused: Refusals,
+    #[deprecated = "recently_executed"]
     pub(super) recent: VecDeque<Executed>,
 }
 
@@ -106,6 +111,7 @@ impl Replica {
     }
 
     /// Whether a view change is in progress here.
+    #[deprecated = "is_changing_view"]
     pub const fn is_changing(&self) -> bool {
         self.view.is_changing()
     }
@@ -116,11 +122,13 @@ impl Replica {
     }
 
     /// Last executed sequence number.
+    #[deprecated = "last_executed"]
     pub const fn executed(&self) -> u64 {
         self.execution.executed
     }
 
-    /// h: the low watermark. H is h plus [`Settings::window`].
+    /// The low watermark: the log accepts the [`Settings::window`] sequence numbers above it.
+    #[deprecated = "low_watermark"]
     pub const fn stable(&self) -> u64 {
         self.log.low()
     }
@@ -136,6 +144,7 @@ impl Replica {
     }
 
     /// The last executed batches, at most a window of them, oldest first.
+    #[deprecated = "recently_executed"]
     pub fn recent(&self) -> impl DoubleEndedIterator<Item = &Executed> {
         self.recent.iter()
     }
@@ -165,18 +174,18 @@ impl Replica {
     /// Sends one body to every other replica that is up.
     pub(super) fn broadcast(&self, membership: &Membership, body: Body, out: &mut Vec<Outgoing>) {
         let mut others = membership.others(self.me).map(|(_, to)| to);
-        let Some(first) = others.next() else {
+        let Some(mut receiver) = others.next() else {
             return;
         };
         // Each receiver but the last gets a clone; the last gets `body` itself.
-        let last = others.fold(first, |to, next| {
-            out.push(self.message_to(membership, to, body.clone()));
-            next
-        });
-        out.push(self.message_to(membership, last, body));
+        for next in others {
+            out.push(self.message_to(membership, receiver, body.clone()));
+            receiver = next;
+        }
+        out.push(self.message_to(membership, receiver, body));
     }
 
-    /// Addresses one body; the view of the message is the member's own where the kind has one.
+    /// Wraps `body` in a message for `to`. Kinds of message that belong to no view carry view 0.
     pub(super) fn message_to(&self, membership: &Membership, to: NodeId, body: Body) -> Outgoing {
         let view = match &body {
             Body::PrePrepare(_)
@@ -199,6 +208,7 @@ impl Replica {
         }
     }
 
+    /// Passes a message of the current epoch to its handler. Votes for a view that has not begun here are kept for later.
     pub(super) fn dispatch(
         &mut self,
         now: Instant,
@@ -234,7 +244,7 @@ impl Replica {
             Body::Commit(vote) => self.on_commit(&membership, vote, out),
             Body::Checkpoint(vote) => self.on_checkpoint(&membership, vote),
             Body::ViewChange(change) => self.on_view_change(&membership, from, change, out),
-            Body::NewView(new) => self.on_new_view(&membership, view, new, out),
+            Body::NewView(new_view) => self.on_new_view(&membership, view, new_view, out),
             Body::Status(status) => self.on_status(now, &membership, view, &status, out),
             Body::Batches(batches) => self.on_batches(&membership, batches, out),
             Body::State(state) => self.on_state(&membership, state, out),
@@ -277,8 +287,10 @@ impl crate::Replica for Replica {
         }
         let next =
             Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
-        let known = self.epochs.number();
-        if next.founded().is_none() || known.is_some_and(|known| known >= next.epoch()) {
+        let current_epoch = self.epochs.number();
+        if next.founded().is_none()
+            || current_epoch.is_some_and(|current_epoch| current_epoch >= next.epoch())
+        {
             return Ok(()); // The set is being built, or the epoch is known: within an epoch nobody is replaced.
         }
         self.on_announcement(now, next, out);
@@ -288,12 +300,12 @@ impl crate::Replica for Replica {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         self.broken_connections.received(now, from);
-        let known = self.epochs.number();
+        let current_epoch = self.epochs.number();
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
-        } else if known.is_none_or(|known| message.epoch > known) {
+        } else if current_epoch.is_none_or(|current_epoch| message.epoch > current_epoch) {
             self.on_future_epoch(now, from, message, out)
-        } else if known.is_some_and(|known| message.epoch < known) {
+        } else if current_epoch.is_some_and(|current_epoch| message.epoch < current_epoch) {
             self.on_past_epoch(&message, out)
         } else {
             self.dispatch(now, from, message, out)

@@ -24,7 +24,7 @@ pub(super) struct ReplyMonitor {
 #[derive(Debug)]
 struct MissingReplies {
     /// When to report the replica, or to report it again.
-    due: Instant,
+    report_at: Instant,
     reported: bool,
 }
 
@@ -40,35 +40,39 @@ impl ReplyMonitor {
     }
 
     /// A request was answered by `replied`; the others' replies are outstanding from now on.
-    pub(super) fn answered(&mut self, now: Instant, members: u8, replied: &[u8]) {
-        self.set_size = members;
-        let due = now + self.timeout;
-        for member in 0..members {
+    #[deprecated = "on_request_answered"]
+    pub(super) fn answered(&mut self, now: Instant, set_size: u8, replied: &[u8]) {
+        self.set_size = set_size;
+        let report_at = now + self.timeout;
+        for member in 0..set_size {
             if replied.contains(&member) {
                 self.received(member);
             } else {
-                self.missing
-                    .entry(member)
-                    .or_insert(MissingReplies { due, reported: false });
+                self.missing.entry(member).or_insert(MissingReplies {
+                    report_at,
+                    reported: false,
+                });
             }
         }
     }
 
     /// Records a reply. Returns whether all members have replied and no reply is outstanding.
+    #[deprecated = "record_reply"]
     pub(super) fn received(&mut self, member: u8) -> bool {
         self.missing.remove(&member);
         self.has_replied.insert(member);
         self.missing.is_empty() && self.has_replied.len() >= usize::from(self.set_size)
     }
 
-    /// Members to report now.
+    /// Returns the silent members that are due to be reported, and schedules their next report.
+    #[deprecated = "take_due_reports"]
     pub(super) fn check(&mut self, now: Instant) -> Vec<u8> {
         let repeat_after = self.timeout * REPORT_AGAIN_TIMEOUTS;
         self.missing
             .iter_mut()
-            .filter(|(_, entry)| entry.due <= now)
+            .filter(|(_, entry)| entry.report_at <= now)
             .map(|(member, entry)| {
-                entry.due = now + repeat_after;
+                entry.report_at = now + repeat_after;
                 entry.reported = true;
                 *member
             })
@@ -76,19 +80,22 @@ impl ReplyMonitor {
     }
 
     /// How many were reported and are still silent.
+    #[deprecated = "silent_count"]
     pub(super) fn silent(&self) -> u8 {
         self.missing.values().filter(|entry| entry.reported).count() as u8
     }
 
     /// Records whether all members reply; returns whether that changed.
-    pub(super) fn set_full(&mut self, full: bool) -> bool {
-        let changed = self.all_reply != Some(full);
-        self.all_reply = Some(full);
+    #[deprecated = "set_all_reply"]
+    pub(super) fn set_full(&mut self, all_reply: bool) -> bool {
+        let changed = self.all_reply != Some(all_reply);
+        self.all_reply = Some(all_reply);
         changed
     }
 
     /// When the next silent replica is due to be reported.
+    #[deprecated = "deadline"]
     pub(super) fn at(&self) -> Option<Instant> {
-        self.missing.values().map(|entry| entry.due).min()
+        self.missing.values().map(|entry| entry.report_at).min()
     }
 }

@@ -46,15 +46,15 @@ impl Replica {
             }
         }
 
-        let content = RequestDigests::of(membership.suite(), &request);
-        self.verify_request(membership, &request, &content)?;
+        let digests = RequestDigests::of(membership.suite(), &request);
+        self.verify_request(membership, &request, &digests)?;
 
         // A backup relays the worker's request, in case the primary did not get it.
         if from == NodeId::Worker(membership.set()) && self.is_voter() && !self.is_primary(membership) {
             let to = NodeId::Replica(membership.set(), primary(membership, self.view()));
             out.push(self.message_to(membership, to, Body::Request(request.clone())));
         }
-        self.pending.put(request, content);
+        self.pending.put(request, digests);
         Ok(())
     }
 
@@ -62,14 +62,15 @@ impl Replica {
         &mut self,
         membership: &Membership,
         request: &Request,
-        content: &RequestDigests,
+        digests: &RequestDigests,
     ) -> Result<(), Refusal> {
         let worker = request.sender(membership)?;
-        let statement = statement::request(&membership.scope, content.digest);
+        let statement = statement::request(&membership.scope, digests.digest);
         self.signer.verify(&worker.key, &statement, &request.signature)
     }
 
-    /// Sends the last reply of a client, signed once.
+    /// Sends a client the reply to its last executed request. The reply is cached, so that it is signed only once.
+    #[deprecated = "send_last_reply"]
     pub(super) fn reply(&mut self, membership: &Membership, client: ClientId, out: &mut Vec<Outgoing>) {
         let Some(last) = self.execution.table.last(client) else {
             return;
@@ -110,12 +111,18 @@ impl Replica {
             return;
         }
         self.send_pre_prepares(membership, out);
-        let watch = self.waiting_for(membership);
-        self.timer.watch(now, watch);
+        let awaited = self.waiting_for(membership);
+        self.timer.watch(now, awaited);
+        // The sum means nothing in itself; it only has to change when either number grows.
         let progress = self.executed() + self.stable();
-        let missing = self.is_missing_something();
-        self.status_timer
-            .update(now, &self.settings, missing, progress, !self.is_voter());
+        let is_missing_something = self.is_missing_something();
+        self.status_timer.update(
+            now,
+            &self.settings,
+            is_missing_something,
+            progress,
+            !self.is_voter(),
+        );
     }
 
     /// Handles the messages that came for this epoch before it began here.
@@ -137,8 +144,9 @@ impl Replica {
             return None;
         }
         if self.is_changing() {
-            let enough = self.changes.at_least(self.view()) >= usize::from(membership.quorum());
-            return enough.then_some(WaitingFor::View(self.view()));
+            // The new primary cannot begin its view before 2f+1 members ask for it, so its time runs only from then.
+            let has_quorum = self.changes.at_least(self.view()) >= usize::from(membership.quorum());
+            return has_quorum.then_some(WaitingFor::View(self.view()));
         }
 
         let next_sequence = || {

@@ -2,7 +2,7 @@
 //!
 //! A checkpoint is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest, and
 //! those signatures are its *proof*. A lagging replica, or a new one (a *learner*), catches up by installing a proven
-//! snapshot.
+//! snapshot. An *epoch* is one version of the set's membership.
 
 use super::client_table::ClientId;
 use super::epochs::ReplicaStatus;
@@ -20,7 +20,7 @@ impl Replica {
         self.checkpoints.stable.as_ref().map_or(0, |proof| proof.sequence)
     }
 
-    /// Whether a checkpoint is due at the last executed sequence number: every K sequence numbers, and where an epoch ends
+    /// Whether a checkpoint is due at the last executed sequence number: at a fixed interval, and where an epoch ends
     /// and the next begins.
     const fn is_checkpoint_due(&self) -> bool {
         let executed = self.executed();
@@ -28,6 +28,7 @@ impl Replica {
     }
 
     /// Takes a checkpoint and broadcasts CHECKPOINT, if one is due.
+    #[deprecated = "make_checkpoint_if_due"]
     pub(super) fn make_checkpoint(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
         let sequence = self.executed();
         if !self.is_checkpoint_due() {
@@ -56,10 +57,11 @@ impl Replica {
             }
         }
 
-        if let Some(ahead) = self.checkpoints.ahead.clone()
-            && ahead.sequence == sequence
+        // The others may have proven this checkpoint before this member reached it.
+        if let Some(kept_proof) = self.checkpoints.ahead.clone()
+            && kept_proof.sequence == sequence
         {
-            self.adopt(ahead);
+            self.adopt(kept_proof);
         }
     }
 
@@ -85,18 +87,22 @@ impl Replica {
 
     /// Uses a proof that was verified. If this member has executed that far, the log before the checkpoint is dropped; otherwise the
     /// proof is kept until it has, or until it gets the state.
+    #[deprecated = "adopt_checkpoint"]
     pub(super) fn adopt(&mut self, proof: CheckpointProof) {
         if !self.checkpoints.is_newer(&proof) {
             return;
         }
         if self.executed() < proof.sequence {
-            let is_older_than_proof =
-                |ahead: &CheckpointProof| (ahead.sequence, ahead.epoch) < (proof.sequence, proof.epoch);
+            let is_older_than_proof = |kept_proof: &CheckpointProof| {
+                (kept_proof.sequence, kept_proof.epoch) < (proof.sequence, proof.epoch)
+            };
             if self.checkpoints.ahead.as_ref().is_none_or(is_older_than_proof) {
                 self.checkpoints.ahead = Some(proof);
             }
             return;
         }
+        // If this member's state differs from the proven one, it must not make the checkpoint stable: it would then hand
+        // out its snapshot with a proof that does not match.
         let own_snapshot = self.checkpoints.snapshots.get(&proof.sequence);
         if own_snapshot.is_some_and(|(digest, _)| *digest != proof.digest) {
             return;
@@ -107,13 +113,14 @@ impl Replica {
     }
 
     /// Drops the batches that the log no longer names, except the last executed one.
+    #[deprecated = "prune_batches"]
     pub(super) fn prune(&mut self) {
         let mut needed = self.log.digests();
         needed.extend(self.recent.back().map(|executed| executed.digest));
         self.batches.retain(needed);
     }
 
-    /// STATE: the proof of a checkpoint, with its state if this member lacks that.
+    /// Handles a STATE: the proof of a checkpoint, with its state if this member lacks that.
     pub(super) fn on_state(
         &mut self,
         membership: &Membership,
@@ -122,6 +129,7 @@ impl Replica {
     ) -> Result<(), Refusal> {
         let State { proof, snapshot } = state;
         let is_learner = self.replica_status() == ReplicaStatus::Learner && proof.epoch == membership.epoch();
+        // A learner may vote only after it has installed a state of this epoch, however far it has executed.
         let needs_state = self.executed() < proof.sequence || is_learner;
         if !needs_state && !self.checkpoints.is_newer(&proof) {
             return Err(Refusal::Stale);
@@ -135,10 +143,14 @@ impl Replica {
         if state_digest(membership.suite(), &snapshot) != proof.digest {
             return Err(Refusal::Certificate);
         }
-        let restored = Execution::restore(&snapshot)
-            .filter(|restored| restored.executed == proof.sequence && restored.executed >= self.executed())
-            .filter(|restored| restored.epoch >= membership.epoch() && restored.base <= restored.executed)
-            .ok_or(Refusal::Certificate)?;
+        let restored = Execution::restore(&snapshot).ok_or(Refusal::Certificate)?;
+        // The state must be at the proven sequence number, and its epoch cannot have begun after that.
+        let is_consistent = restored.executed == proof.sequence && restored.base <= restored.executed;
+        // An older state would undo batches or a change of members.
+        let goes_back = restored.executed < self.executed() || restored.epoch < membership.epoch();
+        if !is_consistent || goes_back {
+            return Err(Refusal::Certificate);
+        }
 
         self.execution = restored;
         self.recent.clear();

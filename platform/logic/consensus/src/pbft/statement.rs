@@ -11,6 +11,9 @@ use crate::membership::Membership;
 use crate::message::pbft::{CheckpointProof, NewView, Order, PreparedProof, Request, Status, ViewChange};
 use crate::statement::{Kind, Scope, Statement};
 
+/// Stands for the sequence number in messages that have none.
+const NO_SEQUENCE: u64 = 0;
+
 /// The scope of one view of an epoch.
 pub(super) fn scope(membership: &Membership, view: u32) -> Scope {
     Scope {
@@ -48,12 +51,13 @@ impl RequestDigests {
 }
 
 fn request_digest(suite: Suite, request: &Request, jobs: &[Digest]) -> Digest {
-    let mut head = [0; 13];
-    head[..4].copy_from_slice(&request.incarnation.to_be_bytes());
-    head[4] = request.slot;
-    head[5..].copy_from_slice(&request.timestamp.to_be_bytes());
+    // 4 bytes of incarnation, 1 of slot and 8 of timestamp.
+    let mut header = [0; 13];
+    header[..4].copy_from_slice(&request.incarnation.to_be_bytes());
+    header[4] = request.slot;
+    header[5..].copy_from_slice(&request.timestamp.to_be_bytes());
     digest_each(suite, Domain::Request, |add| {
-        add(&head);
+        add(&header);
         for job in jobs {
             add(&job.0);
         }
@@ -65,7 +69,7 @@ fn request_digest(suite: Suite, request: &Request, jobs: &[Digest]) -> Digest {
 
 /// The bytes that the worker signs for a request.
 pub(crate) fn request(scope: &Scope, content: Digest) -> Statement {
-    scope.statement(Kind::Request, 0, NodeId::Worker(scope.set), &content.0)
+    scope.statement(Kind::Request, NO_SEQUENCE, NodeId::Worker(scope.set), &content.0)
 }
 
 /// The bytes that the primary signs for a PRE-PREPARE.
@@ -100,14 +104,15 @@ pub(super) fn view_change(membership: &Membership, change: &ViewChange) -> State
     replica_statement(
         &scope,
         Kind::ViewChange,
-        0,
+        NO_SEQUENCE,
         change.member,
-        &view_change_content(&scope, change).0,
+        &view_change_digest(&scope, change).0,
     )
 }
 
-fn view_change_content(scope: &Scope, change: &ViewChange) -> Digest {
+fn view_change_digest(scope: &Scope, change: &ViewChange) -> Digest {
     let mut bytes = Vec::new();
+    // The first byte says whether a checkpoint proof follows.
     match &change.stable {
         None => bytes.push(0),
         Some(proof) => {
@@ -156,11 +161,11 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
     let mut bytes = Vec::new();
     for change in &new.changes {
         bytes.push(change.member);
-        bytes.extend_from_slice(&view_change_content(&scope, change).0);
+        bytes.extend_from_slice(&view_change_digest(&scope, change).0);
         put_with_length(&mut bytes, &change.signature);
     }
 
-    let split = bytes.len();
+    let changes_end = bytes.len();
     for Order {
         sequence,
         digest,
@@ -172,13 +177,14 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
         put_with_length(&mut bytes, signature);
     }
 
-    let (changes, orders) = bytes.split_at(split);
+    let (changes, orders) = bytes.split_at(changes_end);
     let content = digest(scope.suite, Domain::Change, &[changes, orders]);
-    replica_statement(&scope, Kind::NewView, 0, primary, &content.0)
+    replica_statement(&scope, Kind::NewView, NO_SEQUENCE, primary, &content.0)
 }
 
 /// The bytes that a member authenticates for a STATUS.
 pub(super) fn status(scope: &Scope, status: &Status) -> Statement {
+    // Two numbers of 8 bytes and two flags, then 32 bytes for each digest.
     let mut body = Vec::with_capacity(18 + status.missing.len() * 32);
     body.extend_from_slice(&status.executed.to_be_bytes());
     body.extend_from_slice(&status.stable.to_be_bytes());
@@ -187,5 +193,5 @@ pub(super) fn status(scope: &Scope, status: &Status) -> Statement {
     for digest in &status.missing {
         body.extend_from_slice(&digest.0);
     }
-    replica_statement(scope, Kind::Status, 0, status.member, &body)
+    replica_statement(scope, Kind::Status, NO_SEQUENCE, status.member, &body)
 }

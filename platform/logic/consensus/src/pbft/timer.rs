@@ -27,49 +27,53 @@ pub(super) enum WaitingFor {
 /// The view-change timer of a backup.
 #[derive(Debug)]
 pub(super) struct Timer {
-    base: Duration,
+    base_timeout: Duration,
     doublings: u32,
     has_executed_since_timeout: bool,
     /// What the timer waits for, and when it expires; none while it is stopped.
-    watch: Option<(WaitingFor, Instant)>,
+    running: Option<(WaitingFor, Instant)>,
 }
 
 impl Timer {
-    pub(super) const fn new(base: Duration) -> Self {
+    pub(super) const fn new(base_timeout: Duration) -> Self {
         Self {
-            base,
+            base_timeout,
             doublings: 0,
             has_executed_since_timeout: true,
-            watch: None,
+            running: None,
         }
     }
 
     /// Starts the timer for `awaited`, unless it runs for that already; stops it for none.
+    #[deprecated = "wait_for"]
     pub(super) fn watch(&mut self, now: Instant, awaited: Option<WaitingFor>) {
         let Some(awaited) = awaited else {
-            self.watch = None;
+            self.running = None;
             return;
         };
-        if self.watch.is_none_or(|(watched, _)| watched != awaited) {
-            self.watch = Some((awaited, now + self.base * (1 << self.doublings)));
+        if self.running.is_none_or(|(watched, _)| watched != awaited) {
+            self.running = Some((awaited, now + self.base_timeout * (1 << self.doublings)));
         }
     }
 
+    #[deprecated = "waiting_for"]
     pub(super) fn watched(&self) -> Option<WaitingFor> {
-        self.watch.map(|(awaited, _)| awaited)
+        self.running.map(|(awaited, _)| awaited)
     }
 
+    #[deprecated = "deadline"]
     pub(super) fn at(&self) -> Option<Instant> {
-        self.watch.map(|(_, at)| at)
+        self.running.map(|(_, at)| at)
     }
 
+    #[deprecated = "has_expired"]
     pub(super) fn expired(&self, now: Instant) -> bool {
         self.at().is_some_and(|at| at <= now)
     }
 
     /// Stops the timer, because a view is entered or left.
     pub(super) fn stop(&mut self) {
-        self.watch = None;
+        self.running = None;
     }
 
     /// The view timed out. If nothing was executed since the last time, the next one gets twice as long.
@@ -78,10 +82,11 @@ impl Timer {
             self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
         }
         self.has_executed_since_timeout = false;
-        self.watch = None;
+        self.running = None;
     }
 
-    /// Something new was executed.
+    /// Returns to the base timeout, because something new was executed.
+    #[deprecated = "reset_backoff"]
     pub(super) fn progress(&mut self) {
         self.doublings = 0;
         self.has_executed_since_timeout = true;

@@ -36,6 +36,7 @@ impl View {
     }
 
     /// Whether `view` has yet to begin here.
+    #[deprecated = "has_yet_to_enter"]
     pub(super) const fn is_before(self, view: u32) -> bool {
         view > self.number || (view == self.number && self.changing)
     }
@@ -45,7 +46,7 @@ impl View {
         target > self.number || (target == self.number && !self.changing)
     }
 
-    /// Skips the views below `first`, with which the epoch of a copied state began.
+    /// Moves on to view `first` unless it is past that. A new member learns its first view from the state that it copies.
     pub(super) fn skip_to(&mut self, first: u32) {
         self.number = self.number.max(first);
     }

@@ -1,7 +1,6 @@
 //! When a VIEW-CHANGE is valid, and which PRE-PREPAREs follow from 2f+1 of them (OSDI'99, section 4.4).
 //!
-//! The letters are the paper's. In a VIEW-CHANGE, n_s is the sender's last stable checkpoint, C is the proof of that
-//! checkpoint, and P lists the batches that the sender prepared after it.
+//! A VIEW-CHANGE proves its sender's last stable checkpoint, and lists the batches that the sender prepared after it.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +13,26 @@ use crate::replica::Refusal;
 use crate::signer::Signer;
 
 impl ViewChange {
-    /// Whether it is valid: it is signed, C proves its checkpoint n_s, and each entry of P is a certificate of an earlier view between
-    /// the watermarks. Without C, n_s is `base`, where the epoch began. Certificates for which `has_certificate` is true are not verified.
+    /// Checks the signature, the proof of the checkpoint, and that the prepared certificates are of earlier views and
+    /// ascend within `window` above the checkpoint, or above `epoch_start` if there is none. Certificates for which
+    /// `has_certificate` is true are not verified again.
     pub(super) fn check(
         &self,
         signer: &mut Signer,
         membership: &Membership,
-        base: u64,
+        epoch_start: u64,
         window: u64,
         has_certificate: impl Fn(&PreparedProof) -> bool,
     ) -> Result<(), Refusal> {
-        let low = self.stable.as_ref().map_or(base, |proof| proof.sequence);
-        let mut last = low;
+        let low_watermark = self.stable.as_ref().map_or(epoch_start, |proof| proof.sequence);
+        let mut previous_sequence = low_watermark;
         for proof in &*self.prepared {
-            let is_in_window = last < proof.sequence && proof.sequence <= low.saturating_add(window);
-            if !is_in_window || proof.view >= self.view {
+            let is_ascending_in_window =
+                previous_sequence < proof.sequence && proof.sequence <= low_watermark.saturating_add(window);
+            if !is_ascending_in_window || proof.view >= self.view {
                 return Err(Refusal::OutOfBounds);
             }
-            last = proof.sequence;
+            previous_sequence = proof.sequence;
         }
 
         let statement = view_change(membership, self);
@@ -46,46 +47,52 @@ impl ViewChange {
     }
 }
 
-/// What follows from the VIEW-CHANGEs of a new view (V): its first checkpoint (min-s), and its PRE-PREPAREs (O) as (sequence
-/// number, digest).
+/// What follows from the VIEW-CHANGEs of a new view.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct NewViewPlan {
+    /// The highest checkpoint among them, from which the view starts.
     pub(super) stable: Option<CheckpointProof>,
+    /// The sequence number and batch digest of each PRE-PREPARE that the new primary must send.
     pub(super) orders: Vec<(u64, Digest)>,
 }
 
 impl NewViewPlan {
     /// Fills every sequence number from the highest checkpoint to the highest certificate: the batch that was
     /// prepared there in the highest view, or the null request if none was.
-    pub(super) fn of(changes: &[ViewChange], null: Digest, base: u64) -> Self {
+    pub(super) fn of(changes: &[ViewChange], null_request_digest: Digest, epoch_start: u64) -> Self {
         let stable = changes
             .iter()
             .filter_map(|change| change.stable.as_ref())
             .max_by_key(|proof| proof.sequence)
             .cloned();
-        let low = stable.as_ref().map_or(base, |proof| proof.sequence);
+        let low_watermark = stable.as_ref().map_or(epoch_start, |proof| proof.sequence);
 
         let mut proof_of_highest_view: BTreeMap<u64, &PreparedProof> = BTreeMap::new();
         for proof in changes.iter().flat_map(|change| &*change.prepared) {
-            if proof.sequence <= low {
+            if proof.sequence <= low_watermark {
                 continue;
             }
-            let known = proof_of_highest_view.entry(proof.sequence).or_insert(proof);
-            if (proof.view > known.view) != mutant::is(Mutant::LowestView) {
-                *known = proof;
+            let best = proof_of_highest_view.entry(proof.sequence).or_insert(proof);
+            let is_better = if mutant::is(Mutant::LowestView) {
+                proof.view <= best.view
+            } else {
+                proof.view > best.view
+            };
+            if is_better {
+                *best = proof;
             }
         }
 
-        let high = proof_of_highest_view
+        let highest_prepared = proof_of_highest_view
             .last_key_value()
-            .map_or(low, |(sequence, _)| *sequence);
-        let orders = (low.saturating_add(1)..=high)
+            .map_or(low_watermark, |(sequence, _)| *sequence);
+        let orders = (low_watermark.saturating_add(1)..=highest_prepared)
             .map(|sequence| {
                 (
                     sequence,
                     proof_of_highest_view
                         .get(&sequence)
-                        .map_or(null, |proof| proof.digest),
+                        .map_or(null_request_digest, |proof| proof.digest),
                 )
             })
             .collect();
@@ -98,6 +105,7 @@ impl NewViewPlan {
 pub(super) struct ViewChanges {
     received: BTreeMap<u8, ViewChange>,
     /// The NEW-VIEW of the current view, for members that missed it.
+    #[deprecated = "current_new_view"]
     pub(super) entered: Option<NewView>,
 }
 
@@ -116,6 +124,7 @@ impl ViewChanges {
     }
 
     /// How many members asked for `view` or a later one.
+    #[deprecated = "count_asking_for_at_least"]
     pub(super) fn at_least(&self, view: u32) -> usize {
         self.received
             .values()
@@ -132,8 +141,8 @@ impl ViewChanges {
             .collect()
     }
 
-    /// The smallest requested view above `view`, if `need` members sent VIEW-CHANGE for views above it.
-    pub(super) fn view_to_join(&self, view: u32, need: u8) -> Option<u32> {
+    /// The smallest requested view above `view`, if `needed` members sent VIEW-CHANGE for views above it.
+    pub(super) fn view_to_join(&self, view: u32, needed: u8) -> Option<u32> {
         let later_views: Vec<u32> = self
             .received
             .values()
@@ -143,7 +152,7 @@ impl ViewChanges {
         if mutant::is(Mutant::NoJoin) {
             return None;
         }
-        if later_views.len() < usize::from(need) {
+        if later_views.len() < usize::from(needed) {
             return None;
         }
         later_views.into_iter().min()
