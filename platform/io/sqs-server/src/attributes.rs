@@ -58,31 +58,35 @@ const REDRIVE: &str = "RedrivePolicy";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RedrivePolicy {
     /// The ARN of the dead-letter queue.
+    #[deprecated = "dead_letter_arn"]
     pub(crate) target: String,
-    /// `maxReceiveCount`.
+    /// How often a message may be received before it moves there (`maxReceiveCount`).
+    #[deprecated = "max_receives"]
     pub(crate) receives: u32,
 }
 
 impl Attributes {
     /// Parses the attributes that a client sets; `max_bytes` bounds `MaximumMessageSize`. Fails as a whole if
     /// any is invalid.
+    #[deprecated = "parse"]
     pub(crate) fn read(given: BTreeMap<String, String>, max_bytes: usize) -> Result<Self, SqsError> {
-        let mut read = BTreeMap::new();
+        let mut validated = BTreeMap::new();
         for (name, value) in given {
-            let value = match NUMERIC_ATTRIBUTES.iter().find(|row| row.name == name) {
+            let value = match NUMERIC_ATTRIBUTES.iter().find(|attribute| attribute.name == name) {
                 Some(&NumericAttribute { min, max, .. }) => {
-                    number(&name, &value, min, max.min(server_maximum(&name, max_bytes)))?
+                    normalize_number(&name, &value, min, max.min(server_maximum(&name, max_bytes)))?
                 }
+                // An empty value asks for the policy to be removed.
                 None if name == REDRIVE && value.is_empty() => value,
                 None if name == REDRIVE => {
-                    redrive(&value)?;
+                    parse_redrive_policy(&value)?;
                     value
                 }
                 None => return Err(unknown(&name)),
             };
-            read.insert(name, value);
+            validated.insert(name, value);
         }
-        Ok(Self(read))
+        Ok(Self(validated))
     }
 
     /// Overwrites attributes with those of `given`. An empty redrive policy removes the policy.
@@ -92,6 +96,7 @@ impl Attributes {
     }
 
     /// The first attribute here whose value differs from that of `queue`.
+    #[deprecated = "first_difference"]
     pub(crate) fn differs_from(&self, queue: &Self, max_bytes: usize) -> Option<&str> {
         let differs = |(name, value): &(&String, &String)| {
             let current = queue.text(name, max_bytes);
@@ -101,20 +106,26 @@ impl Attributes {
         self.0.iter().find(differs).map(|(name, _)| name.as_str())
     }
 
-    /// A value as it is shown; the default of a number that is not set.
+    /// The value of an attribute as clients see it. A numeric attribute that is not set has its default.
+    #[deprecated = "value_or_default"]
     pub(crate) fn text(&self, name: &str, max_bytes: usize) -> Option<String> {
-        let set = self.0.get(name).cloned();
-        set.or_else(|| {
-            let row = NUMERIC_ATTRIBUTES.iter().find(|row| row.name == name)?;
+        let explicit = self.0.get(name).cloned();
+        explicit.or_else(|| {
+            let attribute = NUMERIC_ATTRIBUTES
+                .iter()
+                .find(|attribute| attribute.name == name)?;
             // The default, capped by the server.
-            Some(row.default.min(server_maximum(name, max_bytes)).to_string())
+            Some(attribute.default.min(server_maximum(name, max_bytes)).to_string())
         })
     }
 
     /// Names of everything that has a value.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         let redrive = self.0.contains_key(REDRIVE).then_some(REDRIVE);
-        NUMERIC_ATTRIBUTES.iter().map(|row| row.name).chain(redrive)
+        NUMERIC_ATTRIBUTES
+            .iter()
+            .map(|attribute| attribute.name)
+            .chain(redrive)
     }
 
     /// The value of a numeric attribute; 0 for any other name.
@@ -124,8 +135,9 @@ impl Attributes {
     }
 
     /// Where dead letters go.
+    #[deprecated = "redrive_policy"]
     pub(crate) fn redrive(&self) -> Option<RedrivePolicy> {
-        redrive(self.0.get(REDRIVE)?).ok()
+        parse_redrive_policy(self.0.get(REDRIVE)?).ok()
     }
 }
 
@@ -139,7 +151,7 @@ fn server_maximum(name: &str, max_bytes: usize) -> u64 {
 }
 
 /// Checks that `value` is a number from `min` to `max`, and returns it in canonical form.
-fn number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsError> {
+fn normalize_number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsError> {
     let number = value.trim().parse::<u64>().ok();
     match number.filter(|number| (min..=max).contains(number)) {
         Some(number) => Ok(number.to_string()),
@@ -151,7 +163,7 @@ fn number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsErro
 }
 
 /// Reads a policy as Amazon takes it: the count as a number or as a text.
-fn redrive(text: &str) -> Result<RedrivePolicy, SqsError> {
+fn parse_redrive_policy(text: &str) -> Result<RedrivePolicy, SqsError> {
     let invalid = |reason: &str| {
         let message = format!("Value {text} for parameter RedrivePolicy is invalid. Reason: {reason}.");
         SqsError::new(ErrorKind::InvalidParameter, message)
@@ -174,6 +186,7 @@ fn redrive(text: &str) -> Result<RedrivePolicy, SqsError> {
 }
 
 /// An attribute that this server does not keep.
+#[deprecated = "unknown_attribute"]
 pub(crate) fn unknown(name: &str) -> SqsError {
     let message = format!("The attribute {name} is unknown, or not offered by this server.");
     SqsError::new(ErrorKind::InvalidAttributeName, message)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::{ErrorKind, SqsError};
 use crate::input::required;
 
-/// Entries of one batch.
+/// The maximum number of entries in a batch.
 const MAX_ENTRIES: usize = 10;
 
 /// The input of a batch action.
@@ -28,6 +28,7 @@ struct Entry<E> {
 
 impl<E> Batch<E> {
     /// The entries with their ids, which are distinct; a batch that breaks a rule fails as a whole.
+    #[deprecated = "into_checked_entries"]
     pub(crate) fn entries(self) -> Result<Vec<(String, E)>, SqsError> {
         let entries = required("Entries", self.entries)?;
         if entries.is_empty() {
@@ -41,7 +42,7 @@ impl<E> Batch<E> {
             );
             return Err(SqsError::new(ErrorKind::TooManyEntries, message));
         }
-        let mut ids = BTreeSet::new();
+        let mut seen_ids = BTreeSet::new();
         let mut checked = Vec::with_capacity(entries.len());
         for entry in entries {
             let id = required("Id", entry.id)?;
@@ -51,7 +52,7 @@ impl<E> Batch<E> {
                                It can be at most 80 letters long.";
                 return Err(SqsError::new(ErrorKind::InvalidEntryId, message));
             }
-            if !ids.insert(id.clone()) {
+            if !seen_ids.insert(id.clone()) {
                 return Err(SqsError::new(
                     ErrorKind::DuplicateEntryIds,
                     format!("Id {id} repeated."),
@@ -110,7 +111,7 @@ impl<T> FromIterator<(String, Result<T, SqsError>)> for Results<T> {
     }
 }
 
-/// The output of an entry that has none.
+/// The response of an action or a batch entry that returns no data.
 #[derive(Debug, Serialize)]
 pub(crate) struct EmptyResponse {}
 

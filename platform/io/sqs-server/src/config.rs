@@ -11,21 +11,21 @@ use tally_model::Limits;
 pub struct ServerConfig {
     /// Where it listens; port 0 for any.
     pub listen: SocketAddr,
-    /// A second address for probes and metrics alone; `None` for none. They are answered on `listen` too.
+    /// A second address for probes and metrics alone; optional, because they are answered on `listen` too.
     pub health: Option<SocketAddr>,
-    /// Its file, or a directory for it.
+    /// The store's file, or the directory that holds it.
     pub data: PathBuf,
     /// The region in its ARNs.
     pub region: String,
-    /// Bytes of one message, and of the messages of one call; 1 MiB at Amazon, here up to 15 MiB.
+    /// The size limit of one message, and of the messages of one call; 1 MiB at Amazon, here up to 15 MiB.
     pub message_bytes: usize,
-    /// Bytes of all messages together, which are kept in memory; above it sends are throttled.
+    /// The size limit of all messages together, which are kept in memory; above it sends are throttled.
     pub stored_bytes: usize,
-    /// Most queues; beyond that no more can be created.
+    /// The maximum number of queues.
     pub queues: usize,
     /// Messages of a queue that may be in flight at once.
     pub in_flight: u64,
-    /// Bytes of requests being read or answered at once; more wait.
+    /// The memory budget of all requests in progress. A request that does not fit waits.
     pub request_bytes: usize,
     /// Connections, header bytes and time-outs; the other limits of the public API do not concern a queue.
     pub limits: Limits,
@@ -33,6 +33,7 @@ pub struct ServerConfig {
 
 impl ServerConfig {
     /// The upper limit of [`ServerConfig::message_bytes`]: the store's limit, minus room for attributes.
+    #[deprecated = "MAX_MESSAGE_BYTES"]
     pub const LARGEST: usize = tally_embedded::BODY_LIMIT - (1 << 20);
 
     /// A configuration with Amazon's limits, for this address and file.

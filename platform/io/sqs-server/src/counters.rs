@@ -32,6 +32,7 @@ pub(crate) const OUTCOMES: [&str; 3] = ["ok", "sender", "receiver"];
 /// Counts since the start of the process.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
+    /// Requests, indexed by position in `ACTIONS` and then in `OUTCOMES`.
     pub(crate) actions: [[AtomicU64; OUTCOMES.len()]; ACTIONS.len()],
     pub(crate) sent: AtomicU64,
     pub(crate) received: AtomicU64,
@@ -43,31 +44,40 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// Counts an action by its result. Unknown actions are not counted, because clients can make up any number of names.
+    #[deprecated = "count_action"]
     pub(crate) fn performed(&self, action: &str, fault: Option<&SqsError>) {
         // An index into `OUTCOMES`.
-        let outcome = fault.map_or(0, |fault| if fault.is_sender_fault() { 1 } else { 2 });
+        let outcome = match fault {
+            None => 0,
+            Some(fault) if fault.is_sender_fault() => 1,
+            Some(_) => 2,
+        };
         if let Some(index) = ACTIONS.iter().position(|known| *known == action) {
             self.actions[index][outcome].fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Counts messages that were stored.
+    #[deprecated = "count_sent"]
     pub(crate) fn sent(&self, count: usize) {
         self.sent.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Counts messages that were handed out.
+    #[deprecated = "count_received"]
     pub(crate) fn received(&self, count: usize) {
         self.received.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Counts a receive that is under way, until the value is dropped.
+    #[deprecated = "track_poll"]
     pub(crate) fn poll(&self) -> PollGuard<'_> {
         self.polls.fetch_add(1, Ordering::Relaxed);
         PollGuard(&self.polls)
     }
 
     /// Counts messages that were deleted by receipt.
+    #[deprecated = "count_deleted"]
     pub(crate) fn deleted(&self, count: usize) {
         self.deleted.fetch_add(count as u64, Ordering::Relaxed);
     }

@@ -7,10 +7,10 @@ use md5::{Digest, Md5};
 
 use crate::envelope::Attribute;
 
-/// The transport type of a value in the digest.
-const TEXT: u8 = 1;
-/// See [`TEXT`].
-const BINARY: u8 = 2;
+/// The byte that is hashed before a string or a number.
+const TEXT_MARKER: u8 = 1;
+/// The byte that is hashed before a binary value.
+const BINARY_MARKER: u8 = 2;
 
 /// The digest of a text, as hexadecimal digits.
 pub(crate) fn of_text(text: &str) -> String {
@@ -29,11 +29,11 @@ pub(crate) fn of_attributes(attributes: &BTreeMap<String, Attribute>) -> Option<
         hash_with_length(&mut hash, attribute.data_type.as_bytes());
         match &attribute.string_value {
             Some(text) => {
-                hash.update([TEXT]);
+                hash.update([TEXT_MARKER]);
                 hash_with_length(&mut hash, text.as_bytes());
             }
             None => {
-                hash.update([BINARY]);
+                hash.update([BINARY_MARKER]);
                 hash_with_length(&mut hash, &attribute.binary().unwrap_or_default());
             }
         }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tally_embedded::QueueId;
 
-/// One message attribute, as it travels.
+/// One message attribute, in the form that requests and responses use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Attribute {
@@ -23,11 +23,13 @@ pub(crate) struct Attribute {
 
 impl Attribute {
     /// The bytes of a binary value; `None` if it has none, or if it is not Base64.
+    #[deprecated = "decode_binary"]
     pub(crate) fn binary(&self) -> Option<Vec<u8>> {
         STANDARD.decode(self.binary_value.as_ref()?).ok()
     }
 
     /// What it counts towards the size of a message, without its name.
+    #[deprecated = "size_bytes"]
     pub(crate) fn bytes(&self) -> usize {
         let binary = self.binary().map_or(0, |bytes| bytes.len());
         self.data_type.len() + self.string_value.as_ref().map_or(0, String::len) + binary
@@ -76,15 +78,18 @@ impl Envelope {
 }
 
 /// Milliseconds of Unix time.
+#[deprecated = "unix_millis"]
 pub(crate) fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A random UUID (RFC 9562, version 4) from 128 random bits.
 pub(crate) fn uuid(bits: u128) -> String {
-    // Sets the version field to 4 and the variant field to binary 10.
-    let bits = (((bits & !(0xf << 76)) | (4 << 76)) & !(0b11 << 62)) | (0b10 << 62);
+    // The version field is 4.
+    let bits = (bits & !(0xf << 76)) | (4 << 76);
+    // The variant field is binary 10.
+    let bits = (bits & !(0b11 << 62)) | (0b10 << 62);
     let hex = format!("{bits:032x}");
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

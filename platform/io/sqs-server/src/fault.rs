@@ -18,14 +18,15 @@ struct WireForm {
     status: u16,
 }
 
+/// Declares `ErrorKind` from rows of the form `Variant = JSON type, query protocol code, HTTP status;`.
 macro_rules! kinds {
-    ($($(#[$meta:meta])* $kind:ident = $shape:literal, $code:literal, $status:literal;)+) => {
+    ($($(#[$meta:meta])* $kind:ident = $json_type:literal, $query_code:literal, $status:literal;)+) => {
         /// What is wrong.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum ErrorKind { $($(#[$meta])* $kind),+ }
         impl ErrorKind {
             fn wire_form(self) -> WireForm {
-                match self { $(Self::$kind => WireForm { json_type: $shape, query_code: $code, status: $status }),+ }
+                match self { $(Self::$kind => WireForm { json_type: $json_type, query_code: $query_code, status: $status }),+ }
             }
         }
     };
@@ -87,6 +88,7 @@ impl SqsError {
     }
 
     /// The header `x-amzn-query-error`.
+    #[deprecated = "query_error_header"]
     pub(crate) fn query_error(&self) -> String {
         let party = if self.is_sender_fault() {
             "Sender"

@@ -33,7 +33,7 @@ pub(crate) type HttpResponse = Response<Full<Bytes>>;
 #[derive(Clone, Debug)]
 pub(crate) struct App {
     pub(crate) service: Arc<Service>,
-    /// The memory budget for request bodies, in units.
+    /// The memory budget for request bodies: one permit per `BUDGET_UNIT_BYTES`.
     budget: Arc<Semaphore>,
     /// Whether it answers actions, or probes and metrics alone.
     serves_actions: bool,
@@ -41,8 +41,10 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) fn new(service: Arc<Service>) -> Self {
-        let units = (service.config.request_bytes / BUDGET_UNIT_BYTES)
-            .max(service.config.max_request_bytes() / BUDGET_UNIT_BYTES + 1);
+        let configured_units = service.config.request_bytes / BUDGET_UNIT_BYTES;
+        let largest_request_units = service.config.max_request_bytes() / BUDGET_UNIT_BYTES + 1;
+        // A request that needs more than the whole budget would wait for ever.
+        let units = configured_units.max(largest_request_units);
         Self {
             service,
             budget: Arc::new(Semaphore::new(units.min(Semaphore::MAX_PERMITS))),
@@ -51,6 +53,7 @@ impl App {
     }
 
     /// A copy that serves only probes and metrics.
+    #[deprecated = "probes_only"]
     pub(crate) fn probes(&self) -> Self {
         Self {
             serves_actions: false,
@@ -89,12 +92,12 @@ impl App {
 
     async fn handle_action(self, request: Request<Incoming>) -> HttpResponse {
         let (head, body) = request.into_parts();
-        let Some(action) = target(&head.headers) else {
+        let Some(action) = requested_action(&head.headers) else {
             let message =
                 "send `X-Amz-Target: AmazonSQS.<action>` and a JSON body; the query protocol is not spoken";
-            return closing(refuse(&SqsError::new(ErrorKind::UnknownAction, message)));
+            return with_connection_close(error_response(&SqsError::new(ErrorKind::UnknownAction, message)));
         };
-        let length = match self.length(&head.headers) {
+        let length = match self.content_length(&head.headers) {
             Ok(length) => length,
             Err(refusal) => return *refusal,
         };
@@ -102,7 +105,7 @@ impl App {
         // The semaphore is never closed, and has room for the largest request.
         let units = (length / BUDGET_UNIT_BYTES + 1) as u32;
         let Ok(_permit) = self.budget.acquire_many(units).await else {
-            return closing(refuse(&SqsError::new(
+            return with_connection_close(error_response(&SqsError::new(
                 ErrorKind::Internal,
                 "the server is closing",
             )));
@@ -111,7 +114,7 @@ impl App {
         let read = Limited::new(body, length).collect();
         let read = tokio::time::timeout(self.service.config.limits.body_timeout, read).await;
         let Ok(Ok(body)) = read else {
-            return closing(respond(
+            return with_connection_close(respond(
                 StatusCode::REQUEST_TIMEOUT,
                 "text/plain",
                 "the body did not arrive\n",
@@ -127,14 +130,20 @@ impl App {
         self.service.metrics.performed(action, result.as_ref().err());
         match result {
             Ok(json) => respond(StatusCode::OK, JSON, json),
-            Err(fault) => refuse(&fault),
+            Err(fault) => error_response(&fault),
         }
     }
 
     /// The announced length of a body. It is required, so that memory can be reserved before the body is read.
-    fn length(&self, headers: &HeaderMap) -> Result<usize, Box<HttpResponse>> {
+    fn content_length(&self, headers: &HeaderMap) -> Result<usize, Box<HttpResponse>> {
         let max_bytes = self.service.config.max_request_bytes();
-        let refusal = |status, text: String| Err(Box::new(closing(respond(status, "text/plain", text))));
+        let refusal = |status, text: String| {
+            Err(Box::new(with_connection_close(respond(
+                status,
+                "text/plain",
+                text,
+            ))))
+        };
         let Some(length) = headers.get(header::CONTENT_LENGTH) else {
             return refusal(StatusCode::LENGTH_REQUIRED, "send Content-Length\n".to_owned());
         };
@@ -164,7 +173,7 @@ impl Tower<Request<Incoming>> for App {
 }
 
 /// The action that a request asks for.
-fn target(headers: &HeaderMap) -> Option<&str> {
+fn requested_action(headers: &HeaderMap) -> Option<&str> {
     headers
         .get("x-amz-target")?
         .to_str()
@@ -183,7 +192,7 @@ fn respond(status: StatusCode, content_type: &'static str, body: impl Into<Bytes
     response
 }
 
-fn refuse(fault: &SqsError) -> HttpResponse {
+fn error_response(fault: &SqsError) -> HttpResponse {
     let mut response = respond(fault.status(), JSON, fault.body());
     if let Ok(code) = HeaderValue::from_str(&fault.query_error()) {
         response.headers_mut().insert("x-amzn-query-error", code);
@@ -191,8 +200,8 @@ fn refuse(fault: &SqsError) -> HttpResponse {
     response
 }
 
-/// The connection is of no further use: the rest of the body was not read.
-fn closing(mut response: HttpResponse) -> HttpResponse {
+/// Closes the connection after this response. It cannot be reused, because part of the request body is unread.
+fn with_connection_close(mut response: HttpResponse) -> HttpResponse {
     let headers = response.headers_mut();
     headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     response
@@ -201,5 +210,5 @@ fn closing(mut response: HttpResponse) -> HttpResponse {
 /// The response to a request whose length is ambiguous.
 pub(crate) fn ambiguous() -> HttpResponse {
     let text = "Content-Length together with Transfer-Encoding, or a pipelined chunked request\n";
-    closing(respond(StatusCode::BAD_REQUEST, "text/plain", text))
+    with_connection_close(respond(StatusCode::BAD_REQUEST, "text/plain", text))
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer};
 use crate::fault::{ErrorKind, SqsError};
 
 /// The input of an action. Unknown fields are ignored, as Amazon does: SDKs are newer than servers.
+#[deprecated = "parse_input"]
 pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
     // A request without a body means one without parameters.
     let body = if body.is_empty() { b"{}" } else { body };
@@ -27,7 +28,7 @@ pub(crate) fn required<T>(name: &str, value: Option<T>) -> Result<T, SqsError> {
     })
 }
 
-/// A number within its range.
+/// Checks that the parameter `name` is within `range`, which must not include negative numbers.
 pub(crate) fn check_range(name: &str, value: i64, range: RangeInclusive<i64>) -> Result<u64, SqsError> {
     if range.contains(&value) {
         Ok(value as u64)
@@ -48,13 +49,13 @@ impl<'de> Deserialize<'de> for LenientInt {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         #[serde(untagged)]
-        enum Either {
+        enum NumberOrText {
             Number(i64),
             Text(String),
         }
-        match Either::deserialize(deserializer)? {
-            Either::Number(number) => Ok(Self(number)),
-            Either::Text(text) => text.trim().parse().map(Self).map_err(serde::de::Error::custom),
+        match NumberOrText::deserialize(deserializer)? {
+            NumberOrText::Number(number) => Ok(Self(number)),
+            NumberOrText::Text(text) => text.trim().parse().map(Self).map_err(serde::de::Error::custom),
         }
     }
 }

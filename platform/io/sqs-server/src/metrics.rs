@@ -10,14 +10,14 @@ use crate::service::Service;
 pub(crate) fn page(service: &Service) -> String {
     let mut text = String::with_capacity(4096);
     // Writing to a String cannot fail.
-    let _infallible = actions(&mut text, &service.metrics)
-        .and_then(|()| messages(&mut text, service))
-        .and_then(|()| depths(&mut text, service));
+    let _infallible = write_action_counts(&mut text, &service.metrics)
+        .and_then(|()| write_server_totals(&mut text, service))
+        .and_then(|()| write_queue_depths(&mut text, service));
     text.push_str("# EOF\n");
     text
 }
 
-fn actions(text: &mut String, metrics: &Metrics) -> Result {
+fn write_action_counts(text: &mut String, metrics: &Metrics) -> Result {
     writeln!(
         text,
         "# HELP tally_sqs_requests Actions by how they ended: ok, the sender's fault, the server's."
@@ -37,7 +37,7 @@ fn actions(text: &mut String, metrics: &Metrics) -> Result {
     Ok(())
 }
 
-fn messages(text: &mut String, service: &Service) -> Result {
+fn write_server_totals(text: &mut String, service: &Service) -> Result {
     let metrics = &service.metrics;
     for (name, help, counter) in [
         ("tally_sqs_messages_sent", "Messages stored.", &metrics.sent),
@@ -80,17 +80,17 @@ fn messages(text: &mut String, service: &Service) -> Result {
     Ok(())
 }
 
-fn depths(text: &mut String, service: &Service) -> Result {
+fn write_queue_depths(text: &mut String, service: &Service) -> Result {
     writeln!(
         text,
         "# HELP tally_queue_depth Messages of a queue.\n# TYPE tally_queue_depth gauge"
     )?;
     for name in service.registry.names("", None, usize::MAX) {
-        let entry = service.registry.get(&name);
-        let Some(counts) = entry
-            .ok()
-            .and_then(|entry| service.store.message_counts(entry.id()).ok())
-        else {
+        // The queue may have been deleted since the names were listed.
+        let Ok(entry) = service.registry.get(&name) else {
+            continue;
+        };
+        let Ok(counts) = service.store.message_counts(entry.id()) else {
             continue;
         };
         for (state, count) in [

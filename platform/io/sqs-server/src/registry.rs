@@ -54,19 +54,22 @@ impl Registry {
         let mut knows_every_queue = true;
         for (key, value) in store.list(PREFIX, usize::MAX).await? {
             match serde_json::from_str::<Entry>(&value.value) {
-                Ok(entry) => drop(queues.insert(key[PREFIX.len()..].to_owned(), entry)),
+                Ok(entry) => {
+                    let name = key[PREFIX.len()..].to_owned();
+                    queues.insert(name, entry);
+                }
                 Err(error) => {
                     tracing::error!(key, %error, "a queue cannot be read and is left alone");
                     knows_every_queue = false;
                 }
             }
         }
-        for orphan in store.occupied() {
+        for queue_id in store.occupied() {
             // Messages without a known queue may belong to one that could not be read.
-            if knows_every_queue && !queues.values().any(|entry| entry.id() == orphan) {
-                let messages = store.purge(orphan);
+            if knows_every_queue && !queues.values().any(|entry| entry.id() == queue_id) {
+                let messages = store.purge(queue_id);
                 tracing::warn!(
-                    queue = orphan.0,
+                    queue = queue_id.0,
                     messages,
                     "messages of a deleted queue were left"
                 );
@@ -77,7 +80,7 @@ impl Registry {
             update_lock: Mutex::new(()),
             max_queues,
         };
-        registry.configure(store);
+        registry.apply_policies(store);
         Ok(registry)
     }
 
@@ -87,7 +90,7 @@ impl Registry {
             .ok_or_else(SqsError::no_queue)
     }
 
-    /// Names with a prefix after `after`, in order.
+    /// Up to `limit` queue names that start with `prefix` and sort after `after`, in order.
     pub(crate) fn names(&self, prefix: &str, after: Option<&str>, limit: usize) -> Vec<String> {
         self.read(|queues| {
             let names = queues.keys().filter(|name| name.starts_with(prefix));
@@ -97,6 +100,7 @@ impl Registry {
     }
 
     /// Names of the queues whose dead letters go to this one.
+    #[deprecated = "dead_letter_sources"]
     pub(crate) fn sources(&self, arn: &str) -> Vec<String> {
         let is_source = |entry: &Entry| {
             entry
@@ -114,15 +118,15 @@ impl Registry {
     /// `to`, and the receives up to then. None if no redrive policy leads to `to` any more.
     pub(crate) fn redrive_source(&self, from: QueueId, to: QueueId) -> Option<(String, u32)> {
         self.read(|queues| {
-            let (mut current, mut received) = (from, 0);
-            // Redrive policies may form a cycle.
+            let (mut current, mut total_receives) = (from, 0);
+            // Redrive policies may form a cycle, so the walk takes at most one step per queue.
             for _ in 0..queues.len() {
                 let (name, entry) = queues.iter().find(|(_, entry)| entry.id() == current)?;
                 let policy = entry.attributes.redrive()?;
-                received += policy.receives;
+                total_receives += policy.receives;
                 current = queues.get(name_of_arn(&policy.target))?.id();
                 if current == to {
-                    return Some((name.clone(), received));
+                    return Some((name.clone(), total_receives));
                 }
             }
             None
@@ -138,7 +142,7 @@ impl Registry {
         max_bytes: usize,
     ) -> Result<(), SqsError> {
         let _guard = self.update_lock.lock().await;
-        self.check_target(&given)?;
+        self.check_dead_letter_queue(&given)?;
         if let Ok(entry) = self.get(name) {
             return match given.differs_from(&entry.attributes, max_bytes) {
                 None => Ok(()),
@@ -154,10 +158,11 @@ impl Registry {
             let message = format!("This server keeps at most {} queues.", self.max_queues);
             return Err(SqsError::new(ErrorKind::OverLimit, message));
         }
+        // Merging drops an empty redrive policy.
         let mut attributes = Attributes::default();
         attributes.merge(given);
         let entry = Entry {
-            id: next_id(store).await?,
+            id: allocate_id(store).await?,
             created: now() / 1000,
             modified: now() / 1000,
             attributes,
@@ -166,10 +171,11 @@ impl Registry {
     }
 
     /// Sets attributes of a queue.
+    #[deprecated = "set_attributes"]
     pub(crate) async fn set(&self, store: &Embedded, name: &str, given: Attributes) -> Result<(), SqsError> {
         let _guard = self.update_lock.lock().await;
         let mut entry = self.get(name)?;
-        self.check_target(&given)?;
+        self.check_dead_letter_queue(&given)?;
         entry.attributes.merge(given);
         entry.modified = now() / 1000;
         self.put(store, name, entry).await
@@ -182,7 +188,7 @@ impl Registry {
         self.write(|queues| queues.remove(name));
         store.configure(entry.id(), Policy::default());
         store.purge(entry.id());
-        self.configure(store);
+        self.apply_policies(store);
         MetadataStore::delete(store, &format!("{PREFIX}{name}"), Precondition::Any).await?;
         Ok(())
     }
@@ -194,12 +200,12 @@ impl Registry {
             .put(&format!("{PREFIX}{name}"), text, Precondition::Any)
             .await?;
         self.write(|queues| queues.insert(name.to_owned(), entry));
-        self.configure(store);
+        self.apply_policies(store);
         Ok(())
     }
 
     /// A dead-letter queue must exist when it is named.
-    fn check_target(&self, given: &Attributes) -> Result<(), SqsError> {
+    fn check_dead_letter_queue(&self, given: &Attributes) -> Result<(), SqsError> {
         match given.redrive() {
             Some(policy) if self.get(name_of_arn(&policy.target)).is_err() => {
                 let message = format!(
@@ -213,7 +219,7 @@ impl Registry {
     }
 
     /// Configures the store's queues. A dead-letter queue that was deleted gets no messages until it is created again.
-    fn configure(&self, store: &Embedded) {
+    fn apply_policies(&self, store: &Embedded) {
         self.read(|queues| {
             for entry in queues.values() {
                 let redrive = entry.attributes.redrive().and_then(|policy| {
@@ -223,6 +229,7 @@ impl Registry {
                         receives: policy.receives,
                     })
                 });
+                // The second argument, the size limit, does not affect this attribute.
                 let seconds = entry.attributes.number("VisibilityTimeout", usize::MAX);
                 let visibility = std::time::Duration::from_secs(seconds);
                 store.configure(entry.id(), Policy { visibility, redrive });
@@ -240,7 +247,7 @@ impl Registry {
 }
 
 /// An id that no queue ever had; durable before it is used.
-async fn next_id(store: &Embedded) -> Result<u32, SqsError> {
+async fn allocate_id(store: &Embedded) -> Result<u32, SqsError> {
     let stored = store.get(NEXT_ID_KEY).await?;
     let next = stored
         .and_then(|stored| stored.value.parse().ok())

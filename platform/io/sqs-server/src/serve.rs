@@ -16,7 +16,8 @@ use crate::registry::Registry;
 use crate::service::Service;
 
 /// The response to a connection above the cap.
-const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
+const TOO_MANY_CONNECTIONS: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 30\r\n\r\nthe connection cap is reached\n";
 
 /// Why the server cannot start, or had to stop.
@@ -45,6 +46,7 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Server {
     listener: TcpListener,
+    /// A second listener, for probes and metrics only.
     health: Option<TcpListener>,
     address: SocketAddr,
     app: App,
@@ -63,7 +65,7 @@ impl Server {
                 ServerConfig::LARGEST
             )));
         }
-        // The platform's own queues stay empty here; every queue is one that a client made.
+        // The store's built-in queues stay empty: this server uses only queues that clients create.
         let path = config.data.clone();
         let opened = tokio::task::spawn_blocking(move || Embedded::open(path, Settings::default())).await;
         let store = opened.map_err(|error| Error::Config(format!("opening the store ended: {error}")))??;
@@ -105,13 +107,13 @@ impl Server {
         let service = Arc::clone(&self.app.service);
         let stop = service.stop.clone();
         let probes = self.app.probes();
-        let main = tally_listen::serve(self.listener, listen_config(self.app), stop.cancelled());
-        let health = async {
+        let serve_actions = tally_listen::serve(self.listener, listen_config(self.app), stop.cancelled());
+        let serve_probes = async {
             if let Some(listener) = self.health {
                 tally_listen::serve(listener, listen_config(probes), stop.cancelled()).await;
             }
         };
-        let stop_reason = async {
+        let wait_for_stop = async {
             let stop_reason = tokio::select! {
                 () = shutdown => Ok(()),
                 error = service.store.broken() => Err(Error::Store(error)),
@@ -119,7 +121,7 @@ impl Server {
             stop.cancel();
             stop_reason
         };
-        let ((), (), result) = tokio::join!(main, health, stop_reason);
+        let ((), (), result) = tokio::join!(serve_actions, serve_probes, wait_for_stop);
         result
     }
 }
@@ -136,7 +138,7 @@ fn listen_config(app: App) -> Listen<App, http_body_util::Full<bytes::Bytes>> {
         service: app,
         limits: service.config.limits,
         connections: Arc::clone(&service.metrics.connections),
-        refusal: REFUSAL,
+        refusal: TOO_MANY_CONNECTIONS,
         ambiguous,
         stop: service.stop.clone(),
     }

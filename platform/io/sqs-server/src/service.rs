@@ -33,7 +33,9 @@ pub(crate) struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// The queue that a URL names: its last part is the name. Hosts differ by how a client reached the server.
+    /// The name and registry entry of the queue that a URL refers to. Only the last path segment matters, because
+    /// the host depends on how the client reached the server.
+    #[deprecated = "find_queue"]
     pub(crate) fn queue(self, url: Option<&str>) -> Result<(String, Entry), SqsError> {
         let url = required("QueueUrl", url)?;
         let name = url.trim_end_matches('/').rsplit('/').next().unwrap_or(url);

@@ -9,7 +9,7 @@ use crate::Error;
 use crate::error::{is_transient_code, strip_namespace};
 use crate::pacing::{MAX_ROUNDS, backoff};
 
-/// Entries of one batch call.
+/// The maximum number of entries in one batch call.
 pub(crate) const MAX_ENTRIES: usize = 10;
 /// Concurrent batches of one list.
 const MAX_CONCURRENT_BATCHES: usize = 8;
@@ -20,8 +20,8 @@ pub(crate) fn split_batches(sizes: &[usize], limit: usize) -> Vec<Range<usize>> 
     let mut ranges = Vec::with_capacity(sizes.len().div_ceil(MAX_ENTRIES));
     let (mut start, mut bytes) = (0, 0);
     for (index, &size) in sizes.iter().enumerate() {
-        let full = index - start == MAX_ENTRIES || bytes + size > limit;
-        if full && index > start {
+        let is_full = index - start == MAX_ENTRIES || bytes + size > limit;
+        if is_full && index > start {
             ranges.push(start..index);
             (start, bytes) = (index, 0);
         }
@@ -41,17 +41,18 @@ pub(crate) async fn in_batches<F>(
 where
     F: Future<Output = Result<Vec<FailedEntry>, Error>>,
 {
-    let mut all = vec![None; ranges.last().map_or(0, |range| range.end)];
-    for ranges in ranges.chunks(MAX_CONCURRENT_BATCHES) {
-        let calls: Vec<F> = ranges.iter().cloned().map(&batch).collect();
-        for (range, failed) in ranges.iter().zip(try_join_all(calls).await?) {
+    let entry_count = ranges.last().map_or(0, |range| range.end);
+    let mut failure_by_entry = vec![None; entry_count];
+    for concurrent in ranges.chunks(MAX_CONCURRENT_BATCHES) {
+        let calls: Vec<F> = concurrent.iter().cloned().map(&batch).collect();
+        for (range, failed) in concurrent.iter().zip(try_join_all(calls).await?) {
             for entry in failed {
                 let position = range.start + entry.index;
-                all[position] = Some(entry);
+                failure_by_entry[position] = Some(entry);
             }
         }
     }
-    Ok(all)
+    Ok(failure_by_entry)
 }
 
 /// An entry that failed.
@@ -66,15 +67,16 @@ pub(crate) struct FailedEntry {
 }
 
 /// The entries that failed. An entry that is missing from the response counts as failed.
+#[deprecated = "failed_entries"]
 pub(crate) fn failures<'a>(
     attempted: &[usize],
     succeeded: impl IntoIterator<Item = &'a str>,
     failed: &[BatchResultErrorEntry],
 ) -> Vec<FailedEntry> {
     let succeeded: Vec<usize> = succeeded.into_iter().filter_map(|id| id.parse().ok()).collect();
-    let missing = attempted.iter().filter(|index| !succeeded.contains(index));
-    let reported = |index: usize| failed.iter().find(|entry| entry.id().parse() == Ok(index));
-    let describe = |&index: &usize| match reported(index) {
+    let unsuccessful = attempted.iter().filter(|index| !succeeded.contains(index));
+    let find_reported_error = |index: usize| failed.iter().find(|entry| entry.id().parse() == Ok(index));
+    let describe = |&index: &usize| match find_reported_error(index) {
         Some(entry) => FailedEntry {
             index,
             code: strip_namespace(entry.code()).to_owned(),
@@ -88,7 +90,7 @@ pub(crate) fn failures<'a>(
             retryable: true,
         },
     };
-    missing.map(describe).collect()
+    unsuccessful.map(describe).collect()
 }
 
 /// Retries entries that fail transiently, and returns those that failed permanently. `attempt` gets the

@@ -28,12 +28,12 @@ const MAX_ATTEMPTS: u32 = 3;
 /// Builds a client without connecting.
 pub(crate) fn client(config: &SqsConfig) -> Result<Client, Error> {
     let region = Region::new(config.region.clone());
-    let http = connector(config)?;
+    let http = http_client(config)?;
     let mut builder = Config::builder()
         .behavior_version(BehaviorVersion::latest())
         .region(region.clone())
         .http_client(http)
-        .credentials_provider(credentials(config, region)?)
+        .credentials_provider(credentials_provider(config, region)?)
         .retry_config(RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS))
         .timeout_config(timeouts(ATTEMPT_TIMEOUT));
     builder.set_endpoint_url(config.endpoint.clone());
@@ -41,15 +41,15 @@ pub(crate) fn client(config: &SqsConfig) -> Result<Client, Error> {
 }
 
 /// Time-outs of a call whose attempts may take this long.
-pub(crate) fn timeouts(attempt: Duration) -> TimeoutConfig {
+pub(crate) fn timeouts(attempt_timeout: Duration) -> TimeoutConfig {
     TimeoutConfig::builder()
         .connect_timeout(CONNECT_TIMEOUT)
-        .operation_attempt_timeout(attempt)
+        .operation_attempt_timeout(attempt_timeout)
         .build()
 }
 
-/// Plain HTTP for an `http` endpoint; otherwise TLS by ring, the only crypto provider among the dependencies.
-fn connector(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
+/// Plain HTTP for an `http` endpoint; otherwise TLS with the `ring` crate, the only crypto provider among the dependencies.
+fn http_client(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
     if config
         .endpoint
         .as_deref()
@@ -57,10 +57,10 @@ fn connector(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
     {
         return Ok(Builder::new().build_http());
     }
-    tls_connector(config)
+    https_client(config)
 }
 
-fn tls_connector(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
+fn https_client(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
     let mut trust = TrustStore::default();
     if let Some(path) = &config.ca_bundle {
         let pem = std::fs::read(path).map_err(|error| {
@@ -77,9 +77,10 @@ fn tls_connector(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
 }
 
 /// The credentials provider; the SDK calls it on demand, caches the result, and refreshes it before it expires.
-fn credentials(config: &SqsConfig, region: Region) -> Result<SharedCredentialsProvider, Error> {
+fn credentials_provider(config: &SqsConfig, region: Region) -> Result<SharedCredentialsProvider, Error> {
     Ok(match config.credentials {
         Credentials::Unchecked => {
+            // Key id, secret key, no session token, no expiry, and the provider's name.
             SharedCredentialsProvider::new(Keys::new("tally", "checked-by-nobody", None, None, "constant"))
         }
         Credentials::Environment => {
@@ -91,7 +92,7 @@ fn credentials(config: &SqsConfig, region: Region) -> Result<SharedCredentialsPr
             // The token service is Amazon's even if the queue is not, so it always needs TLS.
             let provider = ProviderConfig::without_region()
                 .with_region(Some(region))
-                .with_http_client(tls_connector(config)?);
+                .with_http_client(https_client(config)?);
             SharedCredentialsProvider::new(
                 WebIdentityTokenCredentialsProvider::builder()
                     .configure(&provider)

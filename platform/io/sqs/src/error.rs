@@ -104,8 +104,9 @@ impl Error {
         self
     }
 
-    /// A call that failed as a whole. Lost connections and time-outs are transient, and so is what the service calls its
-    /// own fault.
+    /// A call that failed as a whole. Lost connections and time-outs are transient, and so is an error that the
+    /// service reports as its own fault.
+    #[deprecated = "from_sdk"]
     pub(crate) fn call<E>(call: &'static str, queue: &str, error: &SdkError<E, HttpResponse>) -> Self
     where
         E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
@@ -137,7 +138,7 @@ pub(crate) fn is_transient_code(code: &str) -> bool {
     TRANSIENT_CODES.contains(&strip_namespace(code))
 }
 
-/// A code without the namespace that the query protocol had.
+/// An error code without its namespace: `AWS.SimpleQueueService.NonExistentQueue` becomes `NonExistentQueue`.
 pub(crate) fn strip_namespace(code: &str) -> &str {
     code.rsplit(['.', '#']).next().unwrap_or(code)
 }

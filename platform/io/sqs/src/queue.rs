@@ -14,8 +14,10 @@ use crate::sqs::Inner;
 use crate::{Error, Sqs, connect, depth, sending, setup};
 
 /// The longest wait of one receive.
-const LONG_POLL: Duration = Duration::from_secs(20);
+const MAX_POLL_WAIT: Duration = Duration::from_secs(20);
 
+/// Asks the service how many messages are visible and how many are in flight.
+///
 /// Amazon counts over many servers: the two numbers are not a consistent snapshot, and they "become
 /// consistent at least 1 minute after producers stop sending" (API reference, `GetQueueAttributes`). `tally
 /// serve queue` counts exactly.
@@ -55,16 +57,17 @@ impl Queue for Sqs {
         if limit == 0 {
             return Ok(Vec::new());
         }
-        let wait = wait.min(LONG_POLL);
-        let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
-        let timeouts = connect::timeouts(connect::ATTEMPT_TIMEOUT + Duration::from_secs(seconds));
+        let wait = wait.min(MAX_POLL_WAIT);
+        // Rounded up, so that a wait of less than a second still waits.
+        let wait_seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
+        let timeouts = connect::timeouts(connect::ATTEMPT_TIMEOUT + Duration::from_secs(wait_seconds));
         let response = self
             .0
             .client
             .receive_message()
             .queue_url(self.0.url(queue))
             .max_number_of_messages(limit.min(MAX_ENTRIES) as i32)
-            .wait_time_seconds(seconds as i32)
+            .wait_time_seconds(wait_seconds as i32)
             // Set on every receive: a change of the queue's default lease may take a minute to apply.
             .visibility_timeout(self.0.config.visibility.as_secs() as i32)
             .message_system_attribute_names(MessageSystemAttributeName::ApproximateReceiveCount)
@@ -77,7 +80,7 @@ impl Queue for Sqs {
             .messages
             .unwrap_or_default()
             .into_iter()
-            .filter_map(delivery)
+            .filter_map(to_delivery)
             .collect())
     }
 
@@ -98,18 +101,15 @@ impl Queue for Sqs {
 
     /// Two approximations; at Amazon they may be a minute old and of different moments, and are asked for every ten seconds at most.
     async fn depth(&self, queue: QueueName) -> Result<Depth, Error> {
-        let age = if self.0.config.endpoint.is_none() {
-            depth::MAX_AGE
-        } else {
-            Duration::ZERO
-        };
+        let is_amazon = self.0.config.endpoint.is_none();
+        let max_cache_age = if is_amazon { depth::MAX_AGE } else { Duration::ZERO };
         let fetch = fetch_depth(&self.0, queue);
-        self.0.depths.get(queue, age, fetch).await
+        self.0.depths.get(queue, max_cache_age, fetch).await
     }
 }
 
-/// A message without a receipt cannot be deleted, so nobody may own it.
-fn delivery(message: Message) -> Option<Delivery> {
+/// Returns `None` for a message without a receipt, because its receiver could never delete it.
+fn to_delivery(message: Message) -> Option<Delivery> {
     let received = message
         .attributes()
         .and_then(|attributes| attributes.get(&MessageSystemAttributeName::ApproximateReceiveCount))

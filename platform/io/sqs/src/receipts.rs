@@ -13,6 +13,8 @@ use crate::batch::{FailedEntry, entries_error, failures, in_batches, retry_faile
 use crate::error::strip_namespace;
 use crate::sqs::Inner;
 
+/// The longest lease that SQS accepts.
+const MAX_LEASE_SECONDS: u64 = 12 * 3600;
 /// Codes by which SQS reports a stale receipt. It answers `InvalidParameterValue` for a receipt whose message was deleted, and
 /// the receipt is the only value in an entry that can be wrong.
 const STALE_CODES: &[&str] = &[
@@ -34,7 +36,7 @@ impl ReceiptAction {
     /// Leases are rounded up to whole seconds, so that none is shorter than requested.
     pub(crate) fn extend(lease: Duration) -> Self {
         let seconds = lease.as_secs() + u64::from(lease.subsec_nanos() > 0);
-        Self::Extend(seconds.min(12 * 3600) as i32)
+        Self::Extend(seconds.min(MAX_LEASE_SECONDS) as i32)
     }
 
     fn api_name(self) -> &'static str {
@@ -52,20 +54,22 @@ pub(crate) async fn apply(
     receipts: Vec<Receipt>,
     action: ReceiptAction,
 ) -> Result<usize, Error> {
-    let (name, shared) = (sqs.name(queue), Arc::clone(sqs));
+    let name = sqs.name(queue);
+    let shared = Arc::clone(sqs);
     let call = move |receipts| apply_in_batches(Arc::clone(&shared), queue, receipts, action);
     let refused = match action {
+        // Deletes of concurrent callers are combined into shared calls.
         ReceiptAction::Delete => sqs.deletes[queue.index()].join(receipts, call).await?,
         ReceiptAction::Extend(_) => call(receipts).await?,
     };
-    let (stale, invalid): (Vec<_>, Vec<_>) = refused
+    let (stale, other_failures): (Vec<_>, Vec<_>) = refused
         .into_iter()
         .flatten()
         .partition(|entry| STALE_CODES.contains(&strip_namespace(&entry.code)));
-    if invalid.is_empty() {
+    if other_failures.is_empty() {
         Ok(stale.len())
     } else {
-        Err(entries_error(action.api_name(), name, &invalid, false))
+        Err(entries_error(action.api_name(), name, &other_failures, false))
     }
 }
 
@@ -78,7 +82,8 @@ async fn apply_in_batches(
 ) -> Result<Vec<Option<FailedEntry>>, Error> {
     let (sqs, receipts) = (&*sqs, &receipts);
     // Receipts have no size limit: with all sizes 0, batches are split by their number of entries alone.
-    in_batches(&split_batches(&vec![0; receipts.len()], 0), |range| {
+    let ranges = split_batches(&vec![0; receipts.len()], 0);
+    in_batches(&ranges, |range| {
         let receipts = &receipts[range];
         retry_failed(
             action.api_name(),
@@ -95,6 +100,7 @@ async fn apply_in_batches(
     .await
 }
 
+/// Makes one call for the receipts at the `pending` indices, and returns the entries that failed.
 async fn delete(
     sqs: &Inner,
     queue: QueueName,
@@ -114,6 +120,7 @@ async fn delete(
     Ok(failures(&pending, succeeded, response.failed()))
 }
 
+/// Makes one call for the receipts at the `pending` indices, and returns the entries that failed.
 async fn extend(
     sqs: &Inner,
     queue: QueueName,

@@ -9,7 +9,7 @@ use crate::Error;
 use crate::batch::{FailedEntry, entries_error, failures, in_batches, retry_failed, split_batches};
 use crate::sqs::Inner;
 
-const CALL: &str = "SendMessageBatch";
+const API_NAME: &str = "SendMessageBatch";
 
 /// Stores all messages. After an error some may be stored, and a retry duplicates them, which at-least-once
 /// delivery allows.
@@ -23,18 +23,19 @@ pub(crate) async fn send(sqs: &Arc<Inner>, queue: QueueName, bodies: Vec<String>
         });
     }
     let shared = Arc::clone(sqs);
-    let call = move |bodies| store(Arc::clone(&shared), queue, bodies);
+    let call = move |bodies| send_in_batches(Arc::clone(&shared), queue, bodies);
+    // Messages of concurrent callers are combined into shared calls.
     let outcomes = sqs.sends[queue.index()].join(bodies, call).await?;
     let refused: Vec<FailedEntry> = outcomes.into_iter().flatten().collect();
     if refused.is_empty() {
         Ok(())
     } else {
-        Err(entries_error(CALL, sqs.name(queue), &refused, false))
+        Err(entries_error(API_NAME, sqs.name(queue), &refused, false))
     }
 }
 
 /// Returns a failure for each message that can never be stored.
-async fn store(
+async fn send_in_batches(
     sqs: Arc<Inner>,
     queue: QueueName,
     bodies: Vec<String>,
@@ -43,14 +44,15 @@ async fn store(
     let (sqs, bodies) = (&*sqs, &bodies);
     in_batches(&split_batches(&sizes, sqs.config.batch_bytes), |range| {
         let bodies = &bodies[range];
-        retry_failed(CALL, sqs.name(queue), bodies.len(), move |pending| {
-            attempt(sqs, queue, bodies, pending)
+        retry_failed(API_NAME, sqs.name(queue), bodies.len(), move |pending| {
+            send_batch(sqs, queue, bodies, pending)
         })
     })
     .await
 }
 
-async fn attempt(
+/// Makes one call for the bodies at the `pending` indices, and returns the entries that failed.
+async fn send_batch(
     sqs: &Inner,
     queue: QueueName,
     bodies: &[String],
@@ -65,7 +67,7 @@ async fn attempt(
         call = call.entries(entry);
     }
     let response = call.send().await;
-    let response = response.map_err(|error| sqs.failed(CALL, queue, &error))?;
+    let response = response.map_err(|error| sqs.failed(API_NAME, queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
     Ok(failures(&pending, succeeded, response.failed()))
 }

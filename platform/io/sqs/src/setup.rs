@@ -20,16 +20,18 @@ pub(crate) const PROPAGATION_TIME: Duration = Duration::from_mins(1);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The URL of every queue, by [`QueueName::index`].
+#[deprecated = "find_or_create_queues"]
 pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<String>, Error> {
     if !config.create {
-        return try_join_all(QueueName::ALL.map(|queue| find(client, config.name(queue)))).await;
+        return try_join_all(QueueName::ALL.map(|queue| find_url(client, config.name(queue)))).await;
     }
     // The other queues name the dead-letter queue, so it is created first.
     let dead_letter_url = create(client, config, QueueName::Dead, None).await?;
-    let arn =
-        retry_while_missing(async || arn(client, &config.name(QueueName::Dead), &dead_letter_url).await)
-            .await?;
-    let create = QueueName::ALL.map(|queue| {
+    let arn = retry_while_missing(async || {
+        fetch_arn(client, &config.name(QueueName::Dead), &dead_letter_url).await
+    })
+    .await?;
+    let creations = QueueName::ALL.map(|queue| {
         let (dead_letter_url, arn) = (&dead_letter_url, &arn);
         async move {
             match queue {
@@ -38,7 +40,7 @@ pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<Stri
             }
         }
     });
-    try_join_all(create).await
+    try_join_all(creations).await
 }
 
 /// Retries for up to a minute while a new queue is reported as missing.
@@ -52,7 +54,7 @@ async fn retry_while_missing<T>(mut fetch: impl AsyncFnMut() -> Result<T, Error>
     }
 }
 
-async fn find(client: &Client, name: String) -> Result<String, Error> {
+async fn find_url(client: &Client, name: String) -> Result<String, Error> {
     let found = client.get_queue_url().queue_name(&name).send().await;
     let found = found.map_err(|error| Error::call("GetQueueUrl", &name, &error))?;
     found
@@ -68,7 +70,7 @@ async fn create(
     dead_letter_arn: Option<&String>,
 ) -> Result<String, Error> {
     let name = config.name(queue);
-    let desired = attributes(config, dead_letter_arn);
+    let desired = desired_attributes(config, dead_letter_arn);
     let created = client
         .create_queue()
         .queue_name(&name)
@@ -84,24 +86,27 @@ async fn create(
         Err(error) => Error::call("CreateQueue", &name, &error),
     };
     // "A queue already exists with the same name and a different value for attribute ..."
-    let exists = error
+    let exists_with_other_attributes = error
         .code()
         .is_some_and(|code| ["QueueAlreadyExists", "QueueNameExists"].contains(&strip_namespace(code)));
-    if !exists {
+    if !exists_with_other_attributes {
         return Err(error);
     }
-    // It exists; another role may have created it just now.
-    let url = retry_while_missing(async || find(client, name.clone()).await).await?;
+    // Another process may have created it just now, so it can still be reported as missing.
+    let url = retry_while_missing(async || find_url(client, name.clone()).await).await?;
     retry_while_missing(async || {
-        let set = client.set_queue_attributes().queue_url(&url);
-        let set = set.set_attributes(Some(desired.clone())).send().await;
-        set.map_err(|error| Error::call("SetQueueAttributes", &name, &error))
+        let request = client.set_queue_attributes().queue_url(&url);
+        let response = request.set_attributes(Some(desired.clone())).send().await;
+        response.map_err(|error| Error::call("SetQueueAttributes", &name, &error))
     })
     .await?;
     Ok(url)
 }
 
-fn attributes(config: &SqsConfig, dead_letter_arn: Option<&String>) -> HashMap<QueueAttributeName, String> {
+fn desired_attributes(
+    config: &SqsConfig,
+    dead_letter_arn: Option<&String>,
+) -> HashMap<QueueAttributeName, String> {
     let mut desired = HashMap::from([
         (
             QueueAttributeName::VisibilityTimeout,
@@ -123,7 +128,7 @@ fn attributes(config: &SqsConfig, dead_letter_arn: Option<&String>) -> HashMap<Q
     desired
 }
 
-async fn arn(client: &Client, name: &str, url: &str) -> Result<String, Error> {
+async fn fetch_arn(client: &Client, name: &str, url: &str) -> Result<String, Error> {
     let response = client
         .get_queue_attributes()
         .queue_url(url)

@@ -14,6 +14,7 @@ use crate::batch::{FailedEntry, MAX_ENTRIES};
 use crate::depth::DepthCache;
 use crate::{Error, SqsConfig, connect, setup};
 
+/// How sends are combined into shared calls.
 const SEND_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
     full: MAX_ENTRIES,
@@ -39,10 +40,11 @@ pub(crate) struct Inner {
     urls: Vec<String>,
     names: Vec<String>,
     /// When the queues were created or found.
-    connected: Instant,
+    connected_at: Instant,
     pub(crate) depths: DepthCache,
-    /// By [`QueueName::index`].
+    /// Combines the sends of concurrent callers into shared calls; one per queue, by [`QueueName::index`].
     pub(crate) sends: [Coalescer<String, Option<FailedEntry>, Error>; QueueName::ALL.len()],
+    /// The same for deletes.
     pub(crate) deletes: [Coalescer<Receipt, Option<FailedEntry>, Error>; QueueName::ALL.len()],
 }
 
@@ -61,7 +63,7 @@ impl Sqs {
             config,
             urls,
             names,
-            connected: Instant::now(),
+            connected_at: Instant::now(),
             depths: DepthCache::default(),
             sends: std::array::from_fn(|_| Coalescer::new(SEND_PACING)),
             deletes: std::array::from_fn(|_| Coalescer::new(DELETE_PACING)),
@@ -92,6 +94,7 @@ impl Inner {
     }
 
     /// The error of a call on a queue. A new queue takes time to propagate, so a missing queue is transient at first.
+    #[deprecated = "call_error"]
     pub(crate) fn failed<E>(
         &self,
         call: &'static str,
@@ -102,8 +105,8 @@ impl Inner {
         E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
     {
         let error = Error::call(call, self.name(queue), error);
-        let is_new = self.config.create && self.connected.elapsed() < setup::PROPAGATION_TIME;
-        if is_new && error.is_missing_queue() {
+        let may_be_propagating = self.config.create && self.connected_at.elapsed() < setup::PROPAGATION_TIME;
+        if may_be_propagating && error.is_missing_queue() {
             error.into_transient()
         } else {
             error

@@ -21,6 +21,7 @@ const ORIGIN_WIDE_HEADERS: [&str; 4] = [
 pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::<String, String>::new();
     for (name, value) in &request.headers {
+        // Repeated headers are joined into one variable.
         let separator = if name == "cookie" { "; " } else { ", " };
         variables
             .entry(format!("HTTP_{}", name.to_ascii_uppercase().replace('-', "_")))
@@ -31,19 +32,20 @@ pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<
         variables.insert("CONTENT_TYPE".to_owned(), content_type);
     }
     if !request.body.is_empty() {
-        // Section 4.1.18 lets a server leave out the second, but some libraries read no body without it.
+        // Section 4.1.18 lets a server leave out `HTTP_CONTENT_LENGTH`, but some libraries read no body without it.
         for name in ["CONTENT_LENGTH", "HTTP_CONTENT_LENGTH"] {
             variables.insert(name.to_owned(), request.body.len().to_string());
         }
     }
 
-    let script = format!("{PATH_PREFIX}{function}");
+    let script_name = format!("{PATH_PREFIX}{function}");
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
-    let path_info = percent_decode_str(path.strip_prefix(&script).unwrap_or(path)).decode_utf8_lossy();
+    let path_info = percent_decode_str(path.strip_prefix(&script_name).unwrap_or(path)).decode_utf8_lossy();
+    // A NUL would end the environment variable early.
     let path_info = path_info.replace('\0', "\u{fffd}");
     let host = variables.get("HTTP_HOST").cloned().unwrap_or_default();
     let (server, port) = match host.rsplit_once(':') {
-        // The colons of an IPv6 address stand in brackets.
+        // In `[::1]` the last colon belongs to the IPv6 address, and no port follows.
         Some((server, port)) if !port.ends_with(']') => (server, port),
         Some(_) | None => (host.as_str(), "80"),
     };
@@ -55,7 +57,7 @@ pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<
         ("REMOTE_ADDR", &request.client),
         ("REQUEST_METHOD", &request.method),
         ("REQUEST_URI", &request.target),
-        ("SCRIPT_NAME", &script),
+        ("SCRIPT_NAME", &script_name),
         ("SERVER_NAME", server),
         ("SERVER_PORT", port),
         ("SERVER_PROTOCOL", "HTTP/1.1"),
@@ -68,7 +70,7 @@ pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<
 /// The response in a program's standard output (section 6).
 ///
 /// # Errors
-/// What is wrong with it. Any client sees that, so it quotes nothing of the output.
+/// A description of what is invalid. Any client can see it, so it never quotes the output.
 pub(crate) fn parse_response(output: &[u8], method: &str) -> Result<HttpResponse, String> {
     let (mut headers, body) = split_head(output)?;
     if body.len() > MAX_BODY_BYTES {
@@ -83,26 +85,28 @@ pub(crate) fn parse_response(output: &[u8], method: &str) -> Result<HttpResponse
         _ => return Err("it has two `Status` headers".to_owned()),
     };
 
-    // These have no content (RFC 9110, 15), and what is not sent must not be certified.
+    // These statuses have no content (RFC 9110, 15). Their body is dropped here, so that the replicas sign only what
+    // the client will receive.
     let has_content = !matches!(status, 204 | 205 | 304);
     let body = if has_content { body } else { &[] };
-    let is_longer = |length: &&str| length.parse::<usize>().is_ok_and(|length| length > body.len());
-    if has_content && method != "HEAD" && values_of(&headers, "content-length").iter().any(is_longer) {
+    let exceeds_body = |length: &&str| length.parse::<usize>().is_ok_and(|length| length > body.len());
+    if has_content && method != "HEAD" && values_of(&headers, "content-length").iter().any(exceeds_body) {
         return Err("its body is shorter than its `Content-Length`".to_owned());
     }
 
-    // The gateway frames the body. Only a response to HEAD can state a length that it does not have.
-    let states_length = method == "HEAD"
+    // The gateway sets `Content-Length` itself. Only a response to HEAD can state a length that it does not have.
+    let keeps_content_length = method == "HEAD"
         && body.is_empty()
         && matches!(values_of(&headers, "content-length").as_slice(), [length] if length.parse::<u32>().is_ok());
-    let connection = values_of(&headers, "connection").join(",").to_ascii_lowercase();
+    // `Connection` names further headers that must not be forwarded.
+    let connection_options = values_of(&headers, "connection").join(",").to_ascii_lowercase();
     headers.retain(|(name, _)| {
         let name = name.as_str();
         let is_dropped = name == "status"
-            || (name == "content-length" && !states_length)
+            || (name == "content-length" && !keeps_content_length)
             || name.starts_with("tally-")
             || HOP_BY_HOP_HEADERS.contains(&name)
-            || connection.split(',').any(|option| option.trim() == name)
+            || connection_options.split(',').any(|option| option.trim() == name)
             || ORIGIN_WIDE_HEADERS.contains(&name);
         !is_dropped
     });

@@ -6,21 +6,23 @@ use wasmi::ResourceLimiter;
 use wasmi::errors::{LimiterError, MemoryError, TableError};
 
 /// The fuel of a call. The engine charges about one unit for each instruction.
+#[deprecated = "FUEL_PER_CALL"]
 pub(crate) const FUEL: u64 = 1_000_000_000;
 /// The fuel of a brief call, which is one by `Program::call_briefly`.
 pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
 /// The CPU time of a brief call.
+#[deprecated = "BRIEF_CPU_TIME"]
 pub(crate) const BRIEF_TIME: Duration = Duration::from_millis(500);
 /// A call's wall-clock limit, as a multiple of its CPU time limit. On a crowded machine the scheduler would otherwise
 /// consider the worker and its replicas unresponsive and replace them, and the call would start over for ever.
 pub(crate) const WALL_TIME_PER_CPU_TIME: u32 = 4;
-/// After so much fuel a call pauses, and its CPU time is read.
+/// A call pauses whenever it has used this much fuel, so that its time limits can be checked.
 pub(crate) const FUEL_PER_PAUSE: u64 = 1_000_000;
 /// The fuel of a module's `start` section, which the engine cannot pause. Compilers put a program in `_start` instead.
 pub(crate) const START_SECTION_FUEL: u64 = 10_000_000;
 /// The price of a WASI call, besides one unit for each byte that it touches.
 pub(crate) const FUEL_PER_SYSCALL: u64 = 500;
-/// Makes bulk memory instructions take about as long for their fuel as others.
+/// The price of bulk memory instructions, chosen so that a unit of fuel takes about as long as in other instructions.
 pub(crate) const BYTES_COPIED_PER_FUEL: u32 = 8;
 pub(crate) const MAX_MEMORY_BYTES: usize = 64 << 20;
 pub(crate) const MAX_CALL_DEPTH: usize = 10_000;
@@ -34,6 +36,7 @@ const MAX_TABLE_ELEMENTS: usize = 200_000;
 /// Bounds memory and tables, and records whether the guest asked for too much memory or the host ran out of it.
 #[derive(Debug, Default)]
 pub(crate) struct Limiter {
+    /// The guest asked for more than `MAX_MEMORY_BYTES`.
     pub(crate) has_refused_memory: bool,
     /// The host could not allocate what the guest was entitled to. Another replica might, so the run is void.
     pub(crate) has_host_failed: bool,

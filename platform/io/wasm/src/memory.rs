@@ -6,6 +6,7 @@ pub(crate) struct OutOfBounds;
 pub(crate) struct Memory<'a> {
     bytes: &'a mut [u8],
     /// Bytes read or written so far.
+    #[deprecated = "bytes_touched"]
     pub(crate) touched: u64,
 }
 
@@ -24,6 +25,7 @@ impl<'a> Memory<'a> {
     }
 
     /// Reads an unsigned little-endian integer of `width` bytes, at most 8.
+    #[deprecated = "read_uint"]
     pub(crate) fn read(&mut self, address: usize, width: usize) -> Result<u64, OutOfBounds> {
         let mut bytes = [0; 8];
         bytes[..width].copy_from_slice(self.slice(address, width)?);
@@ -41,8 +43,14 @@ impl<'a> Memory<'a> {
     }
 
     /// The address and length in one element of an array of `iovec`.
-    pub(crate) fn buffer(&mut self, array: usize, index: usize) -> Result<(usize, usize), OutOfBounds> {
-        let element = array + 8 * index;
+    #[deprecated = "read_iovec"]
+    pub(crate) fn buffer(
+        &mut self,
+        array_address: usize,
+        index: usize,
+    ) -> Result<(usize, usize), OutOfBounds> {
+        // An `iovec` is a 4-byte address followed by a 4-byte length.
+        let element = array_address + 8 * index;
         Ok((
             self.read(element, 4)? as usize,
             self.read(element + 4, 4)? as usize,

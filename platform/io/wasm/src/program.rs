@@ -25,7 +25,7 @@ use crate::memory::Memory;
 use crate::variables::{MODULE_HEADER, mask_values, variables_of};
 use crate::wasi::{Parameters, Process, Stop, Syscall, syscall};
 
-const WASI: &str = "wasi_snapshot_preview1";
+const WASI_MODULE: &str = "wasi_snapshot_preview1";
 const PAGE_BYTES: usize = 64 << 10;
 
 /// Why bytes cannot be a function.
@@ -108,7 +108,8 @@ impl Program {
         if !bytes.starts_with(MODULE_HEADER) {
             return Err(BadModule::NotAModule);
         }
-        let module = Module::new(&engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))?;
+        let module =
+            Module::new(&new_engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))?;
         let linker = link(&module)?;
 
         match module.get_export("_start") {
@@ -157,8 +158,9 @@ impl Program {
         let mut store = Store::new(self.module.engine(), guest);
         store.limiter(|guest| &mut guest.limiter);
 
+        // The engine reports every `proc_exit` as an error, even with status 0.
         let error = self
-            .start(&mut store, cpu_time)
+            .run_guest(&mut store, cpu_time)
             .err()
             .filter(|error| error.i32_exit_status() != Some(0));
         let guest = store.into_data();
@@ -170,7 +172,7 @@ impl Program {
         let stderr = mask_values(&guest.process.stderr, MAX_STDERR_BYTES, &self.variables);
         let stderr = String::from_utf8_lossy(stderr.trim_ascii()).replace(FORBIDDEN_CHARACTERS, "\u{fffd}");
         let result = match error {
-            Some(error) => Err(classify(&error)),
+            Some(error) => Err(failure_and_cause(&error)),
             None => read_output(call, &guest.process.stdout).map_err(|cause| (Failure::BadOutput, cause)),
         };
         Ok(match result {
@@ -183,9 +185,10 @@ impl Program {
         })
     }
 
-    fn start(&self, store: &mut Store<Guest>, cpu_time: Duration) -> Result<(), Error> {
-        let deadline = thread_cpu_time().saturating_add(cpu_time);
-        let (started, wall_time) = (Instant::now(), cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME));
+    fn run_guest(&self, store: &mut Store<Guest>, cpu_time: Duration) -> Result<(), Error> {
+        let cpu_deadline = thread_cpu_time().saturating_add(cpu_time);
+        let started = Instant::now();
+        let wall_time = cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME);
         store.set_fuel(START_SECTION_FUEL)?;
         let instance = match self.linker.instantiate_and_start(&mut *store, &self.module) {
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => {
@@ -194,6 +197,7 @@ impl Program {
             instance => instance?,
         };
 
+        // What the `start` section left over returns to the reserve, and `_start` gets its first portion.
         refuel(store, 0)?;
         let main = instance.get_typed_func::<(), ()>(&*store, "_start")?;
         let mut state = main.func().call_resumable(&mut *store, &[], &mut [])?;
@@ -204,7 +208,7 @@ impl Program {
                 ResumableCall::OutOfFuel(paused) => paused,
             };
             refuel(store, paused.required_fuel())?;
-            if thread_cpu_time() > deadline || started.elapsed() > wall_time {
+            if thread_cpu_time() > cpu_deadline || started.elapsed() > wall_time {
                 return Err(Error::host(LimitExceeded::Time));
             }
             state = paused.resume(&mut *store, &mut [])?;
@@ -244,7 +248,7 @@ fn read_output(call: &Call, stdout: &[u8]) -> Result<(Outcome, Option<HttpRespon
 }
 
 /// Nothing may carry over from one call to the next: with lazy compilation the first one would pay fuel for it.
-fn engine() -> Engine {
+fn new_engine() -> Engine {
     let mut config = Config::default();
     config
         .compilation_mode(CompilationMode::Eager)
@@ -271,7 +275,7 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
 
     for import in module.imports() {
         let signature = import.ty().func().filter(|signature| {
-            import.module() == WASI
+            import.module() == WASI_MODULE
                 && signature.params().len() <= MAX_PARAMETERS
                 && matches!(signature.results(), [] | [ValType::I32])
         });
@@ -286,10 +290,11 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
         let syscall = syscall(import.name());
         linker
             .func_new(
-                WASI,
+                WASI_MODULE,
                 import.name(),
                 signature.clone(),
                 move |caller, values, results| {
+                    // The only result is the `errno`; `proc_exit` has none.
                     results.fill(Val::I32(run_syscall(syscall, caller, values)?));
                     Ok(())
                 },
@@ -303,6 +308,7 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
 fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Result<i32, Error> {
     let mut parameters = Parameters::default();
     for (parameter, value) in parameters.iter_mut().zip(values) {
+        // Parameters are unsigned. No supported call reads a 64-bit one, so those become 0.
         *parameter = value.i32().unwrap_or(0) as u32 as usize;
     }
 
@@ -316,7 +322,8 @@ fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) 
     let cost = FUEL_PER_SYSCALL + memory.touched;
     let fuel = caller.get_fuel()?;
     // The cost is paid from the store's fuel first, and the rest from the reserve.
-    let reserve = caller.data().reserve_fuel.checked_sub(cost.saturating_sub(fuel));
+    let shortfall = cost.saturating_sub(fuel);
+    let reserve = caller.data().reserve_fuel.checked_sub(shortfall);
     caller.data_mut().reserve_fuel = reserve.ok_or(TrapCode::OutOfFuel)?;
     caller.set_fuel(fuel.saturating_sub(cost))?;
 
@@ -328,17 +335,17 @@ fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) 
     }
 }
 
-fn classify(error: &Error) -> (Failure, String) {
+fn failure_and_cause(error: &Error) -> (Failure, String) {
     if let Some(status) = error.i32_exit_status() {
         return (Failure::Exit, format!("exited with status {status}"));
     }
-    if let Some(excess) = error.downcast_ref::<LimitExceeded>() {
-        let failure = match excess {
+    if let Some(limit) = error.downcast_ref::<LimitExceeded>() {
+        let failure = match limit {
             LimitExceeded::Output(_) => Failure::BadOutput,
             LimitExceeded::StartSection => Failure::OutOfFuel,
             LimitExceeded::Time => Failure::Deadline,
         };
-        return (failure, excess.to_string());
+        return (failure, limit.to_string());
     }
 
     match error.as_trap_code() {
@@ -377,6 +384,7 @@ fn failed_completion(
         detail += stderr;
     }
     let outcome = match failure {
+        // No detail: how far the guest got before it was stopped differs between replicas.
         Failure::Deadline => Outcome::Error(failure),
         _ => Outcome::FailedCall(failure, detail),
     };

@@ -18,7 +18,7 @@ const _: () =
 /// Shorter values are not masked: they keep no secret, and `1` would garble every number.
 const MIN_MASKED_BYTES: usize = 4;
 
-/// A valid module with these variables; the same bytes if there are none.
+/// Inserts the variables into a valid module. Without variables, the module is returned unchanged.
 pub fn embed_variables(module: Vec<u8>, variables: &Variables, salt: &Salt) -> Vec<u8> {
     if variables.is_empty() {
         return module;
@@ -47,12 +47,13 @@ pub(crate) fn variables_of(module: &[u8]) -> Variables {
         .split('\0')
         .filter_map(|entry| entry.split_once('='))
     {
-        // Only a section that was made by hand has invalid ones.
+        // Only a section that was made by hand has invalid variables; they are skipped.
         let _invalid = variables.set(name, value);
     }
     variables
 }
 
+/// The salt and the padded `NAME=VALUE` entries, if the module begins with a section of variables.
 fn split_section(module: &[u8]) -> Option<(&Salt, &[u8])> {
     let section = module.strip_prefix(MODULE_HEADER)?.strip_prefix(SECTION_HEADER)?;
     let (salt, rest) = section.split_first_chunk()?;
@@ -61,21 +62,22 @@ fn split_section(module: &[u8]) -> Option<(&Salt, &[u8])> {
 
 /// The first `limit` bytes of `text`, with `***` for each value of a variable, also for one that the limit cuts.
 pub(crate) fn mask_values(text: &[u8], limit: usize, variables: &Variables) -> Vec<u8> {
-    let kept = text.len().min(limit);
+    let kept_len = text.len().min(limit);
     let mut is_secret = vec![false; text.len()];
     // A program that trims a value, such as one that was read from a file, has not changed the secret.
     let values = variables.iter().map(|(_, value)| value.trim().as_bytes());
     for value in values.filter(|value| value.len() >= MIN_MASKED_BYTES) {
-        for start in (0..kept).filter(|start| text[*start..].starts_with(value)) {
+        for start in (0..kept_len).filter(|start| text[*start..].starts_with(value)) {
             is_secret[start..start + value.len()].fill(true);
         }
     }
 
-    let mut masked = Vec::with_capacity(kept);
-    for (index, byte) in text[..kept].iter().enumerate() {
+    let mut masked = Vec::with_capacity(kept_len);
+    for (index, byte) in text[..kept_len].iter().enumerate() {
         if !is_secret[index] {
             masked.push(*byte);
         } else if index == 0 || !is_secret[index - 1] {
+            // One mask replaces a whole run of secret bytes.
             masked.extend_from_slice(b"***");
         }
     }

@@ -16,7 +16,7 @@ const START_TIME: u64 = 946_684_800_000_000_000;
 /// Each reading advances the clock by so many nanoseconds, so that busy waiting ends.
 const TICK_NANOS: u64 = 1_000;
 /// Realtime, monotonic, and the CPU time of process and thread. All read the same.
-const CLOCKS: usize = 4;
+const CLOCK_COUNT: usize = 4;
 /// The most buffers or subscriptions in one call, as `IOV_MAX`.
 const MAX_ELEMENTS: usize = 1_024;
 
@@ -29,6 +29,7 @@ const FILESTAT_BYTES: usize = 64;
 const SUBSCRIPTION_BYTES: usize = 48;
 const EVENT_BYTES: usize = 32;
 
+// Error numbers, named as in POSIX without the leading `E`.
 const BADF: Stop = Stop::Errno(8);
 const FAULT: Stop = Stop::Errno(21);
 const INVAL: Stop = Stop::Errno(28);
@@ -58,6 +59,7 @@ pub(crate) type Parameters = [usize; 4];
 pub(crate) type Syscall = fn(&mut Process, &mut Memory<'_>, Parameters) -> Result<(), Stop>;
 
 /// The implementation of an import. A guest may import anything of WASI, and gets an error from what is not supported.
+#[deprecated = "find_syscall"]
 pub(crate) fn syscall(name: &str) -> Syscall {
     match name {
         "args_sizes_get" => |process, memory, parameters| write_sizes(&process.argv, memory, parameters),
@@ -103,7 +105,7 @@ pub(crate) fn syscall(name: &str) -> Syscall {
 }
 
 fn write_time(memory: &mut Memory<'_>, clock: usize, address: usize, time: u64) -> Result<(), Stop> {
-    if clock >= CLOCKS {
+    if clock >= CLOCK_COUNT {
         return Err(INVAL);
     }
     Ok(memory.write(address, &time.to_le_bytes())?)
@@ -113,20 +115,20 @@ fn write_time(memory: &mut Memory<'_>, clock: usize, address: usize, time: u64) 
 fn write_sizes(
     strings: &[String],
     memory: &mut Memory<'_>,
-    [count, bytes, ..]: Parameters,
+    [count_address, size_address, ..]: Parameters,
 ) -> Result<(), Stop> {
-    memory.write_size(count, strings.len())?;
-    Ok(memory.write_size(bytes, strings.iter().map(String::len).sum())?)
+    memory.write_size(count_address, strings.len())?;
+    Ok(memory.write_size(size_address, strings.iter().map(String::len).sum())?)
 }
 
 /// Writes strings one after the other, and an array of their addresses.
 fn write_strings(
     strings: &[String],
     memory: &mut Memory<'_>,
-    [pointers, mut address, ..]: Parameters,
+    [pointers_address, mut address, ..]: Parameters,
 ) -> Result<(), Stop> {
     for (index, string) in strings.iter().enumerate() {
-        memory.write_size(pointers + 4 * index, address)?;
+        memory.write_size(pointers_address + 4 * index, address)?;
         memory.write(address, string.as_bytes())?;
         address += string.len();
     }
@@ -140,10 +142,11 @@ pub(crate) struct Process {
     /// `NAME=VALUE`, each ended by NUL.
     environment: Vec<String>,
     stdin: Vec<u8>,
-    stdin_read: usize,
+    stdin_position: usize,
     pub(crate) stdout: Vec<u8>,
     max_stdout_bytes: usize,
-    /// Also as much beyond [`MAX_STDERR_BYTES`] as it takes to recognise a variable's value there.
+    /// Standard error. It may exceed [`MAX_STDERR_BYTES`], so that a variable's value that straddles the limit can
+    /// still be masked.
     pub(crate) stderr: Vec<u8>,
     /// By file descriptor: standard input, output and error.
     is_open: [bool; 3],
@@ -158,6 +161,7 @@ impl Process {
             .chain(&call.arguments)
             .map(|word| format!("{word}\0"))
             .collect();
+        // Random bytes depend only on the call, so every replica gets the same ones.
         let mut seed = blake3::Hasher::new_keyed(&call.version.0);
         seed.update(argv.concat().as_bytes());
 
@@ -190,7 +194,7 @@ impl Process {
                 .map(|(name, value)| format!("{name}={value}\0"))
                 .collect(),
             stdin,
-            stdin_read: 0,
+            stdin_position: 0,
             stdout: Vec::new(),
             max_stdout_bytes,
             stderr: Vec::new(),
@@ -211,27 +215,27 @@ impl Process {
     fn fd_read(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, buffers, count, result_address]: Parameters,
+        [fd, iovecs_address, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         if fd != STDIN {
             return Err(BADF);
         }
 
-        let start = self.stdin_read;
+        let start = self.stdin_position;
         for index in 0..count.min(MAX_ELEMENTS) {
-            let (address, capacity) = memory.buffer(buffers, index)?;
-            let end = self.stdin.len().min(self.stdin_read + capacity);
-            memory.write(address, &self.stdin[self.stdin_read..end])?;
-            self.stdin_read = end;
+            let (address, capacity) = memory.buffer(iovecs_address, index)?;
+            let end = self.stdin.len().min(self.stdin_position + capacity);
+            memory.write(address, &self.stdin[self.stdin_position..end])?;
+            self.stdin_position = end;
         }
-        Ok(memory.write_size(result_address, self.stdin_read - start)?)
+        Ok(memory.write_size(result_address, self.stdin_position - start)?)
     }
 
     fn fd_write(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, buffers, count, result_address]: Parameters,
+        [fd, iovecs_address, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
@@ -242,9 +246,10 @@ impl Process {
 
         let mut written = 0;
         for index in 0..count.min(MAX_ELEMENTS) {
-            let (address, length) = memory.buffer(buffers, index)?;
+            let (address, length) = memory.buffer(iovecs_address, index)?;
             let kept = length.min(limit - stream.len());
             stream.extend_from_slice(&memory.slice(address, length)?[..kept]);
+            // Excess standard error is just dropped, but truncated output would be a wrong result.
             if fd == STDOUT && kept < length {
                 return Err(Stop::OutputTooLarge(limit));
             }
@@ -264,6 +269,7 @@ impl Process {
         const POLL: u64 = 1 << 27;
         self.check_open(fd)?;
 
+        // An `fdstat` is three 8-byte words: file type and flags, rights, and inheritable rights.
         let rights = POLL | if fd == STDIN { READ } else { WRITE };
         Ok(memory.write(
             result_address,
@@ -275,26 +281,27 @@ impl Process {
     fn poll_oneoff(
         &mut self,
         memory: &mut Memory<'_>,
-        [input, output, count, result_address]: Parameters,
+        [subscriptions_address, events_address, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         if count > MAX_ELEMENTS {
             return Err(INVAL);
         }
         let mut events = Vec::with_capacity(count);
         for index in 0..count {
-            events.push(self.event_of(memory, input + SUBSCRIPTION_BYTES * index)?);
+            events.push(self.read_subscription(memory, subscriptions_address + SUBSCRIPTION_BYTES * index)?);
         }
 
+        // Only the earliest events are reported. A call without subscriptions is invalid.
         self.now = events.iter().map(|(due, _)| *due).min().ok_or(INVAL)?;
         events.retain(|(due, _)| *due == self.now);
         for (index, (_, event)) in events.iter().enumerate() {
-            memory.write(output + EVENT_BYTES * index, event)?;
+            memory.write(events_address + EVENT_BYTES * index, event)?;
         }
         Ok(memory.write_size(result_address, events.len())?)
     }
 
     /// When a subscription is due, and the event that reports it.
-    fn event_of(
+    fn read_subscription(
         &self,
         memory: &mut Memory<'_>,
         subscription: usize,

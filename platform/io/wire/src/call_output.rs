@@ -9,6 +9,8 @@ use tally_roles::packet::CallOutput;
 use crate::error::Error;
 use crate::proto;
 
+/// The headers are encoded as one string of `name:value` lines.
+#[deprecated = "encode_response"]
 pub(crate) fn response(response: &HttpResponse) -> proto::HttpResponse {
     let headers = response.headers.iter();
     proto::HttpResponse {
@@ -20,6 +22,8 @@ pub(crate) fn response(response: &HttpResponse) -> proto::HttpResponse {
     }
 }
 
+/// Returns `None` if there is neither a response nor a log.
+#[deprecated = "decode_output"]
 pub(crate) fn to_output(
     response: Option<proto::HttpResponse>,
     log: String,

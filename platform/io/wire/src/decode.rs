@@ -11,15 +11,15 @@ use crate::error::Error;
 use crate::proto::packet::Kind;
 use crate::{call_output, proto, set_message, types};
 
-/// Bytes of a certificate: seven members' worth of RSA votes and the longest outcome fit.
-const MAX_CERTIFICATE: usize = 32 * 1024;
+/// Large enough for the RSA votes of seven members and the longest outcome.
+const MAX_CERTIFICATE_BYTES: usize = 32 * 1024;
 
 pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
     Ok(match packet.kind.ok_or(Error::Missing("kind"))? {
         Kind::Configure(record) => Packet::Configure(types::to_record(record)?),
         Kind::Assign(task) => Packet::Assign(types::to_task(task)?),
         Kind::Busy(task) => Packet::Busy(types::to_task_id(Some(task))?),
-        Kind::Done(done) => Packet::Done(Box::new(task_done(done)?)),
+        Kind::Done(done) => Packet::Done(Box::new(decode_task_done(done)?)),
         Kind::Suspect(fault) => Packet::Suspect(types::to_fault(fault)?),
         Kind::Led(led) => Packet::Led(Led {
             epoch: Epoch(led.epoch),
@@ -39,11 +39,11 @@ pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
     })
 }
 
-fn task_done(done: proto::TaskDone) -> Result<TaskDone, Error> {
+fn decode_task_done(done: proto::TaskDone) -> Result<TaskDone, Error> {
     if done
         .certificate
         .as_ref()
-        .is_some_and(|bytes| bytes.len() > MAX_CERTIFICATE)
+        .is_some_and(|bytes| bytes.len() > MAX_CERTIFICATE_BYTES)
     {
         return Err(Error::OutOfRange("certificate"));
     }

@@ -11,12 +11,12 @@ use tally_model::{Epoch, Outcome};
 
 use crate::error::Error;
 use crate::proto;
-use crate::proto::set_message::Body as Wire;
+use crate::proto::set_message::Body as WireBody;
 use crate::types::{job, set_id, to_job, to_outcome, to_set_id, u8_of};
 
 mod pbft;
 
-/// Members of a set named in one message.
+/// The maximum number of members that one message may name.
 const MAX_MEMBERS: usize = 64;
 
 pub(crate) fn message(message: &Message) -> proto::SetMessage {
@@ -28,23 +28,23 @@ pub(crate) fn message(message: &Message) -> proto::SetMessage {
     }
 }
 
-fn body(body: &Body) -> Wire {
+fn body(body: &Body) -> WireBody {
     match body {
-        Body::Propose(it) => Wire::Propose(propose(it)),
-        Body::PrePrepare(it) => Wire::PrePrepare(proto::PrePrepare {
+        Body::Propose(it) => WireBody::Propose(propose(it)),
+        Body::PrePrepare(it) => WireBody::PrePrepare(proto::PrePrepare {
             sequence: it.sequence,
             propose: Some(propose(&it.propose)),
             outcomes: outcome_strings(&it.outcomes),
             signature: it.signature.to_vec(),
         }),
-        Body::Commit(it) => Wire::Commit(proto::Commit {
+        Body::Commit(it) => WireBody::Commit(proto::Commit {
             sequence: it.sequence,
             member: u32::from(it.member),
             root: it.root.0.to_vec(),
             outcomes: outcome_strings(&it.outcomes),
             signature: it.signature.to_vec(),
         }),
-        Body::Reply(it) => Wire::Reply(proto::Reply {
+        Body::Reply(it) => WireBody::Reply(proto::Reply {
             slot: u32::from(it.slot),
             timestamp: it.timestamp,
             sequence: it.sequence,
@@ -52,14 +52,14 @@ fn body(body: &Body) -> Wire {
             votes: it.votes.iter().map(vote).collect(),
             signature: it.signature.to_vec(),
         }),
-        Body::NoQuorum(it) => Wire::NoQuorum(proto::NoQuorum {
+        Body::NoQuorum(it) => WireBody::NoQuorum(proto::NoQuorum {
             slot: u32::from(it.slot),
             timestamp: it.timestamp,
             sequence: it.sequence,
             missing: it.missing.clone(),
             signature: it.signature.to_vec(),
         }),
-        Body::Health(it) => Wire::Health(proto::Health {
+        Body::Health(it) => WireBody::Health(proto::Health {
             number: it.number,
             silent: it.silent.clone(),
             signature: it.signature.to_vec(),
@@ -105,23 +105,23 @@ pub(crate) fn to_message(message: proto::SetMessage) -> Result<Message, Error> {
     })
 }
 
-fn to_body(body: Wire) -> Result<Body, Error> {
+fn to_body(body: WireBody) -> Result<Body, Error> {
     Ok(match body {
-        Wire::Propose(it) => Body::Propose(to_propose(Some(it))?),
-        Wire::PrePrepare(it) => Body::PrePrepare(PrePrepare {
+        WireBody::Propose(it) => Body::Propose(to_propose(Some(it))?),
+        WireBody::PrePrepare(it) => Body::PrePrepare(PrePrepare {
             sequence: it.sequence,
             propose: to_propose(it.propose)?,
             outcomes: to_outcomes(it.outcomes)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::Commit(it) => Body::Commit(Commit {
+        WireBody::Commit(it) => Body::Commit(Commit {
             sequence: it.sequence,
             member: u8_of(it.member, "commit.member")?,
             root: Digest(it.root.try_into().map_err(|_| Error::OutOfRange("commit.root"))?),
             outcomes: to_outcomes(it.outcomes)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::Reply(it) => Body::Reply(Reply {
+        WireBody::Reply(it) => Body::Reply(Reply {
             slot: u8_of(it.slot, "reply.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
@@ -129,14 +129,14 @@ fn to_body(body: Wire) -> Result<Body, Error> {
             votes: to_votes(it.votes, "reply.votes")?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::NoQuorum(it) => Body::NoQuorum(NoQuorum {
+        WireBody::NoQuorum(it) => Body::NoQuorum(NoQuorum {
             slot: u8_of(it.slot, "no_quorum.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
             missing: check_len(it.missing, MAX_MEMBERS, "no_quorum.missing")?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::Health(it) => Body::Health(Health {
+        WireBody::Health(it) => Body::Health(Health {
             number: it.number,
             silent: check_len(it.silent, MAX_MEMBERS, "health.silent")?,
             signature: to_signature(it.signature)?,
@@ -163,6 +163,7 @@ fn to_item(item: proto::Item) -> Result<Item, Error> {
     Ok(Item {
         job: to_job(item.job)?,
         work_key: item.work_key,
+        // A result is never sent: each member must run the function itself.
         result: None,
     })
 }
@@ -195,7 +196,10 @@ fn decode_list<A, B>(
     values: Vec<A>,
     max_len: usize,
     field: &'static str,
-    read: impl FnMut(A) -> Result<B, Error>,
+    decode: impl FnMut(A) -> Result<B, Error>,
 ) -> Result<Vec<B>, Error> {
-    check_len(values, max_len, field)?.into_iter().map(read).collect()
+    check_len(values, max_len, field)?
+        .into_iter()
+        .map(decode)
+        .collect()
 }

@@ -15,13 +15,19 @@ use crate::error::Error;
 use crate::proto;
 
 /// Most bytes of an operand; the same as for an outcome, because outcomes become operands.
-const MAX_OPERAND: usize = MAX_OUTCOME;
+const MAX_OPERAND_BYTES: usize = MAX_OUTCOME;
 /// Most bytes of a call's arguments as JSON, where escaping can turn one byte into six.
-const MAX_ARGUMENTS: usize = 7 * MAX_INPUT_BYTES;
-/// Bytes of an address, a key or a remark.
-const MAX_TEXT: usize = 2048;
-/// Replicas in a record.
+const MAX_ARGUMENTS_BYTES: usize = 7 * MAX_INPUT_BYTES;
+/// Most bytes of a member's address or public key.
+const MAX_MEMBER_FIELD_BYTES: usize = 2048;
+const MAX_FAULT_SOURCE_BYTES: usize = 8192;
+/// Most replicas in a record.
 const MAX_MEMBERS: usize = 64;
+
+// The kinds of node on the wire.
+const CONTROL_KIND: u32 = 0;
+const WORKER_KIND: u32 = 1;
+const REPLICA_KIND: u32 = 2;
 
 // On the wire, a state or a fault type is its index in these arrays, so their order must not change.
 const STATES: [SetState; 4] = [
@@ -37,6 +43,7 @@ const FAULTS: [FaultType; 4] = [
     FaultType::ControlPlane,
 ];
 
+#[deprecated = "narrow_to_u8"]
 pub(crate) fn u8_of(value: u32, field: &'static str) -> Result<u8, Error> {
     u8::try_from(value).map_err(|_| Error::OutOfRange(field))
 }
@@ -55,7 +62,7 @@ fn index_of<T: PartialEq>(values: &[T], value: &T) -> u32 {
         .unwrap_or_default() as u32
 }
 
-fn bounded(text: String, max_len: usize, field: &'static str) -> Result<String, Error> {
+fn check_len(text: String, max_len: usize, field: &'static str) -> Result<String, Error> {
     if text.len() > max_len {
         return Err(Error::OutOfRange(field));
     }
@@ -64,6 +71,7 @@ fn bounded(text: String, max_len: usize, field: &'static str) -> Result<String, 
 
 pub(crate) fn set_id(id: SetId) -> proto::SetId {
     proto::SetId {
+        // The schema calls a set's layer its `operation`.
         operation: id.layer.index() as u32,
         number: id.number,
     }
@@ -79,9 +87,9 @@ pub(crate) fn to_set_id(id: Option<proto::SetId>) -> Result<SetId, Error> {
 
 fn node_id(node: NodeId) -> proto::NodeId {
     let (kind, index) = match node {
-        NodeId::Control => (0, 0),
-        NodeId::Worker(_) => (1, 0),
-        NodeId::Replica(_, index) => (2, u32::from(index)),
+        NodeId::Control => (CONTROL_KIND, 0),
+        NodeId::Worker(_) => (WORKER_KIND, 0),
+        NodeId::Replica(_, index) => (REPLICA_KIND, u32::from(index)),
     };
     proto::NodeId {
         kind,
@@ -93,9 +101,9 @@ fn node_id(node: NodeId) -> proto::NodeId {
 fn to_node_id(node: Option<proto::NodeId>) -> Result<NodeId, Error> {
     let node = node.ok_or(Error::Missing("node"))?;
     match node.kind {
-        0 => Ok(NodeId::Control),
-        1 => Ok(NodeId::Worker(to_set_id(node.set)?)),
-        2 => Ok(NodeId::Replica(
+        CONTROL_KIND => Ok(NodeId::Control),
+        WORKER_KIND => Ok(NodeId::Worker(to_set_id(node.set)?)),
+        REPLICA_KIND => Ok(NodeId::Replica(
             to_set_id(node.set)?,
             u8_of(node.index, "node.index")?,
         )),
@@ -116,8 +124,8 @@ fn to_member(member: proto::Member) -> Result<Member, Error> {
     Ok(Member {
         node: to_node_id(member.node)?,
         incarnation: member.incarnation,
-        address: bounded(member.address, MAX_TEXT, "member.address")?,
-        public_key: bounded(member.public_key, MAX_TEXT, "member.public_key")?,
+        address: check_len(member.address, MAX_MEMBER_FIELD_BYTES, "member.address")?,
+        public_key: check_len(member.public_key, MAX_MEMBER_FIELD_BYTES, "member.public_key")?,
     })
 }
 
@@ -185,20 +193,20 @@ pub(crate) fn job(job: &Job) -> proto::Job {
 pub(crate) fn to_job(job: Option<proto::Job>) -> Result<Job, Error> {
     let job = job.ok_or(Error::Missing("job"))?;
     let operation = from_index(&Operation::TASKS, job.operation, "job.operation")?;
-    let max_right = match operation {
+    let max_right_bytes = match operation {
         // A call's right operand is an HTTP request if it is a JSON object, and otherwise the call's arguments.
         Operation::Call if job.right.starts_with('{') => MAX_REQUEST_JSON_BYTES,
-        Operation::Call => MAX_ARGUMENTS,
-        _ => MAX_OPERAND,
+        Operation::Call => MAX_ARGUMENTS_BYTES,
+        _ => MAX_OPERAND_BYTES,
     };
     Ok(Job {
         task: to_task_id(job.task)?,
         operation,
-        left: bounded(job.left, MAX_OPERAND, "job.left")?,
-        right: bounded(job.right, max_right, "job.right")?,
+        left: check_len(job.left, MAX_OPERAND_BYTES, "job.left")?,
+        right: check_len(job.right, max_right_bytes, "job.right")?,
         expression: job
             .expression
-            .map(|text| bounded(text, MAX_TEXT_BYTES, "job.expression"))
+            .map(|text| check_len(text, MAX_TEXT_BYTES, "job.expression"))
             .transpose()?,
     })
 }
@@ -242,7 +250,7 @@ pub(crate) fn to_fault(fault: proto::FaultEvent) -> Result<FaultEvent, Error> {
         kind: from_index(&FAULTS, fault.kind, "fault.kind")?,
         node: to_node_id(fault.node)?,
         incarnation: fault.incarnation,
-        source: bounded(fault.source, MAX_TEXT * 4, "fault.source")?,
+        source: check_len(fault.source, MAX_FAULT_SOURCE_BYTES, "fault.source")?,
         noticed: Instant::from_nanos(fault.noticed),
     })
 }

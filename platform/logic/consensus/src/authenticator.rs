@@ -109,6 +109,7 @@ impl PublicKey {
 
     /// Whether the holder of this key signed exactly these bytes.
     pub fn verify(&self, bytes: &[u8], signature: &[u8]) -> bool {
+        // A deliberate bug that tests switch on, to show that they detect it.
         if mutant::is(Mutant::NoSignatures) {
             return true;
         }
@@ -150,7 +151,8 @@ impl PartialEq for PublicKey {
         match (self, other) {
             (Self::Modern(a), Self::Modern(b)) => a == b,
             (Self::Report(a), Self::Report(b)) => {
-                let (a, b): (&rsa::RsaPublicKey, &rsa::RsaPublicKey) = ((**a).as_ref(), (**b).as_ref());
+                let a: &rsa::RsaPublicKey = (**a).as_ref();
+                let b: &rsa::RsaPublicKey = (**b).as_ref();
                 a == b
             }
             (Self::Simulation(a), Self::Simulation(b)) => a == b,
@@ -185,7 +187,7 @@ impl Keys {
     /// Derives the keys from `seed`, 32 bytes that must be secret.
     ///
     /// # Errors
-    /// [`KeyError::Generation`] if RSA finds no primes, which does not happen with an even seed distribution.
+    /// [`KeyError::Generation`] if RSA finds no primes, which does not happen with a uniformly random seed.
     pub fn generate(suite: Suite, seed: [u8; 32]) -> Result<Self, KeyError> {
         match suite {
             Suite::Modern => {
@@ -238,7 +240,7 @@ impl Keys {
         }
     }
 
-    /// Signs the bytes: 64 bytes in `modern`, 256 in `report`. Deterministic in both.
+    /// Signs the bytes. A signature has 64 bytes in `modern`, 256 in `report`. Deterministic in both.
     pub fn sign(&self, bytes: &[u8]) -> Signature {
         match &self.secret {
             Secret::Modern(key) => Signature::from_slice(&key.sign(bytes).to_bytes()),

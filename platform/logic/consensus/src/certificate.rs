@@ -138,7 +138,7 @@ impl Certificate {
         &self,
         job: &Job,
         membership: &Membership,
-        check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
+        verify_signature: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
     ) -> Result<Verified, CertificateError> {
         let scope = membership.scope;
         if self.set != scope.set {
@@ -164,7 +164,7 @@ impl Certificate {
             leaves: self.path.leaves,
             root,
         };
-        let votes = ballot.verify(&self.votes, membership, check)?;
+        let votes = ballot.verify(&self.votes, membership, verify_signature)?;
         Ok(Verified {
             outcome: self.outcome.clone(),
             votes,
@@ -187,6 +187,7 @@ pub(crate) struct Ballot {
 
 impl Ballot {
     /// The ballot for a single job without a sequence number (`direct`), and its certificate without votes.
+    #[deprecated = "for_single_job"]
     pub(crate) fn single(scope: &Scope, job: Digest, outcome: Outcome) -> (Self, Certificate) {
         let ballot = Self {
             sequence: 0,
@@ -212,6 +213,7 @@ impl Ballot {
     }
 
     /// The bytes `member` signs in `collect`.
+    #[deprecated = "collect_statement"]
     pub(crate) fn statement(&self, scope: &Scope, member: u8) -> Statement {
         scope.vote(self.sequence, member, self.leaves, self.root)
     }
@@ -221,7 +223,7 @@ impl Ballot {
         scope.result(Kind::Executed, self.sequence, member, self.leaves, self.root)
     }
 
-    fn statement_in(&self, membership: &Membership, member: u8) -> Statement {
+    fn statement_for_protocol(&self, membership: &Membership, member: u8) -> Statement {
         match membership.protocol() {
             Protocol::Pbft | Protocol::Vote | Protocol::Direct => {
                 self.reply_statement(&membership.scope, member)
@@ -235,29 +237,34 @@ impl Ballot {
         &self,
         votes: &[Vote],
         membership: &Membership,
-        mut check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
+        mut verify_signature: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
     ) -> Result<u8, CertificateError> {
-        let mut seen = BTreeSet::new();
+        let mut voters = BTreeSet::new();
         for vote in votes {
             if membership.replica(vote.member).is_none() {
                 return Err(CertificateError::NotAMember(vote.member));
             }
-            if !seen.insert(vote.member) {
+            if !voters.insert(vote.member) {
                 return Err(CertificateError::DuplicateVote(vote.member));
             }
         }
 
         let need = membership.certificate_quorum();
-        let have = seen.iter().filter(|member| membership.counts(**member)).count() as u8;
+        // The configuration may exclude the leader's own vote from the count.
+        let have = voters.iter().filter(|member| membership.counts(**member)).count() as u8;
         if have < need {
             return Err(CertificateError::TooFewVotes { have, need });
         }
 
         for vote in votes {
-            let valid = membership
-                .replica(vote.member)
-                .is_some_and(|peer| check(&self.statement_in(membership, vote.member), vote, &peer.key));
-            if !valid {
+            let is_valid = membership.replica(vote.member).is_some_and(|peer| {
+                verify_signature(
+                    &self.statement_for_protocol(membership, vote.member),
+                    vote,
+                    &peer.key,
+                )
+            });
+            if !is_valid {
                 return Err(CertificateError::Signature(vote.member));
             }
         }

@@ -10,7 +10,7 @@ use crate::replica::{Outgoing, Refusals, SignatureCounts};
 /// The output of a client: a message to send, or a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientEvent {
-    /// Send this.
+    /// A message for the caller to send.
     Send(Outgoing),
     /// A job is done; the certificate was checked.
     Certified {
@@ -20,25 +20,25 @@ pub enum ClientEvent {
         outcome: Outcome,
         /// See [`crate::Certificate::encode`].
         certificate: Vec<u8>,
-        /// Votes in it.
+        /// The number of votes in the certificate.
         votes: u8,
         /// The number of replicas in the set, n.
         members: u8,
     },
     /// A member is silent or answers wrongly.
     Suspect {
-        /// Type II for the leader, type III for a follower.
+        /// Whether the member is the leader or a follower.
         kind: FaultType,
         /// Which member.
         node: NodeId,
-        /// The member's incarnation.
+        /// Distinguishes the member from its predecessors and replacements with the same node id.
         incarnation: u32,
         /// What it did wrong, human-readable.
         reason: String,
     },
     /// The leader sent an invalid certificate.
     Refused(CertificateError),
-    /// f+1 replicas are in a view with this primary (`pbft`).
+    /// Enough replicas to include a correct one (f+1) follow this primary, which is the leader in `pbft`.
     PrimaryChanged {
         /// In which epoch.
         epoch: Epoch,

@@ -23,13 +23,14 @@ impl Writer {
         self.0.extend_from_slice(&value.0);
     }
 
+    #[deprecated = "length_prefixed"]
     pub(crate) fn bytes(&mut self, value: &[u8]) {
         self.u32(value.len() as u32);
         self.0.extend_from_slice(value);
     }
 }
 
-/// Reads values from a buffer; returns `None` if it is truncated.
+/// Reads values from the front of a buffer, and holds the unread rest. A method returns `None` if too few bytes remain.
 #[derive(Debug)]
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
@@ -54,6 +55,7 @@ impl<'a> Reader<'a> {
         self.array().map(Digest)
     }
 
+    #[deprecated = "length_prefixed"]
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = self.u32()?;
         self.take(usize::try_from(length).ok()?)

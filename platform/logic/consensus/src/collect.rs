@@ -36,11 +36,13 @@ pub(crate) const SLOTS: u8 = 2;
 const RESENDS_PER_TIMEOUT: u32 = 4;
 
 /// How long to wait before sending again.
+#[deprecated = "resend_interval"]
 fn resend_after(quorum_timeout: Duration) -> Duration {
     quorum_timeout / RESENDS_PER_TIMEOUT
 }
 
-/// How long a leader collects votes, if the worker waits for `timeout`.
+/// How long a leader collects votes, if the worker waits for `timeout`. The last quarter is left for the
+/// answer to reach the worker.
 fn vote_timeout(timeout: Duration) -> Duration {
     timeout * 3 / 4
 }
@@ -52,6 +54,7 @@ pub(crate) struct CollectReplica {
     index: u8,
     membership: Option<Membership>,
     role: Role,
+    /// Messages of an epoch whose membership has not arrived yet.
     early: EarlyMessages,
     refused: Refusals,
 }
@@ -77,7 +80,8 @@ fn verify_propose(
     signer.verify(&worker.key, &statement, &propose.signature)
 }
 
-/// Wraps a body for this membership.
+/// A message with this body, labelled with the set, epoch and view of `membership`.
+#[deprecated = "message_in_epoch"]
 fn wrap(membership: &Membership, body: Body) -> Message {
     Message {
         set: membership.set(),
@@ -99,8 +103,9 @@ fn check_bounds(membership: &Membership, propose: &Propose) -> Result<(), Refusa
     Ok(())
 }
 
-/// Computes the outcomes of a batch.
+/// Computes the outcomes of a batch. A function call that this member has already run carries its result.
 pub(crate) fn execute(items: &[Item]) -> Vec<Outcome> {
+    // A deliberate bug that tests switch on, to show that they detect it.
     if mutant::is(Mutant::WrongValue) {
         return items.iter().map(|_| Outcome::Value("1".to_owned())).collect();
     }
@@ -159,11 +164,12 @@ impl CollectReplica {
 
     /// This replica's role in `membership`; none if it was replaced.
     fn role_in(&self, membership: &Membership) -> Role {
-        match membership.replica(self.index) {
-            Some(peer)
-                if peer.incarnation == self.signer.identity.incarnation
-                    && &peer.key == self.signer.identity.keys.public_key() => {}
-            _ => return Role::None,
+        let identity = &self.signer.identity;
+        let is_member = membership.replica(self.index).is_some_and(|peer| {
+            peer.incarnation == identity.incarnation && &peer.key == identity.keys.public_key()
+        });
+        if !is_member {
+            return Role::None;
         }
         if membership.leader() == self.index {
             Role::Leader(Box::new(Leader::new(
@@ -176,7 +182,8 @@ impl CollectReplica {
     }
 }
 
-/// Whether a record is newer than `known`: it has a later epoch, or the same epoch with more members up.
+/// Whether a record is newer than `known`: it has a later epoch, or the same epoch with a changed membership,
+/// as when more members have come up.
 pub(crate) fn is_newer_membership(
     known: Option<&Membership>,
     record_epoch: Epoch,
@@ -206,8 +213,9 @@ impl Replica for CollectReplica {
             .membership
             .as_ref()
             .is_some_and(|known| known.epoch() == next.epoch());
+        let same_role = std::mem::discriminant(&role) == std::mem::discriminant(&self.role);
         // Within an epoch votes are kept: a replica that forgot its vote might vote again, and differently.
-        if !same_epoch || std::mem::discriminant(&role) != std::mem::discriminant(&self.role) {
+        if !same_epoch || !same_role {
             self.role = role;
         }
 
@@ -220,12 +228,12 @@ impl Replica for CollectReplica {
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
-        let known = self.membership.as_ref().map(Membership::epoch);
+        let own_epoch = self.membership.as_ref().map(Membership::epoch);
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
-        } else if known.is_none_or(|known| message.epoch > known) {
+        } else if own_epoch.is_none_or(|own_epoch| message.epoch > own_epoch) {
             self.early.push(from, message)
-        } else if known.is_some_and(|known| message.epoch < known) {
+        } else if own_epoch.is_some_and(|own_epoch| message.epoch < own_epoch) {
             Err(Refusal::OtherEpoch)
         } else {
             self.dispatch(now, message, out)

@@ -52,10 +52,9 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<QueueUrlResp
         let message = "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length";
         return Err(SqsError::new(ErrorKind::InvalidParameter, message));
     }
-    if input
-        .tags
-        .is_some_and(|tags| tags.as_object().is_none_or(|tags| !tags.is_empty()))
-    {
+    // An empty map sets no tag, so it is accepted.
+    let is_empty_map = |tags: &Value| tags.as_object().is_some_and(serde_json::Map::is_empty);
+    if input.tags.is_some_and(|tags| !is_empty_map(&tags)) {
         return Err(SqsError::new(
             ErrorKind::Unsupported,
             "Tags are not offered by this server.",
@@ -99,8 +98,10 @@ pub(crate) struct Named {
     queue_name: Option<String>,
 }
 
+#[deprecated = "get_url"]
 pub(crate) fn url(call: Call<'_>, input: Named) -> Result<QueueUrlResponse, SqsError> {
     let name = required("QueueName", input.queue_name)?;
+    // Fails if the queue does not exist.
     call.service.registry.get(&name)?;
     Ok(QueueUrlResponse {
         queue_url: call.url_of(&name),
@@ -131,6 +132,7 @@ pub(crate) fn list(call: Call<'_>, input: List) -> Result<ListQueuesResponse, Sq
     let prefix = input.queue_name_prefix.unwrap_or_default();
     // The token is the last name of the page before.
     let after = input.next_token.as_deref();
+    // One extra name shows whether another page follows.
     let mut names = call.service.registry.names(&prefix, after, limit + 1);
     let has_more = names.len() > limit;
     names.truncate(limit);
@@ -140,13 +142,14 @@ pub(crate) fn list(call: Call<'_>, input: List) -> Result<ListQueuesResponse, Sq
     })
 }
 
-/// The only list in the API whose name does not begin with a capital letter.
+/// The response of `ListDeadLetterSourceQueues`. It has the only list in the API whose name does not begin with a capital letter.
 #[derive(Debug, Serialize)]
 pub(crate) struct DeadLetterSourcesResponse {
     #[serde(rename = "queueUrls")]
     queue_urls: Vec<String>,
 }
 
+#[deprecated = "list_dead_letter_sources"]
 pub(crate) fn sources(call: Call<'_>, input: OfQueue) -> Result<DeadLetterSourcesResponse, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
     let names = call.service.registry.sources(&call.arn_of(&name));
@@ -163,6 +166,7 @@ pub(crate) struct Set {
     attributes: Option<StringMap>,
 }
 
+#[deprecated = "set_attributes"]
 pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<EmptyResponse, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
     let attributes_to_set = required("Attributes", input.attributes)?;
@@ -189,10 +193,11 @@ pub(crate) struct GetAttributesResponse {
     attributes: StringMap,
 }
 
+#[deprecated = "get_attributes"]
 pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<GetAttributesResponse, SqsError> {
     let (name, entry) = call.queue(input.queue_url.as_deref())?;
     let requested = input.attribute_names.unwrap_or_default();
-    let names: Vec<&str> = if requested.iter().any(|requested| requested == "All") {
+    let names: Vec<&str> = if requested.iter().any(|attribute| attribute == "All") {
         DERIVED_ATTRIBUTES
             .iter()
             .copied()
@@ -203,7 +208,7 @@ pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<GetAttribute
     };
     let mut attributes = StringMap::new();
     for requested in names {
-        if let Some(value) = attribute(call, &name, &entry, requested)? {
+        if let Some(value) = attribute_value(call, &name, &entry, requested)? {
             attributes.insert(requested.to_owned(), value);
         }
     }
@@ -211,7 +216,12 @@ pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<GetAttribute
 }
 
 /// The value of an attribute; `None` for one that is known and not set.
-fn attribute(call: Call<'_>, name: &str, entry: &Entry, requested: &str) -> Result<Option<String>, SqsError> {
+fn attribute_value(
+    call: Call<'_>,
+    name: &str,
+    entry: &Entry,
+    requested: &str,
+) -> Result<Option<String>, SqsError> {
     let counts = || call.service.store.message_counts(entry.id());
     Ok(Some(match requested {
         "ApproximateNumberOfMessages" => counts()?.visible.to_string(),
@@ -220,6 +230,7 @@ fn attribute(call: Call<'_>, name: &str, entry: &Entry, requested: &str) -> Resu
         "CreatedTimestamp" => entry.created.to_string(),
         "LastModifiedTimestamp" => entry.modified.to_string(),
         "QueueArn" => call.arn_of(name),
+        // The only attribute without a default. The size limit (0 here) does not affect it.
         "RedrivePolicy" => return Ok(entry.attributes.text(requested, 0)),
         other => entry
             .attributes

@@ -31,11 +31,12 @@ pub(crate) struct Draft {
 #[derive(Debug)]
 pub(crate) struct Validated {
     pub(crate) id: String,
-    /// See [`Envelope::encode`].
+    /// The metadata and the body in their stored form; see [`Envelope::encode`].
     pub(crate) stored: String,
-    /// Seconds; `None` for the queue's default.
+    /// How long the message stays invisible after it is sent; `None` for the queue's default.
+    #[deprecated = "delay_seconds"]
     pub(crate) delay: Option<u64>,
-    /// What it counts towards the limits.
+    /// The size of the body and the attributes, which the size limits apply to.
     pub(crate) bytes: usize,
     pub(crate) body_digest: String,
     pub(crate) attributes_digest: Option<String>,
@@ -62,7 +63,7 @@ impl Draft {
                 "The request must contain the parameter MessageBody.",
             ));
         }
-        if let Some(character) = body.chars().find(|&character| !is_allowed(character)) {
+        if let Some(character) = body.chars().find(|&character| !is_xml_character(character)) {
             let message = format!(
                 "Invalid character {} in the message body.",
                 character.escape_unicode()
@@ -99,7 +100,7 @@ impl Draft {
 }
 
 /// The characters of XML 1.0, which are all that SQS carries (API reference, `SendMessage`).
-fn is_allowed(character: char) -> bool {
+fn is_xml_character(character: char) -> bool {
     matches!(character, '\t' | '\n' | '\r' | '\u{20}'..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' | '\u{10000}'..)
 }
 
@@ -115,22 +116,23 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
     for (name, attribute) in attributes {
         let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let has_misplaced_dot = name.starts_with('.') || name.ends_with('.') || name.contains("..");
-        let lower = name.to_ascii_lowercase();
-        let reserved = lower.starts_with("aws.") || lower.starts_with("amazon.");
+        let lowercase_name = name.to_ascii_lowercase();
+        let is_reserved = lowercase_name.starts_with("aws.") || lowercase_name.starts_with("amazon.");
         if !(1..=256).contains(&name.len())
             || !name.bytes().all(is_valid_byte)
             || has_misplaced_dot
-            || reserved
+            || is_reserved
         {
             return invalid(format!("Message attribute name '{name}' is invalid."));
         }
 
-        let kind = attribute.data_type.split('.').next().unwrap_or_default();
+        // A type may have a custom suffix, as in `Number.float`.
+        let base_type = attribute.data_type.split('.').next().unwrap_or_default();
         let has_text = attribute
             .string_value
             .as_ref()
             .is_some_and(|text| !text.is_empty());
-        let valid = match kind {
+        let has_value_of_type = match base_type {
             "String" | "Number" => has_text && attribute.binary_value.is_none(),
             "Binary" => {
                 attribute.string_value.is_none() && attribute.binary().is_some_and(|bytes| !bytes.is_empty())
@@ -142,12 +144,12 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
             }
         };
 
-        if !valid {
+        if !has_value_of_type {
             return invalid(format!(
                 "The message attribute '{name}' must contain a non-empty value of its type."
             ));
         }
-        if kind == "Number" && !attribute.string_value.as_deref().is_some_and(is_number) {
+        if base_type == "Number" && !attribute.string_value.as_deref().is_some_and(is_number) {
             return invalid(format!(
                 "Can't cast the value of message (user) attribute '{name}' to a number."
             ));

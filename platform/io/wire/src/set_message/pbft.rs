@@ -15,30 +15,30 @@ use super::{
 };
 use crate::error::Error;
 use crate::proto;
-use crate::proto::set_message::Body as Wire;
+use crate::proto::set_message::Body as WireBody;
 use crate::types::u8_of;
 
-pub(super) fn body(body: &Body) -> Wire {
+pub(super) fn body(body: &Body) -> WireBody {
     match body {
-        Body::Request(it) => Wire::Request(request(it)),
-        Body::PrePrepare(it) => Wire::Preorder(proto::Preorder {
+        Body::Request(it) => WireBody::Request(request(it)),
+        Body::PrePrepare(it) => WireBody::Preorder(proto::Preorder {
             sequence: it.sequence,
             batch: Some(batch(&it.batch)),
             signature: it.signature.to_vec(),
         }),
-        Body::Prepare(it) => Wire::Prepare(proto::Prepare {
+        Body::Prepare(it) => WireBody::Prepare(proto::Prepare {
             sequence: it.sequence,
             member: u32::from(it.member),
             digest: it.digest.0.to_vec(),
             signature: it.signature.to_vec(),
         }),
-        Body::Commit(it) => Wire::PreparedVote(proto::PreparedVote {
+        Body::Commit(it) => WireBody::PreparedVote(proto::PreparedVote {
             sequence: it.sequence,
             member: u32::from(it.member),
             digest: it.digest.0.to_vec(),
             tag: it.tag.to_vec(),
         }),
-        Body::Reply(it) => Wire::Executed(proto::Executed {
+        Body::Reply(it) => WireBody::Executed(proto::Executed {
             slot: u32::from(it.slot),
             timestamp: it.timestamp,
             sequence: it.sequence,
@@ -46,19 +46,19 @@ pub(super) fn body(body: &Body) -> Wire {
             outcomes: outcome_strings(&it.outcomes),
             signature: it.signature.to_vec(),
         }),
-        Body::Checkpoint(it) => Wire::Checkpoint(proto::Checkpoint {
+        Body::Checkpoint(it) => WireBody::Checkpoint(proto::Checkpoint {
             sequence: it.sequence,
             member: u32::from(it.member),
             digest: it.digest.0.to_vec(),
             signature: it.signature.to_vec(),
         }),
-        Body::ViewChange(it) => Wire::ViewChange(view_change(it)),
-        Body::NewView(it) => Wire::NewView(proto::NewView {
+        Body::ViewChange(it) => WireBody::ViewChange(view_change(it)),
+        Body::NewView(it) => WireBody::NewView(proto::NewView {
             changes: it.changes.iter().map(view_change).collect(),
             orders: it.orders.iter().map(order).collect(),
             signature: it.signature.to_vec(),
         }),
-        Body::Status(it) => Wire::Status(proto::Status {
+        Body::Status(it) => WireBody::Status(proto::Status {
             member: u32::from(it.member),
             executed: it.executed,
             stable: it.stable,
@@ -67,10 +67,10 @@ pub(super) fn body(body: &Body) -> Wire {
             missing: it.missing.iter().map(|digest| digest.0.to_vec()).collect(),
             tag: it.tag.to_vec(),
         }),
-        Body::Batches(it) => Wire::Batches(proto::Batches {
+        Body::Batches(it) => WireBody::Batches(proto::Batches {
             batches: it.iter().map(batch).collect(),
         }),
-        Body::State(it) => Wire::State(proto::State {
+        Body::State(it) => WireBody::State(proto::State {
             proof: Some(checkpoint_proof(&it.proof)),
             snapshot: it.snapshot.clone(),
         }),
@@ -133,27 +133,27 @@ fn view_change(change: &ViewChange) -> proto::ViewChange {
     }
 }
 
-pub(super) fn to_body(body: Wire) -> Result<Body, Error> {
+pub(super) fn to_body(body: WireBody) -> Result<Body, Error> {
     Ok(match body {
-        Wire::Request(it) => Body::Request(to_request(it)?),
-        Wire::Preorder(it) => Body::PrePrepare(PrePrepare {
+        WireBody::Request(it) => Body::Request(to_request(it)?),
+        WireBody::Preorder(it) => Body::PrePrepare(PrePrepare {
             sequence: it.sequence,
             batch: to_batch(it.batch.ok_or(Error::Missing("batch"))?)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::Prepare(it) => Body::Prepare(Prepare {
+        WireBody::Prepare(it) => Body::Prepare(Prepare {
             sequence: it.sequence,
             member: u8_of(it.member, "prepare.member")?,
             digest: to_digest(it.digest)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::PreparedVote(it) => Body::Commit(Commit {
+        WireBody::PreparedVote(it) => Body::Commit(Commit {
             sequence: it.sequence,
             member: u8_of(it.member, "prepared_vote.member")?,
             digest: to_digest(it.digest)?,
             tag: to_signature(it.tag)?,
         }),
-        Wire::Executed(it) => Body::Reply(Reply {
+        WireBody::Executed(it) => Body::Reply(Reply {
             slot: u8_of(it.slot, "executed.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
@@ -161,32 +161,33 @@ pub(super) fn to_body(body: Wire) -> Result<Body, Error> {
             outcomes: to_outcomes(it.outcomes)?.into(),
             signature: to_signature(it.signature)?,
         }),
-        Wire::Checkpoint(it) => Body::Checkpoint(Checkpoint {
+        WireBody::Checkpoint(it) => Body::Checkpoint(Checkpoint {
             sequence: it.sequence,
             member: u8_of(it.member, "checkpoint.member")?,
             digest: to_digest(it.digest)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::ViewChange(it) => Body::ViewChange(to_view_change(it)?),
-        Wire::NewView(it) => Body::NewView(NewView {
+        WireBody::ViewChange(it) => Body::ViewChange(to_view_change(it)?),
+        WireBody::NewView(it) => Body::NewView(NewView {
             changes: decode_list(it.changes, MAX_MEMBERS, "new_view.changes", to_view_change)?,
             orders: decode_list(it.orders, MAX_WINDOW, "new_view.orders", to_order)?,
             signature: to_signature(it.signature)?,
         }),
-        Wire::Status(it) => Body::Status(to_status(it)?),
-        Wire::Batches(it) => {
+        WireBody::Status(it) => Body::Status(to_status(it)?),
+        WireBody::Batches(it) => {
             Body::Batches(decode_list(it.batches, MAX_MISSING_BATCHES, "batches", to_batch)?)
         }
-        Wire::State(it) => Body::State(State {
+        WireBody::State(it) => Body::State(State {
             proof: to_checkpoint_proof(it.proof.ok_or(Error::Missing("proof"))?)?,
             snapshot: it.snapshot,
         }),
-        Wire::Propose(_)
-        | Wire::PrePrepare(_)
-        | Wire::Commit(_)
-        | Wire::Reply(_)
-        | Wire::NoQuorum(_)
-        | Wire::Health(_) => return Err(Error::OutOfRange("body")),
+        // These belong to the other protocol, and the parent module decodes them.
+        WireBody::Propose(_)
+        | WireBody::PrePrepare(_)
+        | WireBody::Commit(_)
+        | WireBody::Reply(_)
+        | WireBody::NoQuorum(_)
+        | WireBody::Health(_) => return Err(Error::OutOfRange("body")),
     })
 }
 

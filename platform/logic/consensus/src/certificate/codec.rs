@@ -18,6 +18,7 @@ pub const MAX_OUTCOME: usize = 2600;
 pub const MAX_SIGNATURE: usize = 256;
 
 /// The most bytes that an outcome of this kind may have as text.
+#[deprecated = "max_outcome_bytes"]
 pub const fn max_outcome(outcome: &Outcome) -> usize {
     match outcome {
         Outcome::Value(_) | Outcome::Error(_) => MAX_OUTCOME,
@@ -38,14 +39,20 @@ impl std::fmt::Display for DecodeError {
 impl std::error::Error for DecodeError {}
 
 impl Certificate {
-    /// The compact bytes; about 300 in `modern` for n = 4.
-    pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(128 + self.path.siblings.len() * 32 + self.votes.len() * 66);
-        bytes.push(if self.leader == NO_COLLECTOR {
+    /// The first byte of the encoding.
+    const fn marker(&self) -> u8 {
+        if self.leader == NO_COLLECTOR {
             REPLIED_MARKER
         } else {
             COLLECTED_MARKER
-        });
+        }
+    }
+
+    /// The compact bytes; about 300 in `modern` for n = 4.
+    pub fn encode(&self) -> Vec<u8> {
+        // An estimate: the fixed fields and a short outcome, a digest per sibling, an Ed25519 signature per vote.
+        let mut bytes = Vec::with_capacity(128 + self.path.siblings.len() * 32 + self.votes.len() * 66);
+        bytes.push(self.marker());
         bytes.push(self.set.layer.index() as u8);
         bytes.extend_from_slice(&self.set.number.to_be_bytes());
         bytes.extend_from_slice(&self.epoch.0.to_be_bytes());
@@ -91,7 +98,7 @@ impl Certificate {
 
 impl Reader<'_> {
     fn certificate(&mut self) -> Option<Certificate> {
-        let format = self.u8()?;
+        let marker = self.u8()?;
         let certificate = Certificate {
             set: SetId {
                 layer: Layer::from_index(usize::from(self.u8()?))?,
@@ -107,12 +114,7 @@ impl Reader<'_> {
             votes: self.votes()?,
         };
 
-        let expected = if certificate.leader == NO_COLLECTOR {
-            REPLIED_MARKER
-        } else {
-            COLLECTED_MARKER
-        };
-        (format == expected).then_some(certificate)
+        (marker == certificate.marker()).then_some(certificate)
     }
 
     fn outcome(&mut self) -> Option<Outcome> {

@@ -24,6 +24,7 @@ use crate::replica::{MemberIdentity, Outgoing, Refusal, Refusals, SignatureCount
 pub(crate) struct CollectClient {
     signer: Signer,
     membership: Option<Arc<Membership>>,
+    /// Jobs that wait for a free slot.
     waiting: VecDeque<Item>,
     /// The proposed batches without a certificate, by slot.
     in_flight: BTreeMap<u8, InFlightBatch>,
@@ -33,11 +34,12 @@ pub(crate) struct CollectClient {
     /// For each reported member: its incarnation, and when it was last reported.
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
-    silent: BTreeMap<u8, Instant>,
+    silent_since: BTreeMap<u8, Instant>,
     /// Number of the leader's last health report.
-    health_number: u64,
+    last_health_number: u64,
     /// Whether all members voted according to that report.
     all_voted: Option<bool>,
+    /// Messages of an epoch whose membership has not arrived yet.
     early: EarlyMessages,
     refused: Refusals,
 }
@@ -52,8 +54,8 @@ impl CollectClient {
             in_flight: BTreeMap::new(),
             timestamp: 0,
             suspected: BTreeMap::new(),
-            silent: BTreeMap::new(),
-            health_number: 0,
+            silent_since: BTreeMap::new(),
+            last_health_number: 0,
             all_voted: None,
             early: EarlyMessages::default(),
             refused: Refusals::new(),
@@ -86,23 +88,23 @@ impl CollectClient {
             propose.signature = self.signer.sign(&statement);
 
             out.push(to_leader(&membership, &propose));
-            let flight = InFlightBatch {
+            let batch = InFlightBatch {
                 propose,
                 digests,
                 proposed: now,
                 resend_at: now + resend_after(self.quorum_timer.timeout()),
                 suspect_at: Some(now + self.quorum_timer.timeout()),
             };
-            self.in_flight.insert(slot, flight);
+            self.in_flight.insert(slot, batch);
         }
     }
 
     /// Puts the jobs in flight back at the front of the queue, oldest first, so that they are proposed again.
     fn requeue_in_flight(&mut self) {
         let mut in_flight: Vec<InFlightBatch> = std::mem::take(&mut self.in_flight).into_values().collect();
-        in_flight.sort_by_key(|flight| flight.propose.timestamp);
-        for flight in in_flight.into_iter().rev() {
-            for item in flight.propose.items.into_iter().rev() {
+        in_flight.sort_by_key(|batch| batch.propose.timestamp);
+        for batch in in_flight.into_iter().rev() {
+            for item in batch.propose.items.into_iter().rev() {
                 self.waiting.push_front(item);
             }
         }
@@ -136,16 +138,16 @@ impl CollectClient {
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), Refusal> {
         let slot = reply.slot;
-        let flight = self
+        let batch = self
             .in_flight
             .get(&slot)
-            .filter(|flight| flight.propose.timestamp == reply.timestamp)
+            .filter(|batch| batch.propose.timestamp == reply.timestamp)
             .ok_or(Refusal::Stale)?;
 
         let effort = &mut self.signer.effort;
         // The votes carry their own signatures. The leader's signature is needed only to prove that it sent an invalid
         // certificate.
-        let certified = flight.certify(reply.clone(), membership, |statement, vote, key| {
+        let certified = batch.certify(reply.clone(), membership, |statement, vote, key| {
             effort.verified += 1;
             key.verify(statement, &vote.signature)
         });
@@ -162,12 +164,12 @@ impl CollectClient {
             }
         };
 
-        let Some(flight) = self.in_flight.remove(&slot) else {
+        let Some(batch) = self.in_flight.remove(&slot) else {
             return Ok(());
         };
-        self.quorum_timer.on_certified(now.since(flight.proposed));
+        self.quorum_timer.on_certified(now.since(batch.proposed));
         let results = certified.outcomes.into_iter().zip(certified.certificates);
-        for (item, (outcome, certificate)) in flight.propose.items.into_iter().zip(results) {
+        for (item, (outcome, certificate)) in batch.propose.items.into_iter().zip(results) {
             out.push(ClientEvent::Certified {
                 job: item.job,
                 outcome,
@@ -191,27 +193,31 @@ impl CollectClient {
     ) -> Result<(), Refusal> {
         let timeout = self.quorum_timer.timeout();
         let leader = membership.leader();
-        let flight = self.in_flight.get_mut(&report.slot);
-        let flight = flight
-            .filter(|flight| flight.propose.timestamp == report.timestamp)
+        let batch = self.in_flight.get_mut(&report.slot);
+        let batch = batch
+            .filter(|batch| batch.propose.timestamp == report.timestamp)
             .ok_or(Refusal::Stale)?;
         let statement = report.statement(&membership.scope, leader);
         self.signer
             .verify_replica(membership, leader, &statement, &report.signature)?;
 
-        if !self.quorum_timer.has_waited_for_votes(flight.proposed, now) {
+        // A report that comes before the followers' time to vote has run out is no evidence against them.
+        if !self.quorum_timer.has_waited_for_votes(batch.proposed, now) {
             return Ok(());
         }
         // The leader is alive, so it gets more time while the missing members are replaced.
-        flight.resend_at = now + timeout;
-        flight.suspect_at = Some(now + timeout * 2);
+        batch.resend_at = now + timeout;
+        batch.suspect_at = Some(now + timeout * 2);
         self.quorum_timer.on_timeout();
 
         for member in &report.missing {
             self.suspect(membership, now, *member, MissedMessage::Vote.reason(), out);
         }
-        let leader_id = membership.replica(leader).map(|peer| (leader, peer.incarnation));
-        if leader_id.is_some_and(|leader_id| self.quorum_timer.no_quorum(leader_id, membership.epoch())) {
+        // A faulty leader could blame its followers for ever, so repeated failures make it a suspect too.
+        let leader_identity = membership.replica(leader).map(|peer| (leader, peer.incarnation));
+        if leader_identity
+            .is_some_and(|leader_identity| self.quorum_timer.no_quorum(leader_identity, membership.epoch()))
+        {
             let reason = MissedMessage::Quorum.reason();
             self.suspect(membership, now, leader, reason, out);
         }
@@ -226,17 +232,17 @@ impl CollectClient {
         health: &Health,
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), Refusal> {
-        if health.number <= self.health_number {
+        if health.number <= self.last_health_number {
             return Err(Refusal::Stale);
         }
         let statement = health.statement(&membership.scope, membership.leader());
         self.signer
             .verify_replica(membership, membership.leader(), &statement, &health.signature)?;
 
-        let full = health.silent.is_empty();
+        let all_voted = health.silent.is_empty();
         let members = membership.size();
-        if self.all_voted != Some(full) {
-            out.push(if full {
+        if self.all_voted != Some(all_voted) {
+            out.push(if all_voted {
                 ClientEvent::Full { members }
             } else {
                 ClientEvent::Degraded {
@@ -245,12 +251,13 @@ impl CollectClient {
                 }
             });
         }
-        self.health_number = health.number;
-        self.all_voted = Some(full);
+        self.last_health_number = health.number;
+        self.all_voted = Some(all_voted);
 
-        self.silent.retain(|member, _| health.silent.contains(member));
+        self.silent_since
+            .retain(|member, _| health.silent.contains(member));
         for member in &health.silent {
-            let since = *self.silent.entry(*member).or_insert(now);
+            let since = *self.silent_since.entry(*member).or_insert(now);
             // The leader has waited for the base timeout only, so the worker's backoff is added here.
             if now.since(since) >= self.quorum_timer.grace() {
                 self.quorum_timer.on_timeout();
@@ -275,9 +282,13 @@ impl CollectClient {
         };
         let node = NodeId::Replica(membership.set(), member);
         let repeat_after = self.quorum_timer.timeout() * SUSPECT_AGAIN_TIMEOUTS;
-        if self.suspected.get(&node).is_some_and(|(incarnation, at)| {
-            *incarnation == peer.incarnation && now.since(*at) < repeat_after
-        }) {
+        let was_reported_recently = self
+            .suspected
+            .get(&node)
+            .is_some_and(|(incarnation, reported_at)| {
+                *incarnation == peer.incarnation && now.since(*reported_at) < repeat_after
+            });
+        if was_reported_recently {
             return;
         }
 
@@ -313,9 +324,9 @@ impl Client for CollectClient {
 
         let epoch = next.epoch();
         self.membership = Some(Arc::new(next));
-        self.health_number = 0;
+        self.last_health_number = 0;
         self.all_voted = None;
-        self.silent.clear();
+        self.silent_since.clear();
         self.quorum_timer.on_new_epoch(!self.in_flight.is_empty());
 
         self.requeue_in_flight();
@@ -355,21 +366,22 @@ impl Client for CollectClient {
 
         let timeout = self.quorum_timer.timeout();
         let mut leader_timed_out = false;
-        for flight in self.in_flight.values_mut() {
-            if flight.suspect_at.is_some_and(|at| at <= now) {
+        for batch in self.in_flight.values_mut() {
+            if batch.suspect_at.is_some_and(|at| at <= now) {
                 leader_timed_out = true;
-                flight.suspect_at = None;
-                flight.resend_at = now;
+                batch.suspect_at = None;
+                batch.resend_at = now;
             }
-            if flight.resend_at <= now {
-                out.push(to_leader(&membership, &flight.propose));
-                let delay = match flight.suspect_at {
+            if batch.resend_at <= now {
+                out.push(to_leader(&membership, &batch.propose));
+                // Once the leader is suspected (`suspect_at` is `None`), the batch is resent less often.
+                let delay = match batch.suspect_at {
                     Some(_) => resend_after(timeout),
                     None => timeout,
                 };
-                flight.resend_at = now + delay;
+                batch.resend_at = now + delay;
                 // Still no answer: the last report may have been lost.
-                leader_timed_out |= flight.suspect_at.is_none();
+                leader_timed_out |= batch.suspect_at.is_none();
             }
         }
 
@@ -381,13 +393,14 @@ impl Client for CollectClient {
     }
 
     fn deadline(&self) -> Option<Deadline> {
+        // Nothing is due before the first membership is known.
         self.membership.as_ref()?;
         self.in_flight
             .values()
-            .map(|flight| {
-                flight
+            .map(|batch| {
+                batch
                     .suspect_at
-                    .map_or(flight.resend_at, |suspect_at| suspect_at.min(flight.resend_at))
+                    .map_or(batch.resend_at, |suspect_at| suspect_at.min(batch.resend_at))
             })
             .min()
             .map(|at| Deadline {
