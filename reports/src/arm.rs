@@ -33,6 +33,7 @@ pub struct ComparedRun {
     /// Its page, as a link from the folder that the comparison is written to; none if nothing links to it.
     pub page: Option<String>,
     /// A description of the files that changed after the run ended; none if all are intact.
+    #[deprecated = "changed_files"]
     pub changed: Option<String>,
 }
 
@@ -53,6 +54,7 @@ pub struct ComparedTrial<'a> {
     /// Its results.
     pub trial: &'a TrialReport,
     /// Its index among the arm's trials that have the same seed and plan.
+    #[deprecated = "repetition"]
     pub(crate) nth: usize,
     /// The ready pods with which it began, and those of its partner in the first arm, if they differ.
     pub(crate) unequal_start: Option<[u32; 2]>,
@@ -68,7 +70,7 @@ pub struct ArmTrials<'a> {
 }
 
 impl ComparedTrial<'_> {
-    /// Its seed; that of its run where not every trial had its own.
+    /// Its own seed if it has one, and otherwise its run's.
     pub(crate) fn seed(&self) -> u64 {
         self.trial.draw.as_ref().map_or(self.run.seed, |draw| draw.seed)
     }
@@ -79,6 +81,7 @@ impl ComparedTrial<'_> {
     }
 
     /// Its seed and plan: trials of different arms with the same values are a pair.
+    #[deprecated = "seed_and_plan"]
     pub(crate) fn draw(&self) -> (u64, &str) {
         (self.seed(), self.plan())
     }
@@ -96,6 +99,7 @@ impl ComparedTrial<'_> {
     }
 
     /// The ready pods with which a trial of a workload began.
+    #[deprecated = "initial_ready_pods"]
     pub(crate) fn first_pods(&self) -> Option<u32> {
         let (_, [_, _, ready]) = self.trial.workload.as_ref()?.sizes.first()?;
         Some(*ready)
@@ -113,7 +117,8 @@ impl Arm {
         self.runs.iter().map(|run| run.report.trials.len()).sum()
     }
 
-    /// Its trials in the order of its runs; simulated trials with the same seed, plan and settings of `system` count once.
+    /// Its trials in the order of its runs. Simulated trials count once if they agree in seed, plan and the section of
+    /// the settings whose key is `system`.
     pub(crate) fn trials(&self, system: &str) -> Vec<ComparedTrial<'_>> {
         let all = self.runs.iter().flat_map(|run| {
             let trials = run.report.trials.iter();
@@ -125,16 +130,16 @@ impl Arm {
             })
         });
         // A simulation is deterministic, so equal inputs repeat a trial. Real trials get no key and are all kept.
-        let mut entries = independent(all.collect(), |entry| {
-            let inputs = (entry.seed(), entry.plan().to_owned(), &entry.run.settings[system]);
-            (entry.run.target == SIMULATED).then_some(inputs)
+        let mut distinct_trials = independent(all.collect(), |trial| {
+            let inputs = (trial.seed(), trial.plan().to_owned(), &trial.run.settings[system]);
+            (trial.run.target == SIMULATED).then_some(inputs)
         });
-        for index in 0..entries.len() {
-            let earlier = entries[..index].iter();
-            entries[index].nth = earlier
-                .filter(|other| other.draw() == entries[index].draw())
+        for index in 0..distinct_trials.len() {
+            let earlier = distinct_trials[..index].iter();
+            distinct_trials[index].nth = earlier
+                .filter(|other| other.draw() == distinct_trials[index].draw())
                 .count();
         }
-        entries
+        distinct_trials
     }
 }

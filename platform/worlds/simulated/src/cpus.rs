@@ -30,13 +30,14 @@ struct JobQueue<J> {
 #[derive(Debug)]
 pub(crate) struct Cpus<T, J> {
     count: u32,
-    now: Instant,
+    /// The time up to which `virtual_time` and `used` are computed.
+    updated_at: Instant,
     /// The virtual clocks: the CPU time of a thread that has run since the beginning, for normal and for light threads.
     virtual_time: [u64; 2],
-    /// The CPU time of all threads until `now`.
+    /// The CPU time of all threads until `updated_at`.
     used: Duration,
     /// Whether a thread is light, which means that it has a tenth of the normal weight.
-    light: fn(T) -> bool,
+    is_light: fn(T) -> bool,
     queues: BTreeMap<T, JobQueue<J>>,
     /// For each class, when the running job of each thread ends, earliest first.
     ends: [BTreeSet<(u64, T)>; 2],
@@ -49,27 +50,27 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     pub(crate) fn new(count: u32) -> Self {
         Self {
             count: count.max(1),
-            now: Instant::ZERO,
+            updated_at: Instant::ZERO,
             virtual_time: [0; 2],
             used: Duration::ZERO,
-            light: |_| false,
+            is_light: |_| false,
             queues: BTreeMap::new(),
             ends: Default::default(),
             spinning: BTreeSet::new(),
         }
     }
 
-    /// Gives threads for which `light` is true a tenth of the weight of the others.
-    pub(crate) fn with_light(self, light: fn(T) -> bool) -> Self {
-        Self { light, ..self }
+    /// Gives threads for which `is_light` is true a tenth of the weight of the others.
+    pub(crate) fn with_light(self, is_light: fn(T) -> bool) -> Self {
+        Self { is_light, ..self }
     }
 
     /// The index of the thread's class in `virtual_time` and `ends`.
     fn class(&self, thread: T) -> usize {
-        if (self.light)(thread) { LIGHT } else { NORMAL }
+        if (self.is_light)(thread) { LIGHT } else { NORMAL }
     }
 
-    /// The part of a CPU that a thread of each class gets, as a fraction.
+    /// The part of a CPU that a thread of each class gets, as numerator and denominator.
     fn shares(&self) -> [(u128, u128); 2] {
         let mut threads = self.ends.each_ref().map(|ends| ends.len() as u128);
         for thread in &self.spinning {
@@ -92,21 +93,23 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// The CPU time of all threads so far.
+    #[deprecated = "cpu_time_used"]
     pub(crate) fn used(&self, now: Instant) -> Duration {
         let threads = self.ends[NORMAL].len() + self.ends[LIGHT].len() + self.spinning.len();
-        self.used + now.since(self.now) * self.count.min(threads as u32)
+        self.used + now.since(self.updated_at) * self.count.min(threads as u32)
     }
 
     fn advance_to(&mut self, now: Instant) {
         self.used = self.used(now);
-        let passed = u128::from(nanos(now.since(self.now))) * u128::from(UNITS_PER_NANO);
+        let passed = u128::from(nanos(now.since(self.updated_at))) * u128::from(UNITS_PER_NANO);
         for (class, (numerator, denominator)) in self.shares().into_iter().enumerate() {
             self.virtual_time[class] += (passed * numerator / denominator) as u64;
         }
-        self.now = now;
+        self.updated_at = now;
     }
 
     /// Appends a job that needs `cpu_time` to a thread's queue.
+    #[deprecated = "add_job"]
     pub(crate) fn add(&mut self, now: Instant, thread: T, cpu_time: Duration, job: J) {
         self.advance_to(now);
         let cpu_time = nanos(cpu_time).saturating_mul(UNITS_PER_NANO);
@@ -126,8 +129,9 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
             self.add(now, thread, cpu_time, job);
             return;
         };
-        if let Some((left, _)) = queue.jobs.front_mut() {
-            *left = queue.end.saturating_sub(self.virtual_time[self.class(thread)]);
+        // The interrupted job keeps its progress.
+        if let Some((cpu_time_left, _)) = queue.jobs.front_mut() {
+            *cpu_time_left = queue.end.saturating_sub(self.virtual_time[self.class(thread)]);
         }
         let cpu_time = nanos(cpu_time).saturating_mul(UNITS_PER_NANO);
         queue.jobs.push_front((cpu_time, job));
@@ -144,18 +148,20 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// Removes a thread and all its jobs.
+    #[deprecated = "remove_thread"]
     pub(crate) fn end(&mut self, now: Instant, thread: T) {
         self.remove_queue(now, thread);
         self.spinning.remove(&thread);
     }
 
-    /// A thread computes from now on until it [ends](Self::end), without a job.
+    /// A thread computes from now on until it is removed, without a job.
     pub(crate) fn spin(&mut self, now: Instant, thread: T) {
         self.advance_to(now);
         self.spinning.insert(thread);
     }
 
     /// When the next job ends, if no thread starts or stops before.
+    #[deprecated = "next_job_end"]
     pub(crate) fn next(&self) -> Option<Instant> {
         let nanos_left_by_class =
             self.shares()
@@ -166,15 +172,17 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
                     let left = u128::from(end.saturating_sub(self.virtual_time[class])) * denominator;
                     Some(left.div_ceil(numerator * u128::from(UNITS_PER_NANO)))
                 });
-        Some(self.now + Duration::from_nanos(nanos_left_by_class.min()? as u64))
+        Some(self.updated_at + Duration::from_nanos(nanos_left_by_class.min()? as u64))
     }
 
     /// Takes a job that is done, and begins the next of its thread.
+    #[deprecated = "take_finished_job"]
     pub(crate) fn take(&mut self, now: Instant) -> Option<J> {
         self.advance_to(now);
-        let mut classes = self.ends.iter().zip(self.virtual_time);
-        let (_, thread) =
-            *classes.find_map(|(ends, virtual_time)| ends.first().filter(|(end, _)| *end <= virtual_time))?;
+        let (_, thread) = *[NORMAL, LIGHT].into_iter().find_map(|class| {
+            let earliest = self.ends[class].first();
+            earliest.filter(|(end, _)| *end <= self.virtual_time[class])
+        })?;
         let mut queue = self.remove_queue(now, thread)?;
         let done = queue.jobs.pop_front();
         if let Some((cpu_time, _)) = queue.jobs.front() {

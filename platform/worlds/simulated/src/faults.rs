@@ -22,10 +22,12 @@ impl World {
     }
 
     /// The links between nodes, to change their conditions or cut them.
+    #[deprecated = "link_mut"]
     pub const fn link(&mut self) -> &mut Link {
         &mut self.link
     }
 
+    #[deprecated = "find_pod"]
     pub(crate) fn find(&self, pod: &str) -> Result<PodIndex, NoSuchPod> {
         self.cluster.named(pod).ok_or_else(|| NoSuchPod(pod.to_owned()))
     }
@@ -87,6 +89,7 @@ impl World {
         self.control.up = false;
         self.control.paused = false;
         self.break_connections();
+        // Of the events held during a pause, writes may have taken effect, and clients must see their calls fail.
         let held = std::mem::take(&mut self.control.held);
         for event in held {
             match event {
@@ -154,11 +157,13 @@ impl World {
     }
 
     /// Whether the control plane is up, and its restart count.
+    #[deprecated = "control_status"]
     pub const fn control(&self) -> (bool, u32) {
         (self.control.up, self.control.generation)
     }
 
     /// Cuts or heals one direction of the link between two nodes.
+    #[deprecated = "set_link_cut"]
     pub fn cut(&mut self, from: NodeId, to: NodeId, cut: bool) {
         if cut {
             self.link.cut(from, to);

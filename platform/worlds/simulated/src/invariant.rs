@@ -100,12 +100,14 @@ pub struct FinalState<'a> {
     /// The cluster id, which is part of every signed message.
     pub cluster: [u8; 16],
     /// Every version of every set record.
+    #[deprecated = "set_history"]
     pub history: &'a [SetRecord],
     /// Messages in the queues, in the order of `QueueName::ALL`: visible and leased.
     pub queued: [u64; tally_model::QueueName::ALL.len()],
     /// The tasks and sets of each layer.
     pub layers: &'a [crate::layer_view::LayerView],
     /// Answers that are stored.
+    #[deprecated = "stored_answers"]
     pub stored: u64,
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invari
     all
 }
 
-/// The message of a set in this packet, if it has one.
+/// The consensus message in this packet, if it has one.
 fn set_message<'a>(sent: &Sent<'a>) -> Option<&'a Message> {
     match sent.packet {
         Packet::Set(message) => Some(message),

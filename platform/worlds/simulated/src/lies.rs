@@ -40,11 +40,12 @@ impl World {
     pub fn corrupt(&mut self, pod: &str, lie: Lie) -> Result<PodIndex, crate::NoSuchPod> {
         let index = self.find(pod)?;
         let twin = match lie {
-            Lie::Twin(_) => self.twin_of(index),
+            Lie::Twin(_) => self.create_twin(index),
             _ => None,
         };
         let liar = Liar::new(lie);
         self.pods[index.0 as usize].liar = Some(Box::new(ByzantineState { liar, twin }));
+        // A wrong result needs a valid signature, so the state machine itself has to produce it.
         if lie == Lie::Wrong {
             self.send_to_pod(index, PodEvent::Corrupt(true));
         }
@@ -59,6 +60,7 @@ impl World {
     }
 
     /// The counts of a pod's lies, from their start until they ended or the pod was gone.
+    #[deprecated = "lie_count"]
     pub fn lies_of(&self, pod: PodIndex) -> Count {
         let state = &self.pods[pod.0 as usize];
         let byzantine = state.liar.as_deref();
@@ -66,7 +68,7 @@ impl World {
     }
 
     /// A second machine with the same identity and an empty state.
-    fn twin_of(&mut self, index: PodIndex) -> Option<PodMachine> {
+    fn create_twin(&mut self, index: PodIndex) -> Option<PodMachine> {
         let state = &self.pods[index.0 as usize];
         let now = self.now + state.clock_offset;
         let (node, incarnation, keys) = (state.node, state.incarnation, state.keys.clone()?);
@@ -116,27 +118,29 @@ impl World {
         let set = self.pods[pod.0 as usize].set;
         let peers = Peers {
             replicas: self.set_pods[set].replicas.len() as u64,
-            non_member: self.non_member(set, random_bits >> 16),
+            // One draw serves several choices; the shifts give each its own bits.
+            non_member: self.member_of_other_set(set, random_bits >> 16),
         };
         let Some(byzantine) = self.pods[pod.0 as usize].liar.as_deref_mut() else {
             return vec![original];
         };
-        let (lie, before) = (byzantine.liar.lie(), byzantine.liar.count());
+        let (lie, count_before) = (byzantine.liar.lie(), byzantine.liar.count());
         let packets = byzantine
             .liar
             .intercept(self.now, random_bits, original, from_twin, &peers);
-        if byzantine.liar.count().changed > before.changed {
+        if byzantine.liar.count().changed > count_before.changed {
             self.hit(coverage_point(lie));
         }
         packets
     }
 
     /// A member of another set, selected by `random_bits`, if there is one.
-    fn non_member(&self, set: usize, random_bits: u64) -> Option<NodeId> {
+    fn member_of_other_set(&self, set: usize, random_bits: u64) -> Option<NodeId> {
         let sets = self.set_pods.len();
         let other_sets = sets.saturating_sub(1).max(1);
         // This comes back to `set` only if there is no other set.
         let other = (set + 1 + random_bits as usize % other_sets) % sets;
+        // One of the first four members; a smaller set may yield none.
         let member = self.set_pods[other].all().nth((random_bits >> 32) as usize % 4)?;
         (other != set).then(|| self.pods[member.0 as usize].node)
     }

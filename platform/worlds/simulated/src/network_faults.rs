@@ -31,7 +31,7 @@ impl World {
         let faults = self.network_faults.get(&self.find(pod).ok()?)?;
         let mut counts = faults.counts(self.now);
         counts
-            .find(|(known, ..)| *known == name)
+            .find(|(fault_name, ..)| *fault_name == name)
             .map(|(_, count, _)| count)
     }
 
@@ -46,20 +46,20 @@ impl World {
             network_faults, rng, ..
         } = self;
         let mut draw = || rand::Rng::next_u64(rng);
-        let mut copies = vec![Duration::ZERO];
+        let mut copy_delays = vec![Duration::ZERO];
         // The message passes the sender's faults on its way out, then the receiver's on its way in.
-        for (pod, inward, other) in [(sender, false, to), (receiver, true, from)] {
+        for (pod, is_inbound, peer) in [(sender, false, to), (receiver, true, from)] {
             let Some(faults) = pod.and_then(|pod| network_faults.get_mut(&pod)) else {
                 continue;
             };
             let mut delayed = Vec::new();
-            for copy in copies {
-                let after = faults.pass(inward, other, departs_at + copy, &mut draw);
-                delayed.extend(after.into_iter().map(|after| copy + after));
+            for delay_so_far in copy_delays {
+                let added_delays = faults.pass(is_inbound, peer, departs_at + delay_so_far, &mut draw);
+                delayed.extend(added_delays.into_iter().map(|added| delay_so_far + added));
             }
-            copies = delayed;
+            copy_delays = delayed;
         }
-        copies
+        copy_delays
     }
 
     /// The extra delay of a call from the control plane to a pod; none if the call or its response is lost.
@@ -68,6 +68,7 @@ impl World {
             return Some(Duration::ZERO);
         }
         let (control, node) = ((NodeId::Control, None), (node, pod));
+        // If a message is duplicated, its fastest copy counts.
         let outbound = self.fault_delays(control, node, self.now).into_iter().min()?;
         let inbound = self
             .fault_delays(node, control, self.now + outbound)

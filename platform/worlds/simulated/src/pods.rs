@@ -68,7 +68,7 @@ impl PodEvent {
             Self::Packet(from, packet) => Self::Packet(*from, packet.clone()),
             Self::SpinDone(task) => Self::SpinDone(*task),
             Self::PeerLost(node) => Self::PeerLost(*node),
-            Self::Corrupt(lies) => Self::Corrupt(*lies),
+            Self::Corrupt(answers_wrongly) => Self::Corrupt(*answers_wrongly),
             Self::Wake => Self::Wake,
         }
     }
@@ -110,45 +110,45 @@ impl PodMachine {
         &mut self,
         now: Instant,
         event: PodEvent,
-        out: &mut CommandBuffers,
+        buffers: &mut CommandBuffers,
         commands: &mut Vec<PodCommand>,
     ) {
         match self {
             Self::Worker(worker) => {
                 match event {
                     PodEvent::Packet(from, packet) => {
-                        worker.handle(now, WorkerEvent::Packet { from, packet }, &mut out.worker);
+                        worker.handle(now, WorkerEvent::Packet { from, packet }, &mut buffers.worker);
                     }
                     PodEvent::SpinDone(task) => {
-                        worker.handle(now, WorkerEvent::SpinDone { task }, &mut out.worker);
+                        worker.handle(now, WorkerEvent::SpinDone { task }, &mut buffers.worker);
                     }
                     PodEvent::PeerLost(node) => {
-                        worker.handle(now, WorkerEvent::PeerLost { node }, &mut out.worker);
+                        worker.handle(now, WorkerEvent::PeerLost { node }, &mut buffers.worker);
                     }
-                    PodEvent::Corrupt(lies) => {
-                        worker.handle(now, WorkerEvent::Corrupt(lies), &mut out.worker);
+                    PodEvent::Corrupt(answers_wrongly) => {
+                        worker.handle(now, WorkerEvent::Corrupt(answers_wrongly), &mut buffers.worker);
                     }
-                    PodEvent::Wake => worker.wake(now, &mut out.worker),
+                    PodEvent::Wake => worker.wake(now, &mut buffers.worker),
                 }
-                commands.extend(out.worker.drain(..).map(PodCommand::from));
+                commands.extend(buffers.worker.drain(..).map(PodCommand::from));
             }
             Self::Replica(replica) => {
                 match event {
                     PodEvent::Packet(from, packet) => {
-                        replica.handle(now, ReplicaEvent::Packet { from, packet }, &mut out.replica);
+                        replica.handle(now, ReplicaEvent::Packet { from, packet }, &mut buffers.replica);
                     }
                     PodEvent::PeerLost(node) => {
-                        replica.handle(now, ReplicaEvent::PeerLost { node }, &mut out.replica);
+                        replica.handle(now, ReplicaEvent::PeerLost { node }, &mut buffers.replica);
                     }
-                    PodEvent::Corrupt(lies) => {
-                        replica.handle(now, ReplicaEvent::Corrupt(lies), &mut out.replica);
+                    PodEvent::Corrupt(answers_wrongly) => {
+                        replica.handle(now, ReplicaEvent::Corrupt(answers_wrongly), &mut buffers.replica);
                     }
                     PodEvent::SpinDone(task) => {
-                        replica.handle(now, ReplicaEvent::SpinDone { task }, &mut out.replica);
+                        replica.handle(now, ReplicaEvent::SpinDone { task }, &mut buffers.replica);
                     }
-                    PodEvent::Wake => replica.wake(now, &mut out.replica),
+                    PodEvent::Wake => replica.wake(now, &mut buffers.replica),
                 }
-                commands.extend(out.replica.drain(..).map(PodCommand::from));
+                commands.extend(buffers.replica.drain(..).map(PodCommand::from));
             }
         }
     }
@@ -163,6 +163,7 @@ impl PodMachine {
     }
 
     /// Signatures made and checked so far.
+    #[deprecated = "signature_counts"]
     pub(crate) fn effort(&self) -> SignatureCounts {
         match self {
             Self::Worker(worker) => worker.effort(),
@@ -182,26 +183,32 @@ pub(crate) struct CommandBuffers {
 #[derive(Debug)]
 pub(crate) struct PodState {
     pub(crate) node: NodeId,
+    /// Distinguishes it from earlier pods with the same node id.
     pub(crate) incarnation: u32,
     /// The index of its set among all sets that ever existed.
+    #[deprecated = "set_index"]
     pub(crate) set: usize,
     /// None before it listens and after it is gone.
     pub(crate) machine: Option<PodMachine>,
     pub(crate) public_key: String,
     pub(crate) paused: bool,
     /// Events that came while it was paused.
+    #[deprecated = "held_events"]
     pub(crate) held: Vec<WorldEvent>,
     /// The time of its scheduled wake-up. Wake-ups in the event queue for other times are stale.
+    #[deprecated = "wake_at"]
     pub(crate) armed: Option<Instant>,
     /// Until when its CPU is busy with signatures.
     pub(crate) busy_until: Instant,
     /// Its creation time, for counting replica-seconds.
+    #[deprecated = "created_at"]
     pub(crate) created: Instant,
     /// False once it has terminated.
     pub(crate) alive: bool,
     /// Its keys, kept so that a twin can share its identity.
     pub(crate) keys: Option<Keys>,
     /// Its Byzantine behaviour, if any.
+    #[deprecated = "byzantine"]
     pub(crate) liar: Option<Box<ByzantineState>>,
     /// The counts of its last lie, once that has ended.
     pub(crate) last_lie_count: Count,

@@ -25,6 +25,7 @@ pub(crate) enum CallOutcome {
 
 impl World {
     /// Holds back all messages from and to a node, or releases them.
+    #[deprecated = "set_clogged"]
     pub fn clog(&mut self, node: NodeId, clogged: bool) {
         if clogged {
             self.held_links.nodes.insert(node);
@@ -71,16 +72,19 @@ impl World {
 
     /// Sets the wall clock forward or back, but not before the start of the simulation. Running processes are
     /// unaffected.
+    #[deprecated = "set_wall_clock_offset"]
     pub const fn set_wall_clock(&mut self, clock_offset: Duration) {
         self.wall = clock_offset;
     }
 
     /// How far the wall clock is ahead of the world's own time.
+    #[deprecated = "wall_clock_offset"]
     pub const fn wall_clock(&self) -> Duration {
         self.wall
     }
 
     /// Counts an event towards coverage, if invariants are checked.
+    #[deprecated = "count_coverage"]
     pub(crate) fn hit(&mut self, what: Sometimes) {
         if let Some(checker) = &mut self.checker {
             checker.coverage.hit(what);
@@ -126,6 +130,7 @@ impl World {
     pub(crate) fn fail_port_command(&mut self, role: Role, command: PortCommand, takes_effect: bool) {
         let event = failure_event(&command);
         if takes_effect {
+            // The command's own response is dropped, because the caller gets the error instead.
             match command {
                 PortCommand::Send { queue, bodies, .. } => self.send_to_queue(None, queue, bodies),
                 PortCommand::PutAndSend { entry, .. } => self.put_and_send(None, entry),
@@ -138,6 +143,7 @@ impl World {
     }
 }
 
+/// The error response to a command; none for commands that cannot report an error.
 fn failure_event(command: &PortCommand) -> Option<PortEvent> {
     let timed_out = || PortError {
         transient: true,

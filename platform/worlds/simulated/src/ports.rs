@@ -45,6 +45,7 @@ impl World {
 
     /// Carries out a port command.
     pub(crate) fn execute_port_command(&mut self, role: Role, command: PortCommand) {
+        // These three commands have no error response, so they never fail.
         let outcome = match command {
             PortCommand::Watch { .. } | PortCommand::WatchPods | PortCommand::CreateService(_) => {
                 CallOutcome::Succeeds
@@ -104,11 +105,11 @@ impl World {
                     self.hit(Sometimes::DeleteLost);
                     return Some(PortEvent::Deleted(queue, Ok(0)));
                 }
-                let stale = self.queues.delete(now, queue, &receipts);
-                if stale > 0 {
+                let stale_receipts = self.queues.delete(now, queue, &receipts);
+                if stale_receipts > 0 {
                     self.hit(Sometimes::StaleReceipt);
                 }
-                PortEvent::Deleted(queue, Ok(stale))
+                PortEvent::Deleted(queue, Ok(stale_receipts))
             }
             PortCommand::Extend {
                 queue,
@@ -119,6 +120,7 @@ impl World {
                 self.arm_queue(queue);
                 return None;
             }
+            // Tasks that bypass the queues are counted by the scheduler.
             PortCommand::Depth {
                 queue: queue @ QueueName::Layer(layer),
             } if !self.config.queues_tasks() => PortEvent::Depth(queue, Ok(self.layer_depths[layer])),
@@ -142,7 +144,7 @@ impl World {
             }
             PortCommand::DeleteKey { token, key, when } => {
                 let precondition_held = self.store.delete(&key, when);
-                self.key_changed(&key);
+                self.on_key_changed(&key);
                 PortEvent::KeyDeleted(token, Ok(precondition_held))
             }
             PortCommand::CreatePod(spec) => {
@@ -162,9 +164,10 @@ impl World {
         })
     }
 
+    #[deprecated = "put_key"]
     pub(crate) fn put(&mut self, key: &str, value: String, when: Precondition) -> Put {
         let put = self.store.put(key, value, when);
-        self.key_changed(key);
+        self.on_key_changed(key);
         put
     }
 
@@ -180,9 +183,9 @@ impl World {
         self.notify_watch(self.control.generation, index);
     }
 
-    fn key_changed(&mut self, key: &str) {
+    fn on_key_changed(&mut self, key: &str) {
         if let Some(name) = key.strip_prefix(fleet::SETS_PREFIX) {
-            self.record_changed(name, key);
+            self.on_set_record_changed(name, key);
         }
         if let (Some(set), Some(checker)) = (fleet::lock_of(key), &mut self.checker) {
             let holder = self.store.get(key).map(|holder| holder.value.as_str());
@@ -190,14 +193,15 @@ impl World {
         }
         let (generation, at) = (self.control.generation, self.now + self.costs.watch);
         for (index, watch) in self.control.watches.iter_mut().enumerate() {
-            if key.starts_with(&watch.prefix) && !std::mem::replace(&mut watch.notify_scheduled, true) {
+            if key.starts_with(&watch.prefix) && !watch.notify_scheduled {
+                watch.notify_scheduled = true;
                 self.event_queue.push(at, WorldEvent::Feed(generation, index));
             }
         }
     }
 
     /// Updates the view of the sets.
-    fn record_changed(&mut self, name: &str, key: &str) {
+    fn on_set_record_changed(&mut self, name: &str, key: &str) {
         let Ok(id) = name.parse() else { return };
         let record = self
             .store
@@ -239,16 +243,17 @@ impl World {
     }
 
     fn create_pod(&mut self, spec: &tally_model::PodSpec) -> tally_model::Pod {
+        // There is an index only if the pod is new.
         let (pod, index) = self.cluster.create(spec);
         if let (Some(index), Some(set)) = (index, spec.node.set()) {
-            let next = self.set_index.len();
-            let set = *self.set_index.entry(set).or_insert(next);
-            if self.set_pods.len() <= set {
-                self.set_pods.resize_with(set + 1, Default::default);
+            let next_set_index = self.set_index.len();
+            let set_index = *self.set_index.entry(set).or_insert(next_set_index);
+            if self.set_pods.len() <= set_index {
+                self.set_pods.resize_with(set_index + 1, Default::default);
             }
-            self.set_pods[set].set_pod(spec.node, index);
+            self.set_pods[set_index].set_pod(spec.node, index);
             self.pods
-                .push(PodState::new(spec.node, spec.incarnation, set, self.now));
+                .push(PodState::new(spec.node, spec.incarnation, set_index, self.now));
             // Only the replacement of an earlier member may use a warm spare.
             let runs_on_spare = spec.incarnation > 0 && self.claim_spare(index);
             if !runs_on_spare {
@@ -259,9 +264,10 @@ impl World {
         pod
     }
 
+    #[deprecated = "schedule_pod_notification"]
     pub(crate) fn pods_changed(&mut self) {
-        let watched = self.control.pods_watched;
-        if watched && !std::mem::replace(&mut self.control.pods_notify_scheduled, true) {
+        if self.control.pods_watched && !self.control.pods_notify_scheduled {
+            self.control.pods_notify_scheduled = true;
             let at = self.now + self.costs.hop;
             self.event_queue
                 .push(at, WorldEvent::PodFeed(self.control.generation));

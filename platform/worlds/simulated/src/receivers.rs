@@ -28,6 +28,7 @@ impl World {
             return;
         }
         self.arm_queue(queue);
+        // If this was a message's last allowed delivery, it moves to the dead-letter queue when its lease ends.
         self.arm_queue(QueueName::Dead);
         if deliveries.iter().any(|delivery| delivery.received > 1) {
             self.hit(Sometimes::Redelivery);
@@ -45,7 +46,8 @@ impl World {
 
     pub(crate) fn schedule_delivery(&mut self, queue: QueueName) {
         let has_waiters = !self.receivers.waiters[queue.index()].is_empty();
-        if has_waiters && !std::mem::replace(&mut self.receivers.notify_scheduled[queue.index()], true) {
+        if has_waiters && !self.receivers.notify_scheduled[queue.index()] {
+            self.receivers.notify_scheduled[queue.index()] = true;
             self.event_queue
                 .push(self.now + self.costs.local, WorldEvent::Serve(queue));
         }
@@ -87,6 +89,7 @@ impl World {
     }
 
     /// If the queue has waiters, schedules a wake-up for the next end of a long poll or of a message's lease.
+    #[deprecated = "schedule_queue_wake"]
     pub(crate) fn arm_queue(&mut self, queue: QueueName) {
         // A paused process is served when it resumes. Until then, its expired long poll would be due again and again.
         if self.control.paused {
@@ -99,7 +102,8 @@ impl World {
         let at = self
             .queues
             .deadline(queue)
-            .map_or(until, |lease| lease.min(until));
+            .map_or(until, |lease_end| lease_end.min(until));
+        // Strictly in the future, so that a wake-up cannot repeat forever at one instant.
         let at = at.max(self.now + Duration::from_nanos(1));
         let armed = &mut self.receivers.armed[queue.index()];
         if armed.is_none_or(|armed| at < armed) {

@@ -39,6 +39,7 @@ impl World {
                 self.on_accepted(n, answer.id);
                 self.on_answer(answer, true);
             }
+            // The request may have been accepted, so it stays open for `resend_unconfirmed`.
             Response::Unavailable { .. } => {}
             // This attempt was refused; an earlier one may have been accepted.
             Response::Busy { .. } if reached_before => request.missing = Some(Missing::Unknown),
@@ -61,6 +62,7 @@ impl World {
             Some(_) => {}
         }
         self.clients.by_id.insert(id, n);
+        // Answers that overtook this response can now be matched to their request.
         for (_, answer) in self.clients.early.remove(&id).unwrap_or_default() {
             self.on_answer(answer, true);
         }
@@ -76,6 +78,7 @@ impl World {
         };
         let now = self.now;
         let Some(open) = self.clients.open.get_mut(&n) else {
+            // The request has finished already, so this is a repeated answer.
             self.record_sighting(Sighting {
                 n,
                 at: now,
@@ -135,14 +138,15 @@ impl World {
     pub(crate) fn start_draining(&mut self) {
         self.clients.draining = true;
         self.resend_unconfirmed();
-        if !std::mem::replace(&mut self.clients.is_polling, true) {
+        if !self.clients.is_polling {
+            self.clients.is_polling = true;
             self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
         }
     }
 
     /// Sends again each request whose acceptance is unknown: it got no definite response, or a 503.
     pub(crate) fn resend_unconfirmed(&mut self) {
-        let unknown: Vec<u64> = self
+        let unconfirmed: Vec<u64> = self
             .clients
             .open
             .iter()
@@ -151,7 +155,7 @@ impl World {
             })
             .map(|(&n, _)| n)
             .collect();
-        for n in unknown {
+        for n in unconfirmed {
             self.send_attempt(n);
         }
     }

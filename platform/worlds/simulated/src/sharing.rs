@@ -25,7 +25,7 @@ impl World {
         let Some(host) = &mut self.host else { return };
         let cpu_time = host.costs.event;
         host.cpus.add(self.now, thread, cpu_time, job);
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     /// Starts a pod as soon as a start slot is free.
@@ -34,7 +34,7 @@ impl World {
             Some(host) => host.waiting.push_back(pod),
             None => self.schedule_pod_running(pod),
         }
-        self.start_next();
+        self.start_waiting_pods();
     }
 
     /// Frees the start slot of a pod that is now running or gone.
@@ -42,7 +42,7 @@ impl World {
         let Some(host) = &mut self.host else { return };
         host.starting.remove(&pod);
         host.waiting.retain(|waiting| *waiting != pod);
-        self.start_next();
+        self.start_waiting_pods();
     }
 
     /// Removes the threads and jobs of a pod that is gone.
@@ -51,7 +51,7 @@ impl World {
         self.release_start_slot(pod);
     }
 
-    fn start_next(&mut self) {
+    fn start_waiting_pods(&mut self) {
         while let Some(host) = &mut self.host
             && host.starting.len() < host.costs.starting.max(1)
             && let Some(pod) = host.waiting.pop_front()
@@ -59,7 +59,7 @@ impl World {
             host.starting.insert(pod);
             self.continue_start(pod, STEPS_PER_START);
         }
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     /// Gives the next of `steps_left` steps to all threads that start pods, unless the pod is gone.
@@ -87,6 +87,7 @@ impl World {
     }
 
     /// A pod spends `cpu_time` on signing its messages before it does anything else.
+    #[deprecated = "submit_signing_job"]
     pub(crate) fn sign(
         &mut self,
         pod: PodIndex,
@@ -97,7 +98,7 @@ impl World {
         let Some(host) = &mut self.host else { return };
         let job = Job::Signed(pod, commands, from_twin);
         host.cpus.preempt(self.now, Thread::Pod(pod), cpu_time, job);
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     /// Starts or stops a pod's busy loop. The loop runs until a point in time, so a smaller share does not prolong it.
@@ -108,7 +109,7 @@ impl World {
         } else {
             host.cpus.end(self.now, Thread::Spin(pod));
         }
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     /// Removes threads and all their jobs.
@@ -117,11 +118,11 @@ impl World {
         for thread in threads {
             host.cpus.end(self.now, thread);
         }
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     /// Schedules a wake-up for the end of the next job, unless one is due by then already.
-    fn arm_cpus(&mut self) {
+    fn schedule_cpu_wake(&mut self) {
         let Some(host) = &mut self.host else { return };
         let Some(at) = host.cpus.next() else {
             return;
@@ -135,6 +136,7 @@ impl World {
     /// Handles the jobs that have finished.
     pub(crate) fn on_cpu_deadline(&mut self) {
         let now = self.now;
+        // A wake-up for any other time than the scheduled one is stale.
         let Some(host) = self.host.as_mut().filter(|host| host.armed == Some(now)) else {
             return;
         };
@@ -142,7 +144,7 @@ impl World {
         while let Some(job) = self.host.as_mut().and_then(|host| host.cpus.take(now)) {
             self.on_job_done(job);
         }
-        self.arm_cpus();
+        self.schedule_cpu_wake();
     }
 
     fn on_job_done(&mut self, job: Job) {

@@ -21,36 +21,46 @@ use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 pub(crate) enum CallPurpose {
     Submit,
     /// Polls for an answer that has not arrived.
+    #[deprecated = "Poll"]
     Reread,
     /// Reads a known answer again, to check that it is unchanged.
+    #[deprecated = "Recheck"]
     Sample,
 }
 
 /// Closed-loop users with the same think time.
 pub(crate) struct UserGroup {
+    #[deprecated = "think_time"]
     pub(crate) think: Duration,
     pub(crate) requests: Schedule,
 }
 
 pub(crate) struct OpenRequest {
     pub(crate) request: Request,
+    /// Selects the simulated service times of its tasks.
     pub(crate) work_key: u64,
     /// The group of users that it belongs to.
     pub(crate) group: Option<usize>,
     /// Whether any attempt reached the platform, which may then have accepted the request.
+    #[deprecated = "reached_platform"]
     pub(crate) reached: bool,
 }
 
 /// All clients of a run.
 pub(crate) struct Clients {
     /// When the timeline began.
+    #[deprecated = "timeline_start"]
     pub(crate) origin: Instant,
     /// The prefix of all idempotency keys.
     pub(crate) tag: String,
+    /// How long a request whose connection fails is retried.
     pub(crate) timeout: Duration,
     /// When closed-loop users stop sending.
+    #[deprecated = "closed_loop_end"]
     pub(crate) closed_end: Instant,
     pub(crate) schedule: Schedule,
+    /// The request that is due next, already taken from `schedule`.
+    #[deprecated = "next_request"]
     pub(crate) next: Option<TimelineRequest>,
     /// A user had no further request to send.
     pub(crate) requests_exhausted: bool,
@@ -58,8 +68,10 @@ pub(crate) struct Clients {
     /// The requests in flight, by number.
     pub(crate) open: BTreeMap<u64, OpenRequest>,
     /// The request number for each id that the platform gave out.
+    #[deprecated = "numbers_by_id"]
     pub(crate) by_id: BTreeMap<RequestId, u64>,
     /// Answers whose id belongs to no known request yet, with the time at which they came.
+    #[deprecated = "unmatched_answers"]
     pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
     /// The request number and purpose of each gateway call in flight.
     pub(crate) calls: BTreeMap<CallId, (u64, CallPurpose)>,
@@ -106,11 +118,13 @@ impl Default for Clients {
 
 impl Clients {
     /// The number of requests in flight.
+    #[deprecated = "open_count"]
     pub(crate) fn open(&self) -> usize {
         self.open.len()
     }
 
     /// Whether requests with due times are still to come.
+    #[deprecated = "has_scheduled_requests"]
     pub(crate) const fn has_more(&self) -> bool {
         self.next.is_some()
     }
@@ -141,7 +155,7 @@ pub struct PortFaults {
     pub lost_receive: u32,
     /// A sent message becomes visible only after `late_by`, and later ones before it.
     pub late: u32,
-    /// See `late`.
+    /// The delay of a late message.
     pub late_by: Duration,
     /// A call fails; half of the failed writes still take effect.
     pub failure: u32,
@@ -204,9 +218,11 @@ pub(crate) struct SharedHost {
     pub(crate) costs: Host,
     pub(crate) cpus: Cpus<Thread, Job>,
     /// The time of the scheduled wake-up for the end of the next job.
+    #[deprecated = "wake_at"]
     pub(crate) armed: Option<Instant>,
-    /// Pods that are starting, and those that wait to start.
+    /// Pods that hold one of the limited start slots.
     pub(crate) starting: BTreeSet<PodIndex>,
+    /// Pods that wait for a start slot.
     pub(crate) waiting: VecDeque<PodIndex>,
 }
 
@@ -228,6 +244,7 @@ impl SharedHost {
 pub(crate) struct Waiter {
     pub(crate) generation: Generation,
     pub(crate) role: Role,
+    /// The most messages to deliver.
     pub(crate) limit: usize,
     pub(crate) until: Instant,
 }
@@ -239,11 +256,13 @@ pub(crate) struct Receivers {
     /// Whether a delivery is scheduled already.
     pub(crate) notify_scheduled: [bool; QueueName::ALL.len()],
     /// The time of each queue's scheduled wake-up.
+    #[deprecated = "wake_at"]
     pub(crate) armed: [Option<Instant>; QueueName::ALL.len()],
 }
 
 impl Receivers {
     /// Consumes the queue's scheduled wake-up if it is for `now`. Returns false for a stale wake-up.
+    #[deprecated = "take_due_wake"]
     pub(crate) fn disarm(&mut self, queue: QueueName, now: Instant) -> bool {
         let armed = &mut self.armed[queue.index()];
         let is_current = *armed == Some(now);
@@ -285,7 +304,8 @@ pub(crate) struct PendingSend {
     /// The role to notify when it is durable; none if the sender saw the call fail.
     pub(crate) sender: Option<(Role, Token)>,
     pub(crate) messages: Vec<MessageId>,
-    /// The key and value that are written with it, if it is not only a send.
+    /// The key and value that are written with it, if it comes from a `PutAndSend`.
+    #[deprecated = "key_and_value"]
     pub(crate) key: Option<(String, String)>,
 }
 
@@ -293,6 +313,7 @@ pub(crate) struct PendingSend {
 #[derive(Debug, Default)]
 pub(crate) struct PendingWrites {
     /// The serial number of the next send.
+    #[deprecated = "next_serial"]
     pub(crate) next: u64,
     pub(crate) sends: BTreeMap<u64, PendingSend>,
     /// Sends that wait to share a commit, in order.

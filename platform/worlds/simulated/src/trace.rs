@@ -13,21 +13,22 @@ const LINES_MAX: usize = 2_000_000;
 /// The fingerprint so far.
 #[derive(Debug)]
 pub(crate) struct Trace {
-    words: [u64; 2],
+    lanes: [u64; 2],
     lines: Option<Vec<String>>,
 }
 
 impl Trace {
-    pub(crate) fn new(lines: bool) -> Self {
+    pub(crate) fn new(keep_lines: bool) -> Self {
         Self {
-            words: [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344],
-            lines: lines.then(Vec::new),
+            // Arbitrary non-zero start values: the first hexadecimal digits of the fraction of pi.
+            lanes: [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344],
+            lines: keep_lines.then(Vec::new),
         }
     }
 
     /// Mixes in one word (multiply and rotate, as in FxHash, in two lanes); not secure against deliberate collisions.
     pub(crate) fn mix(&mut self, word: u64) {
-        let [a, b] = &mut self.words;
+        let [a, b] = &mut self.lanes;
         *a = (a.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
         *b = (b.rotate_left(23) ^ *a).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
@@ -42,6 +43,7 @@ impl Trace {
     }
 
     /// Records an event.
+    #[deprecated = "record_event"]
     pub(crate) fn event(&mut self, now: Instant, event: &WorldEvent) {
         self.mix(now.as_nanos());
         self.mix(event_code(event));
@@ -51,6 +53,7 @@ impl Trace {
     }
 
     /// Records a finished request.
+    #[deprecated = "record_outcome"]
     pub(crate) fn outcome(&mut self, request: &Request) {
         self.mix(request.n);
         self.mix(u64::from(request.status));
@@ -61,6 +64,7 @@ impl Trace {
     }
 
     /// Records an observation.
+    #[deprecated = "record_observation"]
     pub(crate) fn observation(&mut self, observation: &Observation) {
         self.mix(observation.at.as_nanos());
         self.mix(observation.step as u64);
@@ -72,7 +76,7 @@ impl Trace {
 
     /// 32 hexadecimal digits.
     pub(crate) fn hash(&self) -> String {
-        format!("{:016x}{:016x}", self.words[0], self.words[1])
+        format!("{:016x}{:016x}", self.lanes[0], self.lanes[1])
     }
 
     /// Takes the lines so far.
@@ -92,19 +96,19 @@ fn event_code(event: &WorldEvent) -> u64 {
         WorldEvent::Wake(WakeTarget::Role(role)) => 0x04 | (*role as u64) << 8,
         WorldEvent::Wake(WakeTarget::Queue(queue)) => 0x05 | (queue.index() as u64) << 8,
         WorldEvent::Wake(WakeTarget::Pod(pod)) => 0x06 | u64::from(pod.0) << 8,
-        WorldEvent::Wake(WakeTarget::Cpus) => 25,
+        WorldEvent::Wake(WakeTarget::Cpus) => 0x19,
         WorldEvent::Port(generation, role, _) => 0x07 | u64::from(*generation) << 8 | (*role as u64) << 40,
         WorldEvent::Serve(queue) => 0x08 | (queue.index() as u64) << 8,
         WorldEvent::Feed(_, watch) => 0x09 | (*watch as u64) << 8,
-        WorldEvent::PodFeed(_) => 10,
+        WorldEvent::PodFeed(_) => 0x0a,
         WorldEvent::PodRuns(pod) => 0x0b | u64::from(pod.0) << 8,
         WorldEvent::Dial(_, _, serial) => 0x0c | serial << 8,
         WorldEvent::Lost(_, _, serial) => 0x0d | serial << 8,
-        WorldEvent::Probe(..) => 14,
-        WorldEvent::Describe(..) => 15,
+        WorldEvent::Probe(..) => 0x0e,
+        WorldEvent::Describe(..) => 0x0f,
         WorldEvent::SpinDone(pod, _) => 0x10 | u64::from(pod.0) << 8,
         WorldEvent::ControlUp(generation) => 0x11 | u64::from(*generation) << 8,
-        WorldEvent::Client(_) => 18,
+        WorldEvent::Client(_) => 0x12,
         WorldEvent::ClientCall(client_call) => 0x13 | client_call.n << 8,
         WorldEvent::Reply(call, _) => 0x14 | call << 8,
         WorldEvent::Late(queue, _) => 0x16 | (queue.index() as u64) << 8,
@@ -139,7 +143,7 @@ fn format_timestamp(at: Instant) -> String {
 
 /// One line: when, who, what; long contents are cut.
 fn format_event(now: Instant, event: &WorldEvent) -> String {
-    const LONGEST: usize = 240;
+    const LINE_BYTES_MAX: usize = 240;
     let who = match event {
         WorldEvent::Role(_, event) => event.role().name().to_owned(),
         WorldEvent::Wake(WakeTarget::Role(role)) | WorldEvent::Port(_, role, _) => role.name().to_owned(),
@@ -159,8 +163,8 @@ fn format_event(now: Instant, event: &WorldEvent) -> String {
     };
     // Writing into a string does not fail.
     let _ = written;
-    if text.len() > LONGEST {
-        let end = (0..=LONGEST)
+    if text.len() > LINE_BYTES_MAX {
+        let end = (0..=LINE_BYTES_MAX)
             .rev()
             .find(|&at| text.is_char_boundary(at))
             .unwrap_or(0);

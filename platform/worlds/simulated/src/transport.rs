@@ -54,6 +54,7 @@ impl World {
     }
 
     /// Routes a pod's packet to its destination.
+    #[deprecated = "send_from_pod"]
     pub(crate) fn send(
         &mut self,
         pod: PodIndex,
@@ -122,24 +123,18 @@ impl World {
     /// Carries a packet over a link. Each end is a node, with its pod unless it is the control plane.
     fn transmit(
         &mut self,
-        from: (NodeId, Option<PodIndex>),
-        to: (NodeId, Option<PodIndex>),
+        (from, from_pod): (NodeId, Option<PodIndex>),
+        (to, to_pod): (NodeId, Option<PodIndex>),
         departs_at: tally_model::Instant,
         arrival_event: impl Fn(Packet) -> WorldEvent,
         packet: Packet,
     ) {
         if self.network_faults.is_empty() {
-            self.send_over_link(from.0, to.0, departs_at, &arrival_event, packet);
+            self.send_over_link(from, to, departs_at, &arrival_event, packet);
             return;
         }
-        for fault_delay in self.fault_delays(from, to, departs_at) {
-            self.send_over_link(
-                from.0,
-                to.0,
-                departs_at + fault_delay,
-                &arrival_event,
-                packet.clone(),
-            );
+        for fault_delay in self.fault_delays((from, from_pod), (to, to_pod), departs_at) {
+            self.send_over_link(from, to, departs_at + fault_delay, &arrival_event, packet.clone());
         }
     }
 
@@ -162,6 +157,7 @@ impl World {
             Transit::Lost => self.hit(Sometimes::PacketLost),
             Transit::Arrives(after) => {
                 let conditions = &self.link.conditions;
+                // The link does not say whether it held the packet back to reorder it, so the delay has to tell.
                 if conditions.reorder > 0 && after >= conditions.delay + conditions.hold {
                     self.hit(Sometimes::PacketHeld);
                 }
@@ -177,11 +173,12 @@ impl World {
     }
 
     /// Whether the link between the control plane and `node` works in both directions.
-    fn connected(&self, node: NodeId) -> bool {
+    fn is_reachable(&self, node: NodeId) -> bool {
         !self.link.is_cut(NodeId::Control, node) && !self.link.is_cut(node, NodeId::Control)
     }
 
     /// Notifies the transport where a node is, or that it is gone.
+    #[deprecated = "set_route"]
     pub(crate) fn route(&mut self, node: NodeId, address: Option<&str>) {
         let Some(pod) = address.and_then(PodIndex::at) else {
             self.control.routes.remove(&node);
@@ -212,13 +209,14 @@ impl World {
 
     /// The control plane dials a node, and retries until it connects.
     pub(crate) fn dial(&mut self, generation: Generation, node: NodeId, serial: u64) {
-        let reachable = self.connected(node);
+        let reachable = self.is_reachable(node);
         let Some(route) = self.current_route(generation, node, serial) else {
             return;
         };
         let pod = route.pod;
         let is_listening = self.pods[pod.0 as usize].machine.is_some();
         let responds = is_listening && !self.pods[pod.0 as usize].paused && reachable;
+        // Looked up again, because the route cannot stay borrowed while the pods are read.
         let Some(route) = self.current_route(generation, node, serial) else {
             return;
         };
@@ -270,10 +268,13 @@ impl World {
     /// Streams to a pod that is gone break: those of the control plane, and those of the other members of its set.
     fn close_streams(&mut self, pod: PodIndex) {
         let (generation, at) = (self.control.generation, self.now + self.costs.hop);
-        let PodState { node: of, set, .. } = self.pods[pod.0 as usize];
+        let PodState {
+            node: gone_node, set, ..
+        } = self.pods[pod.0 as usize];
         for to in self.set_pods[set].all() {
             if self.pods[to.0 as usize].machine.is_some() {
-                self.event_queue.push(at, WorldEvent::Hangup { to, of });
+                self.event_queue
+                    .push(at, WorldEvent::Hangup { to, of: gone_node });
             }
         }
         for (&node, route) in &self.control.routes {
@@ -309,8 +310,8 @@ impl World {
         let fault_delay = round_trip.filter(|delay| delay.is_zero() || self.now + *delay < until);
         let pod = pod.and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
-        let silent = pod.is_some_and(|pod| pod.paused) || !self.connected(node);
-        let answer_delay = if silent { None } else { fault_delay };
+        let is_silent = pod.is_some_and(|pod| pod.paused) || !self.is_reachable(node);
+        let answer_delay = if is_silent { None } else { fault_delay };
         let (at, event) = match answer_delay {
             None => (until, admin::Event::Silent { node, incarnation }),
             Some(fault_delay) => {
@@ -342,7 +343,7 @@ impl World {
     pub(crate) fn on_describe(&mut self, generation: Generation, mut describe: Describe) {
         let pod = PodIndex::at(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
-        let responds = is_listening && pod.is_some_and(|pod| !pod.paused) && self.connected(describe.node);
+        let responds = is_listening && pod.is_some_and(|pod| !pod.paused) && self.is_reachable(describe.node);
         let key = pod.map(|pod| pod.public_key.clone()).unwrap_or_default();
         if !responds && describe.attempt < DESCRIBE_ATTEMPTS {
             describe.attempt += 1;
@@ -369,15 +370,13 @@ impl World {
 
     /// A pod listens now.
     pub(crate) fn on_pod_running(&mut self, index: PodIndex) {
-        let (node, incarnation) = {
-            let state = &self.pods[index.0 as usize];
-            (state.node, state.incarnation)
-        };
-        if !self.pods[index.0 as usize].alive {
+        let state = &mut self.pods[index.0 as usize];
+        let (node, incarnation) = (state.node, state.incarnation);
+        if !state.alive {
             return;
         }
-        if self.pods[index.0 as usize].paused {
-            self.pods[index.0 as usize].held.push(WorldEvent::PodRuns(index));
+        if state.paused {
+            state.held.push(WorldEvent::PodRuns(index));
             return;
         }
 
@@ -411,13 +410,17 @@ impl World {
                 self.pods_changed();
                 self.arm_pod(index);
             }
-            Err(problem) => drop(self.internal_error.get_or_insert(format!("{node}: {problem}"))),
+            Err(problem) => {
+                // Only the first error is kept.
+                self.internal_error.get_or_insert(format!("{node}: {problem}"));
+            }
         }
     }
 
     /// Ends a pod, for whatever reason.
     pub(crate) fn end_pod(&mut self, index: PodIndex) {
-        if !self.cluster.end(index) {
+        let was_alive = self.cluster.end(index);
+        if !was_alive {
             return;
         }
         let now = self.now;

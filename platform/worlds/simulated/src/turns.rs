@@ -1,7 +1,7 @@
 //! Passes events and deadlines to the state machines, and schedules their commands.
 //!
 //! A *turn* is one step of a state machine: a role of the control plane, or a pod. To *arm* a machine is to schedule
-//! a wake-up for its deadline. Wake-ups are never cancelled. Instead, `armed` holds the time of the current wake-up,
+//! a wake-up for its deadline. Wake-ups are never cancelled. Instead, each machine keeps the time of its current wake-up,
 //! and any other is ignored as stale.
 
 use tally_model::{NodeId, Observation, Step};
@@ -101,6 +101,7 @@ impl World {
     /// Counts and traces a wake-up that takes place.
     pub(crate) fn record_wake(&mut self, target: WakeTarget) {
         self.work.events += 1;
+        // A pod's turn is counted in `step_machine`.
         if matches!(target, WakeTarget::Role(_)) {
             self.work.turns += 1;
         }
@@ -114,6 +115,7 @@ impl World {
                 RoleCommand::Port(command) => self.schedule_port_command(role, command),
                 RoleCommand::Observe(observation) => self.observe(observation),
                 RoleCommand::Respond(call, response) => {
+                    // A call whose connection has broken gets no response.
                     if self.control.calls.remove(&call).is_some() {
                         let at = self.now + self.costs.client_hop;
                         self.event_queue.push(at, WorldEvent::Reply(call, response));
@@ -217,6 +219,7 @@ impl World {
             self.step_byzantine_pod(pod, event);
             return;
         }
+        // The machine is taken out for its step, which borrows the whole world.
         let Some(mut machine) = state.machine.take() else {
             return;
         };
@@ -226,7 +229,7 @@ impl World {
     }
 
     /// Steps a Byzantine pod. It may have a *twin*: a second state machine with the same identity.
-    pub(crate) fn step_byzantine_pod(&mut self, pod: PodIndex, event: PodEvent) {
+    pub(crate) fn step_byzantine_pod(&mut self, pod: PodIndex, mut event: PodEvent) {
         let (original_receives, twin_receives) = match &event {
             PodEvent::Packet(from, _) => self.twin_recipients(pod, *from),
             PodEvent::SpinDone(_) | PodEvent::PeerLost(_) | PodEvent::Corrupt(_) | PodEvent::Wake => {
@@ -240,7 +243,6 @@ impl World {
         let Some(mut machine) = machine else {
             return;
         };
-        let mut event = event;
         if let PodEvent::Packet(_, packet) = &mut event {
             self.tamper(pod, packet);
         }
@@ -280,6 +282,7 @@ impl World {
         let after = machine.effort();
         let signature_time = self.costs.sign * (after.signed - before.signed) as u32
             + self.costs.verify * (after.verified - before.verified) as u32;
+        // On a shared host the signatures compete for the CPUs. Otherwise each pod has a CPU of its own.
         if self.host.is_some() && !signature_time.is_zero() {
             self.sign(pod, signature_time, commands, from_twin);
             return;

@@ -31,6 +31,8 @@ const TIMEOUT_CHOICES: u64 = 4;
 const MACHINES: usize = 5;
 /// The index of replica 0's twin.
 const TWIN: usize = 4;
+/// The worker, as the checker knows it. Any index that no replica has will do.
+const WORKER_POD: PodIndex = PodIndex(99);
 const CLUSTER: [u8; 16] = [7; 16];
 /// The length of one timeout and the messages that it triggers.
 const TIMEOUT: Duration = Duration::from_millis(1_200);
@@ -51,6 +53,7 @@ pub struct ScenarioResult {
 }
 
 /// How many scenarios of `rounds` rounds there are.
+#[deprecated = "scenario_count"]
 pub const fn scenarios(rounds: u32) -> u64 {
     ROUNDS.pow(rounds)
 }
@@ -66,7 +69,7 @@ pub fn run_scenario(number: u64, rounds: u32, oracle: Oracle) -> Result<Scenario
         let split = digits % SPLITS;
         let timeouts = digits / SPLITS % TIMEOUT_CHOICES;
         digits /= ROUNDS;
-        scenario.round(round, split as u8, timeouts as u32);
+        scenario.run_round(round, split as u8, timeouts as u32);
     }
     scenario.heal();
     Ok(ScenarioResult {
@@ -82,6 +85,7 @@ struct Scenario {
     client: Box<dyn Client>,
     /// Which group each machine is in.
     groups: [bool; MACHINES],
+    /// Undelivered messages, each with its recipient and sender.
     in_flight: VecDeque<(Recipient, NodeId, Message)>,
     certified: BTreeMap<TaskId, Outcome>,
     submitted: usize,
@@ -103,7 +107,14 @@ const SET: SetId = SetId {
 
 /// The node id of a machine.
 const fn node_of(machine: usize) -> NodeId {
-    NodeId::Replica(SET, (machine % TWIN) as u8)
+    let index = if machine == TWIN { 0 } else { machine };
+    NodeId::Replica(SET, index as u8)
+}
+
+/// The machines that have the identity of the replica with this index.
+fn machines_of(index: u8) -> impl Iterator<Item = usize> {
+    let twin = (index == 0).then_some(TWIN);
+    std::iter::once(usize::from(index)).chain(twin)
 }
 
 fn config() -> PlatformConfig {
@@ -185,12 +196,12 @@ impl Scenario {
             scenario.internal_error = Some(error.to_string());
         }
         scenario.on_client_events(events);
-        scenario.deliver();
+        scenario.deliver_all();
         Ok(scenario)
     }
 
     /// Submits a request under a partition; then lets timeouts pass.
-    fn round(&mut self, round: u32, split: u8, timeouts: u32) {
+    fn run_round(&mut self, round: u32, split: u8, timeouts: u32) {
         // Bit i of `split` is the group of machine i. The twin's bit is always 0, so that each partition is counted
         // once.
         self.groups = std::array::from_fn(|machine| split >> machine & 1 != 0);
@@ -203,25 +214,25 @@ impl Scenario {
         self.submitted += 1;
         self.client.submit(self.now, item, &mut events);
         self.on_client_events(events);
-        self.deliver();
+        self.deliver_all();
         self.advance(TIMEOUT * timeouts, false);
     }
 
     /// Heals the partition, and lets time pass until everything is certified.
     fn heal(&mut self) {
         self.groups = [false; MACHINES];
-        let all = self.submitted;
+        let submitted = self.submitted;
         self.advance(LIVENESS_TIMEOUT, true);
-        if self.certified.len() < all && self.checker.violation.is_none() {
-            let detail = format!("{} of {all} requests are certified", self.certified.len());
-            self.violate("liveness", "docs/platform/simulation.md, What must hold", detail);
+        if self.certified.len() < submitted && self.checker.violation.is_none() {
+            let detail = format!("{} of {submitted} requests are certified", self.certified.len());
+            self.record_violation("liveness", "docs/platform/simulation.md, What must hold", detail);
         }
         if let Some(detail) = self.internal_error.take() {
-            self.violate("sound", "the simulation itself", detail);
+            self.record_violation("sound", "the simulation itself", detail);
         }
     }
 
-    fn violate(&mut self, invariant: &'static str, source: &'static str, detail: String) {
+    fn record_violation(&mut self, invariant: &'static str, source: &'static str, detail: String) {
         self.checker.violation.get_or_insert(Violation {
             invariant,
             source,
@@ -249,7 +260,7 @@ impl Scenario {
             };
             self.now = self.now.max(next);
             self.wake();
-            self.deliver();
+            self.deliver_all();
         }
     }
 
@@ -289,10 +300,9 @@ impl Scenario {
             }
             match outgoing.to {
                 NodeId::Replica(_, index) => {
-                    let twin = (index == 0).then_some(TWIN);
                     let is_reachable =
                         |to: &usize| *to != machine && self.groups[*to] == self.groups[machine];
-                    for to in [usize::from(index)].into_iter().chain(twin).filter(is_reachable) {
+                    for to in machines_of(index).filter(is_reachable) {
                         self.in_flight
                             .push_back((Recipient::Replica(to), from, outgoing.message.clone()));
                     }
@@ -313,10 +323,9 @@ impl Scenario {
                 ClientEvent::Send(outgoing) => {
                     let packet = Packet::Set(outgoing.message.clone());
                     self.checker
-                        .on_send(self.now, Some(PodIndex(99)), (from, outgoing.to), &packet);
+                        .on_send(self.now, Some(WORKER_POD), (from, outgoing.to), &packet);
                     if let NodeId::Replica(_, index) = outgoing.to {
-                        let twin = (index == 0).then_some(TWIN);
-                        for to in [usize::from(index)].into_iter().chain(twin) {
+                        for to in machines_of(index) {
                             self.in_flight.push_back((
                                 Recipient::Replica(to),
                                 from,
@@ -325,29 +334,29 @@ impl Scenario {
                         }
                     }
                 }
-                ClientEvent::Certified { job, outcome, .. } => self.certify(&job, outcome),
+                ClientEvent::Certified { job, outcome, .. } => self.on_certified(&job, outcome),
                 _ => {}
             }
         }
     }
 
     /// Checks and records a certified outcome. The job of round r computes r + 1.
-    fn certify(&mut self, job: &Job, outcome: Outcome) {
-        let right = Outcome::Value((u32::from(job.task.index) + 1).to_string());
-        if outcome != right {
+    fn on_certified(&mut self, job: &Job, outcome: Outcome) {
+        let expected = Outcome::Value((u32::from(job.task.index) + 1).to_string());
+        if outcome != expected {
             let detail = format!("`{}+{}` was certified as `{outcome}`", job.left, job.right);
-            self.violate("answers", "docs/platform/simulation.md, What must hold", detail);
+            self.record_violation("answers", "docs/platform/simulation.md, What must hold", detail);
         }
         self.certified.insert(job.task, outcome);
     }
 
     /// Delivers messages until none is left.
-    fn deliver(&mut self) {
+    fn deliver_all(&mut self) {
         while let Some((to, from, message)) = self.in_flight.pop_front() {
             self.messages += 1;
             if self.messages > MAX_MESSAGES {
                 self.in_flight.clear();
-                self.violate(
+                self.record_violation(
                     "bounds",
                     "docs/platform/simulation.md, What must hold",
                     "a storm of messages".to_owned(),

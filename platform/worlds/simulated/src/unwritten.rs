@@ -36,6 +36,7 @@ impl World {
         } else if let Some(at) = self.disk.waiting(self.now) {
             self.join_commit(at);
         } else if self.pending_writes.awaiting_commit.len() == 1 {
+            // Only the first waiting send sets the timer; later ones share its commit.
             let at = self.now + self.costs.linger;
             self.event_queue
                 .push(at, WorldEvent::Flush(self.control.generation, serial));
@@ -56,11 +57,11 @@ impl World {
         let has_same_key = |send: &PendingSend| {
             send.key
                 .as_ref()
-                .is_some_and(|(unwritten, _)| *unwritten == entry.key)
+                .is_some_and(|(pending_key, _)| *pending_key == entry.key)
         };
-        let taken =
+        let key_exists =
             self.store.get(&entry.key).is_some() || self.pending_writes.sends.values().any(has_same_key);
-        let messages = if taken {
+        let messages = if key_exists {
             Vec::new()
         } else {
             self.enqueue(entry.queue, vec![entry.body])
@@ -90,12 +91,14 @@ impl World {
     }
 
     /// When a write that begins now is durable. All waiting sends are written with it.
+    #[deprecated = "schedule_commit"]
     pub(crate) fn commit(&mut self) -> Instant {
         let at = self.disk.write(self.now, self.costs.commit);
         self.join_commit(at);
         at
     }
 
+    /// Adds all waiting sends to the commit that ends at `at`.
     fn join_commit(&mut self, at: Instant) {
         let generation = self.control.generation;
         for serial in std::mem::take(&mut self.pending_writes.awaiting_commit) {
@@ -133,7 +136,8 @@ impl World {
         let sends = std::mem::take(&mut self.pending_writes.sends);
         self.pending_writes.awaiting_commit.clear();
         for send in sends.into_values() {
-            if self.coin_flip() {
+            let reached_disk = self.coin_flip();
+            if reached_disk {
                 if let Some((key, value)) = send.key {
                     self.put(&key, value, Precondition::Absent);
                 }

@@ -23,6 +23,7 @@ impl World {
     }
 
     /// The cluster id, which is part of every signed message.
+    #[deprecated = "cluster_id"]
     pub const fn cluster(&self) -> [u8; 16] {
         self.cluster_id
     }
@@ -47,8 +48,9 @@ impl World {
             }
         });
         let is_in_use = |view: &LayerView| {
-            !self.config.on_demand_layers().contains(&view.layer)
-                || (view.visible, view.in_flight, view.ready, view.starting) != (0, 0, 0, 0)
+            let has_tasks = view.visible > 0 || view.in_flight > 0;
+            let has_sets = view.ready > 0 || view.starting > 0;
+            !self.config.on_demand_layers().contains(&view.layer) || has_tasks || has_sets
         };
         layers.filter(is_in_use).collect()
     }
@@ -64,6 +66,7 @@ impl World {
     }
 
     /// Accepted requests without an outcome, as the gateway counts them; 0 while the control plane is down.
+    #[deprecated = "pending_requests"]
     pub fn pending(&self) -> u64 {
         if self.control.up {
             self.control.pending()
@@ -132,7 +135,8 @@ impl World {
 
     /// Whether every accepted request is answered, all queues and layers are empty, and all required sets work.
     pub fn is_quiescent(&self) -> bool {
-        let empty = |queue| {
+        // Dead letters may stay in their queue for an operator.
+        let is_drained = |queue| {
             let depth = self.queues.peek(queue);
             queue == tally_model::QueueName::Dead || depth.visible + depth.in_flight == 0
         };
@@ -140,7 +144,7 @@ impl World {
             && !self.clients.has_more()
             && self.clients.open() == 0
             && self.delayed_messages == 0
-            && tally_model::QueueName::ALL.into_iter().all(empty)
+            && tally_model::QueueName::ALL.into_iter().all(is_drained)
             && self.layers().iter().all(|view| {
                 view.ready >= self.config.min_sets(view.layer) && view.visible + view.in_flight == 0
             })

@@ -21,7 +21,7 @@ use crate::invariant::Oracle;
 use crate::pods::{CommandBuffers, PodCommand, PodEvent, PodState, SetPods};
 use crate::state::{Clients, HeldLinks, PendingWrites, PortFaults, Receivers, SharedHost, Usage, Work};
 use crate::trace::Trace;
-use crate::world_event::{RoleEvent, WorldEvent};
+use crate::world_event::{Generation, RoleEvent, WorldEvent};
 
 /// The options of a [`World`].
 #[derive(Clone, Debug)]
@@ -38,10 +38,13 @@ pub struct Options {
     pub external_scalers: ExternalScalers,
     /// Whether store and queue share one database, as in the embedded store, so that accepting a request takes one
     /// write.
+    #[deprecated = "shares_database"]
     pub joint: bool,
     /// How far the wall clock is ahead of the world's time at the beginning, and so how far it can be set back.
+    #[deprecated = "wall_offset"]
     pub wall: Duration,
     /// Keep one line per event (see [`World::take_lines`]).
+    #[deprecated = "keep_trace_lines"]
     pub lines: bool,
     /// Check all messages and decisions against the invariants; this function computes the correct outcomes.
     pub oracle: Option<Oracle>,
@@ -81,10 +84,14 @@ pub struct World {
     pub(crate) config: PlatformConfig,
     pub(crate) costs: Costs,
     pub(crate) cluster_id: [u8; 16],
+    /// Scaling policies whose decisions are not applied.
     pub(crate) shadows: Vec<Scaler>,
     pub(crate) external_scalers: ExternalScalers,
+    /// Whether store and queues share one database.
+    #[deprecated = "shares_database"]
     pub(crate) joint: bool,
     pub(crate) rng: ChaCha8Rng,
+    /// A separate stream for keys, so that creating one does not shift the other draws.
     key_rng: ChaCha8Rng,
     pub(crate) control: Control,
     pub(crate) disk: Disk,
@@ -104,8 +111,10 @@ pub struct World {
     pub(crate) set_index: BTreeMap<SetId, usize>,
     pub(crate) set_pods: Vec<SetPods>,
     /// The current record of each set.
+    #[deprecated = "set_records"]
     pub(crate) records: BTreeMap<SetId, SetRecord>,
     /// Every version of every set record.
+    #[deprecated = "set_history"]
     pub(crate) history: Vec<SetRecord>,
     pub(crate) clients: Clients,
     pub(crate) observations: Vec<Observation>,
@@ -115,18 +124,21 @@ pub struct World {
     pub(crate) internal_error: Option<String>,
     pub(crate) checker: Option<Box<Checker>>,
     /// How far the wall clock is ahead. Processes read it when they start.
+    #[deprecated = "wall_offset"]
     pub(crate) wall: Duration,
     pub(crate) held_links: HeldLinks,
     pub(crate) port_faults: PortFaults,
     /// Messages that were sent and are not visible yet.
     pub(crate) delayed_messages: usize,
     /// This and the next two are buffers, kept to reuse their memory.
+    #[deprecated = "role_commands"]
     pub(crate) commands: Vec<RoleCommand>,
     pub(crate) pod_commands: Vec<PodCommand>,
     pub(crate) pod_buffers: CommandBuffers,
     /// The host that all processes share, if they do.
     pub(crate) host: Option<SharedHost>,
     /// From when on each warm spare can be used.
+    #[deprecated = "spares_ready_at"]
     pub(crate) spares: Vec<Instant>,
 }
 
@@ -148,13 +160,13 @@ impl World {
             oracle,
         } = options;
 
-        let options_config = config.clone();
+        let checker_config = config.clone();
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let key_rng = ChaCha8Rng::seed_from_u64(rng.next_u64());
         let mut cluster_id = [0; 16];
         rng.fill_bytes(&mut cluster_id);
 
-        let settings = Settings {
+        let queue_settings = Settings {
             visibility: config.timing.visibility,
             receives: config.limits.receives,
         };
@@ -176,7 +188,7 @@ impl World {
             key_rng,
             disk: Disk::default(),
             pending_writes: PendingWrites::default(),
-            queues: Queues::new(settings),
+            queues: Queues::new(queue_settings),
             layer_depths: Default::default(),
             receivers: Receivers::default(),
             store: Store::new(),
@@ -192,7 +204,7 @@ impl World {
             work: Work::default(),
             usage: Usage::default(),
             internal_error: None,
-            checker: oracle.map(|oracle| Box::new(Checker::new(&options_config, oracle))),
+            checker: oracle.map(|oracle| Box::new(Checker::new(&checker_config, oracle))),
             wall,
             held_links: HeldLinks::default(),
             port_faults: PortFaults::default(),
@@ -215,14 +227,14 @@ impl World {
     /// [`NotReady`] if that takes longer than `limit` of virtual time.
     pub fn settle(&mut self, limit: Duration) -> Result<(), NotReady> {
         let until = self.now + limit;
-        let wanted = self.config.bounds.min;
-        let settled = |world: &Self| {
+        let sets_per_layer = self.config.bounds.min;
+        let is_settled = |world: &Self| {
             world
                 .layers()
                 .iter()
                 .all(|view| view.ready >= world.config.min_sets(view.layer))
         };
-        while !settled(self) {
+        while !is_settled(self) {
             if !self.step(until) {
                 let ready = self
                     .records
@@ -232,7 +244,7 @@ impl World {
                 return Err(NotReady {
                     waited: limit,
                     ready,
-                    wanted: wanted as usize * self.config.initial_layers().len(),
+                    wanted: sets_per_layer as usize * self.config.initial_layers().len(),
                 });
             }
         }
@@ -257,6 +269,7 @@ impl World {
     }
 
     fn dispatch(&mut self, event: WorldEvent) {
+        // A wake-up may be stale, so `on_wake` decides whether it is traced and counted.
         if let WorldEvent::Wake(target) = event {
             self.on_wake(target);
             return;
@@ -265,22 +278,12 @@ impl World {
         self.trace.event(self.now, &event);
         self.work.events += 1;
         match event {
-            WorldEvent::Role(generation, event) => {
-                self.deliver_to_control(generation, WorldEvent::Role(generation, event));
-            }
-            WorldEvent::Port(generation, role, command) => {
-                self.deliver_to_control(generation, WorldEvent::Port(generation, role, command));
-            }
-            WorldEvent::Written(generation, serial) => {
-                self.deliver_to_control(generation, WorldEvent::Written(generation, serial));
-            }
-            WorldEvent::Flush(generation, serial) => {
-                self.deliver_to_control(generation, WorldEvent::Flush(generation, serial));
-            }
-            WorldEvent::Inward { from, packet } => {
-                let generation = self.control.generation;
-                self.deliver_to_control(generation, WorldEvent::Inward { from, packet });
-            }
+            WorldEvent::Role(generation, _)
+            | WorldEvent::Port(generation, ..)
+            | WorldEvent::Written(generation, _)
+            | WorldEvent::Flush(generation, _) => self.deliver_to_control(generation, event),
+            // A packet goes to whichever control plane runs when it arrives.
+            WorldEvent::Inward { .. } => self.deliver_to_control(self.control.generation, event),
             WorldEvent::Packet { to, from, packet } => self.send_to_pod(to, PodEvent::Packet(from, packet)),
             WorldEvent::SpinDone(pod, task) => {
                 self.set_spinning(pod, false);
@@ -305,7 +308,7 @@ impl World {
     }
 
     /// Passes an event to the control plane, unless it is meant for an earlier one or the process is paused.
-    fn deliver_to_control(&mut self, generation: u32, event: WorldEvent) {
+    fn deliver_to_control(&mut self, generation: Generation, event: WorldEvent) {
         if generation != self.control.generation || !self.control.up {
             if let WorldEvent::Port(_, _, command) = event {
                 self.maybe_apply_orphaned(command);
@@ -349,6 +352,7 @@ impl World {
         self.random_u64() & 1 == 0
     }
 
+    #[deprecated = "random_u128"]
     pub(crate) fn entropy(&mut self) -> u128 {
         self.rng.random()
     }

@@ -107,7 +107,7 @@ pub(crate) enum WorldEvent {
     Feed(Generation, usize),
     /// The pod watch has changes.
     PodFeed(Generation),
-    /// A pod listens.
+    /// A pod has started and accepts connections.
     PodRuns(PodIndex),
     /// The control plane dials a node, on the route with this serial number.
     Dial(Generation, NodeId, u64),
@@ -119,7 +119,7 @@ pub(crate) enum WorldEvent {
     Describe(Generation, Describe),
     /// A worker has finished computing.
     SpinDone(PodIndex, TaskId),
-    /// The next control plane serves.
+    /// The successor of the control plane of this generation starts.
     ControlUp(Generation),
     /// Something happens to a client.
     Client(ClientEvent),
@@ -151,7 +151,7 @@ pub(crate) struct Describe {
 /// See [`WorldEvent::ClientCall`].
 #[derive(Debug)]
 pub(crate) struct ClientCall {
-    /// The request it is about.
+    /// The number of the request that it is about.
     pub(crate) n: u64,
     pub(crate) event: GatewayEvent,
 }
@@ -165,7 +165,7 @@ pub(crate) enum ClientEvent {
     Thought(usize),
     /// The request with this number is sent again.
     Retry(u64),
-    /// A connection failed; whether the platform was reached.
+    /// A connection failed. The flag is set if the call had reached the platform.
     Reset(CallId, bool),
     /// An answer arrives on the stream.
     Answer(Arc<AnswerMessage>),

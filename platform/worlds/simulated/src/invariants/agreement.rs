@@ -58,7 +58,7 @@ impl Invariant for Agreement {
             return Ok(());
         }
         match self.agreed.insert((position, view), commit.digest) {
-            Some(before) if before != commit.digest => Err(format!(
+            Some(earlier_digest) if earlier_digest != commit.digest => Err(format!(
                 "{set} epoch {} view {view}: two batches are prepared at place {}",
                 epoch.0, commit.sequence
             )),

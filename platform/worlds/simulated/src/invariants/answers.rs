@@ -10,15 +10,15 @@ use crate::timeline::Request;
 pub(super) struct Answers {
     oracle: Oracle,
     /// How the call of each synthetic function begins: `f(`.
-    calls: Vec<String>,
+    call_prefixes: Vec<String>,
 }
 
 impl Answers {
     pub(super) fn new(oracle: Oracle, config: &PlatformConfig) -> Self {
-        let calls = config.functions.keys().map(|name| format!("{name}("));
+        let call_prefixes = config.functions.keys().map(|name| format!("{name}("));
         Self {
             oracle,
-            calls: calls.collect(),
+            call_prefixes: call_prefixes.collect(),
         }
     }
 }
@@ -36,9 +36,9 @@ impl Invariant for Answers {
         let Some(answer) = &request.answer else {
             return Ok(());
         };
-        // A synthetic function returns its input, so its call is a pair of parentheses.
-        let calls = self.calls.iter();
-        let arithmetic = calls.fold(request.expression.clone(), |text, call| text.replace(call, "("));
+        // A synthetic function returns its input, so its call is a pair of parentheses: `f(1+2)*3` is `(1+2)*3`.
+        let call_prefixes = self.call_prefixes.iter();
+        let arithmetic = call_prefixes.fold(request.expression.clone(), |text, call| text.replace(call, "("));
         let expected = (self.oracle)(&arithmetic);
         match &answer.outcome {
             outcome if *outcome == expected => Ok(()),

@@ -15,9 +15,10 @@ pub(super) struct Bounds {
     sets_max: usize,
     tasks_max: usize,
     /// Sets that have members and are not draining.
-    sets: BTreeSet<SetId>,
+    active_sets: BTreeSet<SetId>,
     /// Sets that were instructed to drain.
     draining: BTreeSet<SetId>,
+    /// The tasks that each set's worker was sent and has neither finished nor refused.
     assigned: BTreeMap<SetId, BTreeSet<TaskId>>,
 }
 
@@ -26,7 +27,7 @@ impl Bounds {
         Self {
             sets_max: config.bounds.max.max(config.bounds.min) as usize,
             tasks_max: config.limits.in_flight,
-            sets: BTreeSet::new(),
+            active_sets: BTreeSet::new(),
             draining: BTreeSet::new(),
             assigned: BTreeMap::new(),
         }
@@ -45,14 +46,14 @@ impl Invariant for Bounds {
     /// A set stops counting towards the maximum when its drain is decided, because the record of the drain may become durable after its
     /// successor's. A set without members does not count yet.
     fn on_set_record(&mut self, record: &SetRecord) -> CheckResult {
-        let drains = record.state == SetState::Draining || self.draining.contains(&record.id);
-        if drains || record.members().next().is_none() {
-            self.sets.remove(&record.id);
+        let is_draining = record.state == SetState::Draining || self.draining.contains(&record.id);
+        if is_draining || record.members().next().is_none() {
+            self.active_sets.remove(&record.id);
         } else {
-            self.sets.insert(record.id);
+            self.active_sets.insert(record.id);
         }
         let layer = record.id.layer;
-        let sets = self.sets.iter().filter(|id| id.layer == layer).count();
+        let sets = self.active_sets.iter().filter(|id| id.layer == layer).count();
         if sets > self.sets_max {
             return Err(format!(
                 "{sets} sets of {layer}, at most {} are allowed",
@@ -65,13 +66,13 @@ impl Invariant for Bounds {
     fn on_observation(&mut self, observation: &Observation) -> CheckResult {
         if let (Step::DrainStarted, Some(set)) = (observation.step, observation.set) {
             self.draining.insert(set);
-            self.sets.remove(&set);
+            self.active_sets.remove(&set);
         }
         Ok(())
     }
 
     fn on_set_deleted(&mut self, set: SetId) {
-        self.sets.remove(&set);
+        self.active_sets.remove(&set);
         self.draining.remove(&set);
         self.assigned.remove(&set);
     }
@@ -81,7 +82,7 @@ impl Invariant for Bounds {
             (Packet::Assign(task), NodeId::Control, NodeId::Worker(set)) => {
                 let tasks = self.assigned.entry(set).or_default();
                 tasks.insert(task.job.task);
-                // Tasks that were lost, or sent elsewhere after a timeout, are not known here; hence twice the limit.
+                // Tasks that were lost, or sent elsewhere after a timeout, are not known here; hence the wide margin.
                 if tasks.len() > self.tasks_max * 2 + 64 {
                     return Err(format!("{} tasks were assigned to {set} at once", tasks.len()));
                 }

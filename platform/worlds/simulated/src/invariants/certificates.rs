@@ -32,6 +32,7 @@ impl Invariant for Certificates {
     }
 
     fn on_run_end(&mut self, state: &FinalState<'_>) -> CheckResult {
+        // Without replicas nobody votes, so there are no certificates.
         if state.config.replicas_per_set() == 0 {
             return Ok(());
         }

@@ -15,7 +15,7 @@ type Members = Vec<(NodeId, u32, String)>;
 /// The recorded epochs and memberships.
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
-    newest: BTreeMap<SetId, Epoch>,
+    newest_epoch: BTreeMap<SetId, Epoch>,
     members: BTreeMap<(SetId, Epoch), Members>,
     /// The public key of each node and incarnation.
     keys: BTreeMap<(NodeId, u32), String>,
@@ -31,40 +31,40 @@ impl Invariant for Epochs {
     }
 
     fn on_set_record(&mut self, record: &SetRecord) -> CheckResult {
-        let newest = self.newest.entry(record.id).or_insert(record.epoch);
-        if record.epoch < *newest {
+        let newest_epoch = self.newest_epoch.entry(record.id).or_insert(record.epoch);
+        if record.epoch < *newest_epoch {
             return Err(format!(
                 "{} went from epoch {} back to {}",
-                record.id, newest.0, record.epoch.0
+                record.id, newest_epoch.0, record.epoch.0
             ));
         }
-        *newest = record.epoch;
+        *newest_epoch = record.epoch;
         let members: Members = record
             .members()
             .map(|member| (member.node, member.incarnation, member.public_key.clone()))
             .collect();
         for (node, incarnation, key) in &members {
-            let first = self
+            let first_key = self
                 .keys
                 .entry((*node, *incarnation))
                 .or_insert_with(|| key.clone());
-            if first != key {
+            if first_key != key {
                 return Err(format!("occupant {incarnation} of {node} has two keys"));
             }
         }
-        let first = self
+        let known_members = self
             .members
             .entry((record.id, record.epoch))
             .or_insert_with(|| members.clone());
         // While a set is created or repaired, members may be added within an epoch, but none may be replaced.
-        let keeps_every_member = first.iter().all(|member| members.contains(member));
+        let keeps_every_member = known_members.iter().all(|member| members.contains(member));
         if !keeps_every_member {
             return Err(format!(
                 "epoch {} of {} has two memberships",
                 record.epoch.0, record.id
             ));
         }
-        *first = members;
+        *known_members = members;
         Ok(())
     }
 }

@@ -34,7 +34,9 @@ impl Invariant for LeaderLock {
         let Some(leader) = record.members().find(|member| member.node == leader_node) else {
             return Ok(());
         };
-        let (leader, holder) = (lock_holder(leader), self.holders.get(&record.id));
+        // The name under which the leader would hold the lock.
+        let leader = lock_holder(leader);
+        let holder = self.holders.get(&record.id);
         if holder == Some(&leader) {
             return Ok(());
         }

@@ -19,16 +19,16 @@ pub(super) struct Locked {
     /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
     /// The votes for each set, epoch and sequence number.
-    positions: BTreeMap<(SetId, Epoch, u64), Votes>,
-    gone: BTreeSet<PodIndex>,
+    votes_by_position: BTreeMap<(SetId, Epoch, u64), Votes>,
+    gone_pods: BTreeSet<PodIndex>,
 }
 
 impl Locked {
     pub(super) const fn new(weak_quorum: usize) -> Self {
         Self {
             weak_quorum,
-            positions: BTreeMap::new(),
-            gone: BTreeSet::new(),
+            votes_by_position: BTreeMap::new(),
+            gone_pods: BTreeSet::new(),
         }
     }
 }
@@ -43,7 +43,7 @@ impl Invariant for Locked {
     }
 
     fn on_pod_gone(&mut self, pod: PodIndex) {
-        self.gone.insert(pod);
+        self.gone_pods.insert(pod);
     }
 
     fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
@@ -52,14 +52,17 @@ impl Invariant for Locked {
         else {
             return Ok(());
         };
-        let votes = self.positions.entry((set, epoch, commit.sequence)).or_default();
+        let votes = self
+            .votes_by_position
+            .entry((set, epoch, commit.sequence))
+            .or_default();
         // A retransmitted COMMIT was checked when it was first sent.
         if !votes.entry((view, commit.digest)).or_default().insert(pod) {
             return Ok(());
         }
         for ((earlier_view, digest), pods) in votes.iter() {
-            let alive = pods.iter().filter(|pod| !self.gone.contains(pod)).count();
-            if *earlier_view < view && *digest != commit.digest && alive >= self.weak_quorum {
+            let living_voters = pods.iter().filter(|pod| !self.gone_pods.contains(pod)).count();
+            if *earlier_view < view && *digest != commit.digest && living_voters >= self.weak_quorum {
                 return Err(format!(
                     "{set} epoch {}: what was prepared at place {} in view {earlier_view} is another batch in view {view}",
                     epoch.0, commit.sequence

@@ -30,9 +30,8 @@ impl Invariant for MonotonicViews {
         };
         let view = match body {
             pbft::Body::ViewChange(change) => change.view,
-            // Messages of an earlier view may be retransmitted to a lagging member, but nothing new may be ordered in
-            // it.
             pbft::Body::NewView(_) => view,
+            // Other messages may carry an earlier view when they are retransmitted to a lagging member.
             _ => return Ok(()),
         };
         let highest = self.views.entry(pod).or_insert((epoch, view));

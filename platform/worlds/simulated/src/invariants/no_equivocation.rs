@@ -40,24 +40,25 @@ pub(super) struct NoEquivocation {
 
 /// What a message states, and for which position. A checkpoint holds across views, so it is filed under view 0.
 fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Content)> {
-    let content = match body {
+    let statement = match body {
         Body::Commit(vote) => (
             (MessageKind::Commit, epoch, view, vote.sequence),
             Content::Digest(vote.root),
         ),
-        Body::PrePrepare(order) => (
-            (MessageKind::PrePrepare, epoch, view, order.sequence),
-            Content::Requests(vec![(0, order.propose.slot, order.propose.timestamp)]),
+        Body::PrePrepare(pre_prepare) => (
+            (MessageKind::PrePrepare, epoch, view, pre_prepare.sequence),
+            // Outside PBFT, only slot and timestamp are compared; the incarnation is a placeholder.
+            Content::Requests(vec![(0, pre_prepare.propose.slot, pre_prepare.propose.timestamp)]),
         ),
         Body::Pbft(body) => match &**body {
-            pbft::Body::PrePrepare(order) => {
-                let requests = &order.batch.requests;
-                let names = requests
+            pbft::Body::PrePrepare(pre_prepare) => {
+                let requests = &pre_prepare.batch.requests;
+                let request_ids = requests
                     .iter()
                     .map(|request| (request.incarnation, request.slot, request.timestamp));
                 (
-                    (MessageKind::PbftPrePrepare, epoch, view, order.sequence),
-                    Content::Requests(names.collect()),
+                    (MessageKind::PbftPrePrepare, epoch, view, pre_prepare.sequence),
+                    Content::Requests(request_ids.collect()),
                 )
             }
             pbft::Body::Prepare(prepare) => (
@@ -68,15 +69,15 @@ fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Conte
                 (MessageKind::PbftCommit, epoch, view, commit.sequence),
                 Content::Digest(commit.digest),
             ),
-            pbft::Body::Checkpoint(point) => (
-                (MessageKind::PbftCheckpoint, epoch, 0, point.sequence),
-                Content::Digest(point.digest),
+            pbft::Body::Checkpoint(checkpoint) => (
+                (MessageKind::PbftCheckpoint, epoch, 0, checkpoint.sequence),
+                Content::Digest(checkpoint.digest),
             ),
             _ => return None,
         },
         _ => return None,
     };
-    Some(content)
+    Some(statement)
 }
 
 impl Invariant for NoEquivocation {
@@ -99,8 +100,10 @@ impl Invariant for NoEquivocation {
         let Some((position, content)) = statement(message.view, message.epoch, &message.body) else {
             return Ok(());
         };
-        let before = self.statements.entry((pod, message.set)).or_default();
-        let first = before.entry(position).or_insert_with(|| content.clone());
+        let earlier_statements = self.statements.entry((pod, message.set)).or_default();
+        let first = earlier_statements
+            .entry(position)
+            .or_insert_with(|| content.clone());
         if *first == content {
             return Ok(());
         }

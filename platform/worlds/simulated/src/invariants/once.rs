@@ -12,10 +12,10 @@ use crate::invariant::{CheckResult, Invariant, Sent};
 /// apart, because replacing a worker starts a new epoch.
 type Request = (SetId, Epoch, u8, u64);
 
-/// The first reply to each request.
+/// The sequence number and outcomes of the first reply to each request.
 #[derive(Debug, Default)]
 pub(super) struct ExecutedOnce {
-    replies: BTreeMap<Request, (u64, Vec<Outcome>)>,
+    first_replies: BTreeMap<Request, (u64, Vec<Outcome>)>,
 }
 
 impl Invariant for ExecutedOnce {
@@ -43,7 +43,7 @@ impl Invariant for ExecutedOnce {
         };
         let request = (message.set, message.epoch, slot, timestamp);
         let (first_sequence, first_outcomes) = self
-            .replies
+            .first_replies
             .entry(request)
             .or_insert_with(|| (sequence, outcomes.to_vec()));
         if *first_sequence == sequence && *first_outcomes == *outcomes {

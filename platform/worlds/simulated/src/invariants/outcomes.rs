@@ -11,9 +11,9 @@ use crate::timeline::{Request, Sighting};
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
     /// By request number: the outcome, and when the platform completed it.
-    first: BTreeMap<u64, (Outcome, tally_model::Instant)>,
+    first_outcomes: BTreeMap<u64, (Outcome, tally_model::Instant)>,
     /// The number of the request that was given each id.
-    ids: BTreeMap<RequestId, u64>,
+    numbers_by_id: BTreeMap<RequestId, u64>,
 }
 
 impl Invariant for Outcomes {
@@ -30,19 +30,19 @@ impl Invariant for Outcomes {
             return Err(format!("request {} was given the second id {other}", request.n));
         }
         if let Some(id) = request.id
-            && let Some(other) = self.ids.insert(id, request.n)
+            && let Some(other) = self.numbers_by_id.insert(id, request.n)
         {
             return Err(format!("requests {other} and {} have one id {id}", request.n));
         }
         if let Some(answer) = &request.answer {
-            self.first
+            self.first_outcomes
                 .insert(request.n, (answer.outcome.clone(), answer.folded));
         }
         Ok(())
     }
 
     fn on_sighting(&mut self, sighting: &Sighting) -> CheckResult {
-        let Some((outcome, completed_at)) = self.first.get(&sighting.n) else {
+        let Some((outcome, completed_at)) = self.first_outcomes.get(&sighting.n) else {
             return Ok(());
         };
         match &sighting.outcome {

@@ -27,7 +27,7 @@ impl Invariant for Validity {
         let Some(message) = set_message(sent) else {
             return Ok(());
         };
-        let replied = match &message.body {
+        let answered_request = match &message.body {
             Body::Propose(propose) => {
                 self.requested
                     .insert((message.set, propose.slot, propose.timestamp));
@@ -45,10 +45,10 @@ impl Invariant for Validity {
             },
             _ => return Ok(()),
         };
-        if self.requested.contains(&replied) {
+        if self.requested.contains(&answered_request) {
             return Ok(());
         }
-        let (set, slot, timestamp) = replied;
+        let (set, slot, timestamp) = answered_request;
         Err(format!(
             "{} replied to request {timestamp} of slot {slot}, which no worker of {set} ever sent",
             sent.from

@@ -74,6 +74,7 @@ impl SwarmCase {
         if chance(rng, 30) {
             let count = rng.random_range(1..5);
             self.add_faults(rng, count, |rng| {
+                // The directions: 1 is outbound, 2 is inbound, 3 is both.
                 FaultKind::Cut(rng.random(), rng.random_range(1..4))
             });
         }
@@ -103,8 +104,9 @@ impl SwarmCase {
             tolerates_lies,
         );
 
-        let wrong = |fault: &Fault| matches!(fault.kind, FaultKind::Lie(_, Lie::Wrong));
-        self.config.corruptible = self.faults.iter().any(wrong);
+        // Pods obey the order to answer wrongly only in a corruptible platform.
+        let gives_wrong_results = |fault: &Fault| matches!(fault.kind, FaultKind::Lie(_, Lie::Wrong));
+        self.config.corruptible = self.faults.iter().any(gives_wrong_results);
     }
 
     /// Draws options from a separate random stream, so that they do not change the other draws of a seed.
@@ -150,7 +152,7 @@ fn draw_config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformC
         replicas: chance(rng, 20),
         processor: 0,
     });
-    let max = rng.random_range(1..3);
+    let max_sets = rng.random_range(1..3);
 
     PlatformConfig {
         seed,
@@ -160,6 +162,7 @@ fn draw_config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformC
         } else {
             Suite::Simulation
         },
+        // Mostly f = 1, otherwise f = 2: 2f+1 replicas for `Direct`, and 3f+1 for the others.
         replicas: match (protocol, chance(rng, 80)) {
             (Protocol::Direct, true) => 3,
             (Protocol::Direct, false) => 5,
@@ -180,7 +183,10 @@ fn draw_config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformC
         } else {
             Scaler::Fixed(1)
         },
-        bounds: Bounds { min: 1, max },
+        bounds: Bounds {
+            min: 1,
+            max: max_sets,
+        },
         work: [work; 4],
         timing: Timing {
             visibility: Duration::from_millis(rng.random_range(500..6_000)),
@@ -250,6 +256,7 @@ fn draw_functions(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     }
 }
 
+/// Each rate is either zero or a random probability in millionths.
 fn draw_link_conditions(rng: &mut ChaCha8Rng) -> LinkConditions {
     let maybe_rate = |rng: &mut ChaCha8Rng, percent: u32, max: u32| {
         if chance(rng, percent) {
@@ -268,6 +275,7 @@ fn draw_link_conditions(rng: &mut ChaCha8Rng) -> LinkConditions {
     }
 }
 
+/// Each rate is zero half of the time, and otherwise a random probability in millionths.
 fn draw_port_faults(rng: &mut ChaCha8Rng) -> PortFaults {
     let maybe_rate = |rng: &mut ChaCha8Rng, max: u32| {
         if chance(rng, 50) {
@@ -286,6 +294,7 @@ fn draw_port_faults(rng: &mut ChaCha8Rng) -> PortFaults {
     }
 }
 
+/// `Tamper`, the only lie of workers, is twice as likely as the others. `Giant` comes from `add_extra_faults`.
 fn draw_lie(rng: &mut ChaCha8Rng) -> Lie {
     match rng.random_range(0..13) {
         0 => Lie::Mute,

@@ -106,10 +106,11 @@ fn select_victim(
 impl World {
     /// Injects a fault; returns how to end it.
     pub(super) fn inject(&mut self, kind: FaultKind) -> Undo {
-        let any = |_| true;
+        // A victim is selected among the running pods, so the "no such pod" errors (`_gone`) can be ignored.
+        let any_node = |_| true;
         match kind {
             FaultKind::Kill(selector) => {
-                if let Some((name, _)) = select_victim(self, selector, any) {
+                if let Some((name, _)) = select_victim(self, selector, any_node) {
                     let _gone = self.kill(&name);
                 }
                 Undo::Nothing
@@ -124,7 +125,7 @@ impl World {
                 }
                 Undo::Nothing
             }
-            FaultKind::Pause(selector) => match select_victim(self, selector, any) {
+            FaultKind::Pause(selector) => match select_victim(self, selector, any_node) {
                 Some((name, _)) if self.pause(&name).is_ok() => Undo::Resume(name),
                 _ => Undo::Nothing,
             },
@@ -136,7 +137,7 @@ impl World {
                 self.pause_control();
                 Undo::ResumeControl
             }
-            FaultKind::Cut(selector, directions) => match select_victim(self, selector, any) {
+            FaultKind::Cut(selector, directions) => match select_victim(self, selector, any_node) {
                 Some((_, node)) => {
                     self.isolate(node, directions);
                     if directions != BOTH_DIRECTIONS && self.open_requests() > 0 {
@@ -146,7 +147,7 @@ impl World {
                 }
                 None => Undo::Nothing,
             },
-            FaultKind::Clog(selector) => match select_victim(self, selector, any) {
+            FaultKind::Clog(selector) => match select_victim(self, selector, any_node) {
                 Some((_, node)) => {
                     self.clog(node, true);
                     Undo::Unclog(node)
@@ -162,7 +163,7 @@ impl World {
                 Undo::Ports
             }
             FaultKind::Lie(selector, lie) => {
-                self.make_lie(selector, lie);
+                self.corrupt_member(selector, lie);
                 Undo::Nothing
             }
             FaultKind::Clock(clock, millis) => {
@@ -201,8 +202,9 @@ impl World {
     }
 
     /// Makes a member lie, unless f members of its set do already.
-    fn make_lie(&mut self, selector: u64, lie: Lie) {
+    fn corrupt_member(&mut self, selector: u64, lie: Lie) {
         let has_worker = self.config.protocol.has_worker();
+        // Only the member that is assigned tasks can tamper with them: the worker, if there is one.
         let can_tell_lie = |node: NodeId| match (node, lie) {
             (NodeId::Worker(_), Lie::Tamper) => true,
             (NodeId::Replica(..), Lie::Tamper) => !has_worker,
@@ -212,13 +214,14 @@ impl World {
         let Some((name, node)) = select_victim(self, selector, can_tell_lie) else {
             return;
         };
-        let liars = self
+        let lying_replicas = self
             .pods
             .iter()
             .filter(|pod| pod.alive && pod.liar.is_some() && pod.node.set() == node.set())
             .filter(|pod| matches!(pod.node, NodeId::Replica(..)))
             .count();
-        if liars < usize::from(self.config.faulty()) || matches!(node, NodeId::Worker(_)) {
+        // The limit f applies to replicas only.
+        if lying_replicas < usize::from(self.config.faulty()) || matches!(node, NodeId::Worker(_)) {
             let _gone = self.corrupt(&name, lie);
         }
     }
@@ -240,8 +243,8 @@ impl World {
             }
             Undo::Unclog(node) => self.clog(node, false),
             Undo::Links => {
-                let calm = LinkConditions::with_delay(self.costs.hop);
-                self.link().conditions = calm;
+                let fault_free = LinkConditions::with_delay(self.costs.hop);
+                self.link().conditions = fault_free;
             }
             Undo::Ports => self.set_port_faults(PortFaults::default()),
         }

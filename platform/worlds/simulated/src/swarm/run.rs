@@ -43,20 +43,23 @@ pub struct Report {
     /// The coverage counters.
     pub coverage: Coverage,
     /// Equal for equal seeds.
+    #[deprecated = "trace_hash"]
     pub trace: String,
     /// The events delivered to all state machines, and to the platform's own.
     pub work: Work,
     /// The most packets that honest members and the control plane sent within one second.
     pub peak_packet_rate: u32,
     /// Virtual time that passed.
+    #[deprecated = "simulated_time"]
     pub simulated: Duration,
     /// One line per event, if asked for.
+    #[deprecated = "trace_lines"]
     pub lines: Vec<String>,
 }
 
 /// Runs a case. With `lines`, the report has one line per event.
 pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
-    let _shared = SharedSignatureCache::begin();
+    let _signature_cache_guard = SharedSignatureCache::begin();
     let options = Options {
         oracle: Some(oracle),
         joint: case.joint(),
@@ -154,12 +157,12 @@ fn run_safety_phase(world: &mut World, case: &SwarmCase, start: Instant) {
             world.undo(undo);
         }
         let next_fault = upcoming.peek().map(|fault| start + fault.at);
-        let next = active_faults.iter().map(|(at, _)| *at).chain(next_fault).min();
-        let next = next.unwrap_or(end).min(end);
+        let next_change = active_faults.iter().map(|(at, _)| *at).chain(next_fault).min();
+        let next_stop = next_change.unwrap_or(end).min(end);
         if world.violation().is_some() || now >= end {
             break;
         }
-        world.advance(next.since(now).max(Duration::from_nanos(1)));
+        world.advance(next_stop.since(now).max(Duration::from_nanos(1)));
     }
     for (_, undo) in active_faults {
         world.undo(undo);
@@ -180,7 +183,7 @@ fn run_liveness_phase(world: &mut World) {
             .collect();
         world.read_again(answered);
         world.advance(Duration::from_secs(1));
-        // A set that is being deleted just then may still leave something on the fault bus.
+        // A set that is being deleted just then may still leave a message in the queue of fault reports.
         run_until_quiescent(world, until);
         world.abandon_open_requests();
     }
@@ -230,12 +233,12 @@ fn expression(rng: &mut ChaCha8Rng, functions: &[&String]) -> String {
             text = format!("{}({text})", functions[rng.random_range(0..functions.len())]);
             continue;
         }
-        let sign = OPERATORS[rng.random_range(0..4)];
+        let operator = OPERATORS[rng.random_range(0..4)];
         let operand = rng.random_range(0..20);
         text = if rng.random_range(0..2) == 0 {
-            format!("({text}{sign}{operand})")
+            format!("({text}{operator}{operand})")
         } else {
-            format!("({operand}{sign}{text})")
+            format!("({operand}{operator}{text})")
         };
     }
     text

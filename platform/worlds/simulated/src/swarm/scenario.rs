@@ -15,6 +15,7 @@ use crate::state::PortFaults;
 const SCENARIO_PERCENT: u32 = 15;
 
 /// Adds some scenarios at random. Each may change the platform's settings so that it can occur.
+#[deprecated = "add_random_scenarios"]
 pub(super) fn add(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     if chance(rng, SCENARIO_PERCENT) {
         add_swizzle_clog(case, rng);
@@ -26,7 +27,7 @@ pub(super) fn add(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
         restart_with_busy_workers(case, rng);
     }
     if chance(rng, SCENARIO_PERCENT) {
-        false_alarm(case, rng);
+        add_false_alarm(case, rng);
     }
     if matches!(case.config.protocol, Protocol::Pbft | Protocol::Collect) && chance(rng, 2 * SCENARIO_PERCENT)
     {
@@ -55,7 +56,8 @@ fn add_fault(case: &mut SwarmCase, at: Duration, duration: Duration, kind: Fault
     case.faults.push(Fault { at, duration, kind });
 }
 
-/// Swizzle-clog (FoundationDB): nodes are clogged one by one, and unclogged in a different order.
+/// Swizzle-clog (FoundationDB): the messages of one node after another are held back, and the nodes are released
+/// in a different order.
 fn add_swizzle_clog(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let start = random_time(rng);
     let (nodes, step) = (rng.random_range(3..8_u32), draw_millis(rng, 10, 200));
@@ -107,32 +109,44 @@ pub(super) fn crash_while_accepting(case: &mut SwarmCase, rng: &mut ChaCha8Rng) 
     let costs = Costs::default();
     // With a store of its own, the request's record is committed before its message is sent.
     let earlier_commits = u32::from(!case.joint());
-    let into_commit = costs.client_hop + costs.commit * earlier_commits + costs.commit / 2;
+    let until_mid_commit = costs.client_hop + costs.commit * earlier_commits + costs.commit / 2;
 
     for _ in 0..rng.random_range(2..4) {
         let due = case.every * rng.random_range(0..case.requests as u32 * 2 / 3);
-        add_fault(case, due + into_commit, Duration::ZERO, FaultKind::KillControl);
+        add_fault(
+            case,
+            due + until_mid_commit,
+            Duration::ZERO,
+            FaultKind::KillControl,
+        );
     }
 }
 
 /// The wall clock is set back or forward, by a moment or by more than any timeout, and processes are restarted afterwards.
+#[deprecated = "add_wall_clock_jumps"]
 pub(super) fn set_clock(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(1..4) {
         // Each doubling from 8 ms to about nine minutes is equally likely.
-        let power = 1 << rng.random_range(3..19_u32);
-        let by = power + rng.random_range(0..power);
+        let power_of_two = 1 << rng.random_range(3..19_u32);
+        let jump_millis = power_of_two + rng.random_range(0..power_of_two);
         let at = random_time(rng);
         let sign = if chance(rng, 60) { -1 } else { 1 };
-        add_fault(case, at, Duration::ZERO, FaultKind::Clock(Clock::Wall, sign * by));
+        add_fault(
+            case,
+            at,
+            Duration::ZERO,
+            FaultKind::Clock(Clock::Wall, sign * jump_millis),
+        );
         let selector = rng.random();
-        let (control, pod) = (at + draw_millis(rng, 0, 800), at + draw_millis(rng, 0, 800));
-        add_fault(case, control, Duration::ZERO, FaultKind::KillControl);
-        add_fault(case, pod, Duration::ZERO, FaultKind::Kill(selector));
+        let kill_control_at = at + draw_millis(rng, 0, 800);
+        let kill_pod_at = at + draw_millis(rng, 0, 800);
+        add_fault(case, kill_control_at, Duration::ZERO, FaultKind::KillControl);
+        add_fault(case, kill_pod_at, Duration::ZERO, FaultKind::Kill(selector));
     }
 }
 
-/// A paused member is suspected, and answers again before it is replaced, because the fault bus is slow.
-fn false_alarm(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+/// A paused member is suspected, and answers again before it is replaced, because fault reports arrive late.
+fn add_false_alarm(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let timing = &mut case.config.timing;
     timing.probe_interval = draw_millis(rng, 20, 60);
     timing.probe_timeout = draw_millis(rng, 20, 60);
