@@ -24,10 +24,10 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
     let defaults = Timing::default();
     let mut adjusted = timing;
     let mut changed = Vec::new();
-    let mut replace_default = |name, value: &mut Duration, default, wanted| {
-        if *value == default && *value != wanted {
-            *value = wanted;
-            changed.push((name, wanted));
+    let mut replace_default = |name, value: &mut Duration, default, pod_default| {
+        if *value == default && *value != pod_default {
+            *value = pod_default;
+            changed.push((name, pod_default));
         }
     };
 
@@ -56,14 +56,11 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
         TASK_TIMEOUT,
     );
 
-    // The current value stands in for the default, so that even a configured start timeout is raised.
-    let start = adjusted.start_timeout;
-    replace_default(
-        "start_timeout",
-        &mut adjusted.start_timeout,
-        start,
-        start.max(START_TIMEOUT),
-    );
+    // Unlike the others, the start timeout is raised even if the experiment sets it.
+    if adjusted.start_timeout < START_TIMEOUT {
+        adjusted.start_timeout = START_TIMEOUT;
+        changed.push(("start_timeout", START_TIMEOUT));
+    }
     (adjusted, changed)
 }
 

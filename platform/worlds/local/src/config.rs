@@ -35,7 +35,7 @@ impl std::fmt::Debug for Secret {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SupervisorConfig {
-    /// Where the platform keeps its files; exists and is empty or of an earlier run of the same platform.
+    /// Where the platform keeps its files; the folder exists, and is empty or left by an earlier run of this platform.
     pub data: PathBuf,
     /// The platform.
     pub platform: PlatformConfig,
@@ -43,7 +43,7 @@ pub struct SupervisorConfig {
     pub http: SocketAddr,
     /// Where the supervisor's own services listen; port 0 for any.
     pub grpc: SocketAddr,
-    /// Its parent process, with which it ends; none for a daemon.
+    /// The id of its parent process, whose exit stops it; none for a daemon.
     pub parent: Option<u32>,
 }
 
@@ -57,7 +57,7 @@ pub struct ControlPlaneConfig {
     pub platform: PlatformConfig,
     /// Where the gateway listens; fixed after the first start, so that clients find it again.
     pub http: SocketAddr,
-    /// Where the gRPC services listen; likewise.
+    /// Where the gRPC services listen; also fixed after the first start.
     pub grpc: SocketAddr,
     /// Where the supervisor's cluster service listens.
     pub supervisor: SocketAddr,
@@ -65,7 +65,7 @@ pub struct ControlPlaneConfig {
     pub cluster: String,
     /// See [`Secret`].
     pub secret: Secret,
-    /// The supervisor, which it ends with.
+    /// The supervisor's process id. This process exits when the supervisor does.
     pub parent: u32,
     /// A disk fault that is active when it starts.
     #[serde(default)]
@@ -99,7 +99,7 @@ pub struct NodeConfig {
     pub incarnation: u32,
     /// The configuration that all pods share.
     pub pod: PodConfig,
-    /// The supervisor, which it ends with.
+    /// The supervisor's process id. This process exits when the supervisor does.
     pub parent: u32,
 }
 

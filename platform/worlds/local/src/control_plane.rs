@@ -49,8 +49,9 @@ impl World for Local {
     type Cluster = ClusterClient;
 }
 
-/// The servers of the control plane.
-struct Servers {
+/// What the HTTP server shares with the roles. It exists before the store is open, so that clients can be told
+/// of a failing disk.
+struct GatewayParts {
     handle: GatewayHandle,
     events: mpsc::Receiver<GatewayEvent>,
     status: Arc<Status>,
@@ -73,16 +74,17 @@ pub fn serve() -> Result<(), Error> {
 async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     tally_log::redirect(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
     let clock = SystemClock::ahead(config.clock);
+    // The supervisor compares this with its own clock, to see whether a clock fault is in effect.
     tally_supervisor::child::report(&FaultNotice::Clock(clock.now().as_nanos()));
 
     let faulty_disk = FaultyDisk::listen(config.disk)?;
-    let servers = servers(&config, clock)?;
-    let store = Arc::new(open_store(&config, &faulty_disk.disk, &servers.handle).await?);
+    let gateway_parts = gateway_parts(&config, clock)?;
+    let store = Arc::new(open_store(&config, &faulty_disk.disk, &gateway_parts.handle).await?);
     // Only after the store is open: opening a damaged file may panic, which the store catches.
     exit_on_panic();
     tokio::spawn(faulty_disk.confirm_recoveries(Arc::clone(&store)));
 
-    let context = role_context(&config, clock, &store, &servers)?;
+    let context = role_context(&config, clock, &store, &gateway_parts)?;
     context.observe(&Observation::new(clock.now(), Step::RoleStarted).with_node(NodeId::Control));
 
     let (stream_sender, stream_events) = mpsc::channel(STREAM_EVENT_CAPACITY);
@@ -95,33 +97,34 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     .with_secret(config.secret.expose());
 
     let (trigger_sender, triggers) = mpsc::channel(TRIGGER_CAPACITY);
-    let hints = hints(
+    let hints = scheduler_hints(
         Arc::clone(&context.depths),
         autoscaler::start(&context),
         admin::start(&context),
     );
     scheduler::start(&context, streams, stream_events, triggers, hints);
-    let record_sink = Arc::clone(&servers.status);
-    fleet::start(&context, pod_config(&config)?, move |record| {
+    let record_sink = Arc::clone(&gateway_parts.status);
+    fleet::start(&context, pod_config_json(&config)?, move |record| {
         record_sink.append_record(record);
     });
-    gateway::start(&context, servers.handle.clone(), servers.events);
-    status::start(&context, &servers.status);
+    gateway::start(&context, gateway_parts.handle.clone(), gateway_parts.events);
+    status::start(&context, &gateway_parts.status);
 
     let (announcement, gateway_stopped) =
-        listen(&context, servers.handle.clone(), &config, trigger_sender).await?;
+        listen(&context, gateway_parts.handle.clone(), &config, trigger_sender).await?;
     announce(&announcement)?;
-    wait_for_exit(&store, &context.shutdown, &servers.handle, gateway_stopped).await
+    wait_for_exit(&store, &context.shutdown, &gateway_parts.handle, gateway_stopped).await
 }
 
-fn servers(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, Error> {
-    let sets = config.data.join("sets.jsonl");
-    let history = History::open(&sets).map_err(Error::system(format!("cannot keep {}", sets.display())))?;
+fn gateway_parts(config: &ControlPlaneConfig, clock: SystemClock) -> Result<GatewayParts, Error> {
+    let history_path = config.data.join("sets.jsonl");
+    let history = History::open(&history_path)
+        .map_err(Error::system(format!("cannot keep {}", history_path.display())))?;
     let cluster = cluster_bytes(&config.cluster)?;
     let status = Arc::new(Status::new(config.platform.clone(), cluster, history));
     let now = Arc::new(move || clock.now());
     let (handle, events) = GatewayHandle::new(config.platform.limits, now, Arc::clone(&status) as Arc<_>);
-    Ok(Servers {
+    Ok(GatewayParts {
         handle,
         events,
         status,
@@ -132,7 +135,7 @@ fn role_context(
     config: &ControlPlaneConfig,
     clock: SystemClock,
     store: &Arc<Embedded>,
-    servers: &Servers,
+    gateway_parts: &GatewayParts,
 ) -> Result<RoleContext<Local>, Error> {
     let events = config.data.join("events");
     if let Err(error) = std::fs::create_dir_all(&events) {
@@ -142,8 +145,8 @@ fn role_context(
 
     let cluster = ClusterClient::new(&config.supervisor.to_string())
         .map_err(|error| Error::Start(error.to_string()))?;
-    let handle = servers.handle.clone();
-    let status = Arc::clone(&servers.status);
+    let handle = gateway_parts.handle.clone();
+    let status = Arc::clone(&gateway_parts.status);
     let ahead_millis = config.clock;
 
     Ok(RoleContext {
@@ -152,6 +155,7 @@ fn role_context(
         ports: Ports {
             queue: Arc::clone(store),
             metadata: Arc::clone(store),
+            // Queues and metadata share one database, so one transaction can write to both.
             joint: Some(Arc::clone(store) as Arc<_>),
             cluster: Arc::new(cluster),
         },
@@ -179,7 +183,7 @@ fn remove_offset(at: Instant, ahead_millis: i64) -> Instant {
 }
 
 /// The scheduler's hints to other roles. They are dropped if an inbox is full: that role is busy and finds out by itself.
-fn hints(
+fn scheduler_hints(
     depths: Arc<tally_process::LayerDepths>,
     autoscaler: Inbox<tally_roles::autoscaler::Event>,
     admin: Inbox<tally_roles::admin::Event>,
@@ -207,13 +211,13 @@ async fn open_store(
     };
     let path = config.data.join("tally.redb");
     let open = || Embedded::open_on(disk, &path, settings);
-    let failed = |error| Error::Start(format!("{}: {error}", path.display()));
+    let start_error = |error| Error::Start(format!("{}: {error}", path.display()));
 
     let mut refusal = match open() {
         Ok(store) => return Ok(store),
         // With port 0, no client knows the address yet, so there is nobody to tell.
         Err(StoreError::Io { detail, .. }) if config.http.port() != 0 => detail,
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(start_error(error)),
     };
     tracing::warn!(
         refusal,
@@ -236,12 +240,12 @@ async fn open_store(
         match open() {
             Ok(store) => break store,
             Err(StoreError::Io { detail, .. }) => refusal = detail,
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(start_error(error)),
         }
     };
 
     stop.cancel();
-    // The same address is listened on again right after this.
+    // Wait until the port is free, because the real gateway binds it next.
     drop(gateway_stopped.await);
     handle.open();
     Ok(store)
@@ -262,7 +266,7 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     Ok((listener, address))
 }
 
-fn pod_config(config: &ControlPlaneConfig) -> Result<String, Error> {
+fn pod_config_json(config: &ControlPlaneConfig) -> Result<String, Error> {
     let pod = PodConfig {
         platform: config.platform.clone(),
         cluster: config.cluster.clone(),

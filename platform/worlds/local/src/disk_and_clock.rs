@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use tally_supervisor::child::report;
 
-/// After this long without a sync the power is cut anyway.
+/// A power loss waits for a sync of the disk. If none comes for this long, the power is cut anyway.
 const POWER_CUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Most end-of-fault notices that wait until the store is open.
 const FAULT_END_CAPACITY: usize = 64;
@@ -37,11 +37,12 @@ pub(crate) struct DiskFaultSpec {
 
 impl DiskFaultSpec {
     /// The spec of a fault that lasts until `until`; none if that has passed.
+    #[deprecated = "lasting_until"]
     pub(crate) fn until(fault: DiskFault, until: Instant) -> Option<Self> {
-        let left = until.saturating_duration_since(Instant::now());
-        (!left.is_zero()).then_some(Self {
+        let remaining = until.saturating_duration_since(Instant::now());
+        (!remaining.is_zero()).then_some(Self {
             fault,
-            for_millis: left.as_millis() as u64,
+            for_millis: remaining.as_millis() as u64,
         })
     }
 }
@@ -59,9 +60,10 @@ pub(crate) enum FaultNotice {
 }
 
 /// Nanoseconds since 1970 by the clock of this host.
+#[deprecated = "wall_clock_nanos"]
 pub(crate) fn wall_clock() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_nanos() as u64)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+    since_epoch.map_or(0, |since_epoch| since_epoch.as_nanos() as u64)
 }
 
 /// The disk, which fails as the lines on standard input instruct it.
@@ -124,10 +126,15 @@ impl DiskFaultReader {
         tracing::info!(?fault, for_millis, "a fault of the disk begins");
         let until = Instant::now() + Duration::from_millis(for_millis);
         self.disk.inject(fault, until);
-        if let DiskFault::PowerLoss { cache, .. } = fault {
+        // A power loss ends this process, so there is no recovery for it to confirm.
+        if let DiskFault::PowerLoss {
+            cache: cache_duration,
+            ..
+        } = fault
+        {
             let disk = self.disk.clone();
             std::thread::spawn(move || {
-                std::thread::sleep(cache + POWER_CUT_TIMEOUT);
+                std::thread::sleep(cache_duration + POWER_CUT_TIMEOUT);
                 disk.cut_power();
             });
         } else if self.fault_end_times.try_send(until).is_err() {

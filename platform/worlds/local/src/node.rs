@@ -44,7 +44,7 @@ async fn start(config: NodeConfig) -> Result<(), Error> {
         observer: Arc::new(move |observation| log.record(observation)),
     };
 
-    // The platform counts it as starting until it is announced.
+    // Imitates a slow start: the platform counts the node as starting until it announces its address.
     tokio::time::sleep(start_delay).await;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
         .await

@@ -41,7 +41,8 @@ pub enum OperatorError {
 pub struct PodStatus {
     /// The pod.
     pub pod: Pod,
-    /// `signal 9`, `exit code 1`; empty while it runs.
+    /// How its process ended, such as `signal 9` or `exit code 1`; empty while it runs.
+    #[deprecated = "exit_reason"]
     pub ended: String,
 }
 
@@ -88,16 +89,17 @@ impl Operator {
     /// # Errors
     /// If no async runtime can be created.
     pub fn new(address: SocketAddr) -> Result<Self, OperatorError> {
-        let failed = |reason: String| OperatorError::Unreachable { address, reason };
+        let unreachable_error = |reason: String| OperatorError::Unreachable { address, reason };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| unreachable_error(error.to_string()))?;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| failed(error.to_string()))?
+            .map_err(|error| unreachable_error(error.to_string()))?
             .connect_timeout(Duration::from_secs(1))
             .timeout(CALL_TIMEOUT);
         let client = {
+            // Even a lazy connection spawns a task, which needs a current runtime.
             let _guard = runtime.enter();
             SupervisorClient::new(endpoint.connect_lazy())
         };
@@ -120,7 +122,7 @@ impl Operator {
         }
     }
 
-    /// Kills or pauses the process of a pod (or `control-plane`) for a time; returns the process.
+    /// Kills or pauses the process of a pod (or `control-plane`) for a time; returns its process id.
     ///
     /// # Errors
     /// If it does not run, or the supervisor is gone.
@@ -128,7 +130,7 @@ impl Operator {
         self.send_inject(kind, pod, duration, String::new())
     }
 
-    /// Makes the disk or the clock of the control plane fail for a time; returns the process as it was before. `kind` is what the
+    /// Makes the disk or the clock of the control plane fail for a time; returns its process id before the fault. `kind` is what the
     /// fault is called in [`LocalStatus::faults`].
     ///
     /// # Errors
@@ -144,6 +146,7 @@ impl Operator {
         self.send_inject(kind, "control-plane", duration, settings)
     }
 
+    /// `settings` is a disk or clock fault as JSON, and empty for a fault that is a signal.
     fn send_inject(
         &mut self,
         kind: &str,

@@ -17,7 +17,7 @@ use crate::private::{SUPERVISOR_LOG, append_to, create_folder, create_private_da
 use crate::state::State;
 pub use stored_settings::{MadeWith, is_foreign_data};
 
-/// How long a stopped supervisor may take.
+/// How long the supervisor may take to exit after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// An ephemeral port on loopback.
 const ANY_LOOPBACK_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -33,7 +33,7 @@ pub struct Options {
     pub http: Option<SocketAddr>,
     /// Leave it running when this process ends.
     pub daemon: bool,
-    /// How long it may take to answer.
+    /// How long the platform may take to start.
     pub timeout: Duration,
 }
 
@@ -61,7 +61,7 @@ pub enum Error {
     SettingsMismatch {
         /// The data directory.
         data: PathBuf,
-        /// The settings they were made for; none if that is not recorded.
+        /// The settings that the directory was created with; none if that is not recorded.
         made: Option<MadeWith>,
         /// The requested settings.
         wanted: MadeWith,
@@ -78,6 +78,7 @@ fn made_with(made: Option<&MadeWith>) -> String {
     )
 }
 
+#[deprecated = "system_error"]
 pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     let what = what.into();
     move |source| Error::System { what, source }
@@ -87,6 +88,7 @@ pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> 
 #[derive(Debug)]
 pub struct Platform {
     state: State,
+    /// The supervisor's process; none once it has been stopped.
     child: Option<Child>,
     options: Options,
 }
@@ -116,7 +118,7 @@ impl Platform {
         let Some(child) = &mut self.child else {
             return Ok(None);
         };
-        let ended = match child.try_wait() {
+        let exit_reason = match child.try_wait() {
             Ok(None) => return Ok(None),
             Ok(Some(status)) => status.to_string(),
             Err(error) => return Err(system("cannot wait for the supervisor")(error)),
@@ -124,7 +126,7 @@ impl Platform {
         let (child, state) = launch(&self.options, self.state.http, self.state.supervisor)?;
         self.child = Some(child);
         self.state = state;
-        Ok(Some(ended))
+        Ok(Some(exit_reason))
     }
 
     /// Its addresses, process id and data directory.
@@ -137,10 +139,10 @@ impl Platform {
     /// # Errors
     /// If it had to be killed.
     pub fn stop(mut self) -> Result<(), Error> {
-        self.end()
+        self.stop_supervisor()
     }
 
-    fn end(&mut self) -> Result<(), Error> {
+    fn stop_supervisor(&mut self) -> Result<(), Error> {
         let Some(mut child) = self.child.take() else {
             return Ok(());
         };
@@ -163,7 +165,7 @@ impl Platform {
 impl Drop for Platform {
     fn drop(&mut self) {
         if !self.options.daemon
-            && let Err(error) = self.end()
+            && let Err(error) = self.stop_supervisor()
         {
             tracing::error!(%error, "the platform was not stopped cleanly");
         }
@@ -194,7 +196,7 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
             Ok((child, state))
         }
         Err(reason) => {
-            // It may have ended by itself.
+            // Errors are ignored, because the supervisor may have exited already.
             let _ = child.kill();
             let _ = child.wait();
             Err(Error::Start { reason, logs })

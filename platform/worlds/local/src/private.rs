@@ -34,6 +34,7 @@ pub(crate) fn create_private_data_dir(path: &Path) -> Result<()> {
 }
 
 /// Opens a file to append to, which only its owner may read.
+#[deprecated = "open_private_for_append"]
 pub(crate) fn append_to(path: &Path) -> Result<File> {
     OpenOptions::new()
         .create(true)
@@ -44,5 +45,5 @@ pub(crate) fn append_to(path: &Path) -> Result<File> {
 
 /// Files that this process and its children create from now on are for their owner only.
 pub(crate) fn set_private_umask() {
-    let _before = rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+    let _previous_mask = rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }

@@ -31,14 +31,14 @@ pub struct StateFile {
 impl StateFile {
     /// The file in the folder that the environment names.
     pub fn locate() -> Self {
-        let var = |name: &str| {
+        let path_from_env = |name: &str| {
             std::env::var_os(name)
                 .filter(|value| !value.is_empty())
                 .map(PathBuf::from)
         };
-        let folder = var("TALLY_STATE_DIR")
-            .or_else(|| var("XDG_STATE_HOME").map(|path| path.join("tally")))
-            .or_else(|| var("HOME").map(|path| path.join(".local/state/tally")))
+        let folder = path_from_env("TALLY_STATE_DIR")
+            .or_else(|| path_from_env("XDG_STATE_HOME").map(|path| path.join("tally")))
+            .or_else(|| path_from_env("HOME").map(|path| path.join(".local/state/tally")))
             .unwrap_or_else(|| std::env::temp_dir().join("tally"));
         Self::in_folder(&folder)
     }
@@ -71,16 +71,13 @@ impl StateFile {
                 .map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidData, error)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
-                Err(match other_owner(&self.path) {
-                    Some(owner) => {
-                        let folder = self.path.parent().unwrap_or(&self.path).display();
-                        let problem = format!(
-                            "the platform in {folder} belongs to `{owner}`, and nobody else may use it"
-                        );
-                        std::io::Error::new(error.kind(), problem)
-                    }
-                    None => error,
-                })
+                let Some(owner) = other_owner(&self.path) else {
+                    return Err(error);
+                };
+                let folder = self.path.parent().unwrap_or(&self.path).display();
+                let problem =
+                    format!("the platform in {folder} belongs to `{owner}`, and nobody else may use it");
+                Err(std::io::Error::new(error.kind(), problem))
             }
             Err(error) => Err(error),
         }
@@ -101,7 +98,7 @@ impl StateFile {
         std::fs::rename(temp_path, &self.path)
     }
 
-    /// Removes the state; nothing to remove is success.
+    /// Removes the state; a missing file is not an error.
     ///
     /// # Errors
     /// If a file system call fails.

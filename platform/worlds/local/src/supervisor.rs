@@ -62,7 +62,7 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     let secret = settings.secret.clone();
     let control_plane = ControlPlane::start(settings, log, shutdown.clone());
 
-    let calls = SupervisorService::new(
+    let service = SupervisorService::new(
         processes.clone(),
         control_plane.clone(),
         config.platform.corruptible,
@@ -71,9 +71,9 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     );
     let router = tonic::transport::Server::builder()
         .add_service(ClusterServer::service(Arc::new(processes.clone())))
-        .add_service(SupervisorServer::new(calls));
+        .add_service(SupervisorServer::new(service));
     let server = tally_grpc::serve(router, incoming_of_owner(listener), &shutdown);
-    let served = tokio::spawn(server);
+    let server_task = tokio::spawn(server);
     tokio::spawn(announce_when_ready(
         control_plane.clone(),
         address,
@@ -84,7 +84,7 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     control_plane.stop().await;
     processes.stop_all().await;
     // Open watches would keep the server alive forever, and nothing important is left.
-    served.abort();
+    server_task.abort();
     Ok(())
 }
 
@@ -93,7 +93,7 @@ async fn spawn(role: &str, config: &impl serde::Serialize, log: &Path) -> std::i
     let log = RotatingFile::new(log.to_owned(), LOG_BYTES).into_file();
     let mut command = child::command(role)?;
     command.stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
-    // The C library's allocator, which is hardly used, reserves 64 MiB of address space for each thread.
+    // The C library's allocator, which is hardly used, would reserve 64 MiB of address space for each thread.
     command.env("MALLOC_ARENA_MAX", "1");
     AsyncChild::spawn(command, config).await
 }
@@ -102,6 +102,7 @@ fn control_plane_config(
     config: &SupervisorConfig,
     supervisor: SocketAddr,
 ) -> Result<ControlPlaneConfig, Error> {
+    // The cluster name is part of everything signed, so it is drawn once and kept across restarts.
     let path = config.data.join("cluster");
     let cluster = match std::fs::read_to_string(&path) {
         Ok(cluster) => cluster.trim().to_owned(),

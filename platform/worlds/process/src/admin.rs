@@ -14,7 +14,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
 
     let runner = context.runner(sender.clone(), Event::Port);
     let role_context = context.clone();
-    let responses = sender.clone();
+    let own_inbox = sender.clone();
     let probe = Probe::default();
     let execute = move |command| match command {
         Command::Port(command) => runner.run(command),
@@ -25,7 +25,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
             timeout,
         } => {
             let probe = probe.clone();
-            let responses = responses.clone();
+            let own_inbox = own_inbox.clone();
             role_context.tasks.spawn(async move {
                 let answer = match probe.health(&address, timeout).await {
                     Health::TimedOut => Event::Silent { node, incarnation },
@@ -35,7 +35,8 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
                         ok: health == Health::Serving,
                     },
                 };
-                let _ = responses.send(answer).await;
+                // A closed inbox means that the admin is stopping.
+                let _ = own_inbox.send(answer).await;
             });
         }
         Command::Observe(observation) => role_context.observe(&observation),

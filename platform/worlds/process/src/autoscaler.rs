@@ -15,15 +15,16 @@ use crate::{RoleContext, World};
 /// same threads; a late answer is used in the next decision.
 const PROGRAM_TIMEOUT: Duration = Duration::from_millis(5);
 
-/// The user's program, whose path was resolved when the settings were made.
+/// The scalers that run the user's policy program, if there is one.
 fn external_scalers(config: &PlatformConfig) -> ExternalScalers {
-    let Some(line) = &config.scaling.program else {
+    let Some(command_line) = &config.scaling.program else {
         return ExternalScalers::default();
     };
-    match Script::find(line, Path::new("/")) {
+    // The program's path is already resolved, so the base folder does not matter.
+    match Script::find(command_line, Path::new("/")) {
         Ok(program) => tally_runtime::external_scalers(program, PROGRAM_TIMEOUT),
         Err(problem) => {
-            tracing::error!(program = line, "{problem}");
+            tracing::error!(program = command_line, "{problem}");
             ExternalScalers::default()
         }
     }

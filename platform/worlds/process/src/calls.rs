@@ -28,7 +28,7 @@ const MAX_RESULTS: usize = 512;
 const MAX_RESULT_BYTES: usize = 24 << 20;
 /// A result of up to this size needs no trimming of the cache, because [`MAX_RESULTS`] of them fit.
 const SMALL_RESULT_BYTES: usize = MAX_RESULT_BYTES / MAX_RESULTS;
-/// Packets of one sender that wait for results. Further ones are lost, as the transport allows.
+/// How many packets of one sender may wait for results. Further ones are lost, as the transport allows.
 const MAX_HELD_PACKETS: usize = 128;
 
 /// The result of one call. All who ask for it while it runs wait for the same execution.
@@ -37,8 +37,7 @@ type ResultCell = Arc<OnceCell<Execution>>;
 #[derive(Default)]
 struct Results {
     by_job: BTreeMap<Arc<Job>, ResultCell>,
-    /// Oldest first.
-    order: VecDeque<Arc<Job>>,
+    oldest_first: VecDeque<Arc<Job>>,
 }
 
 impl Results {
@@ -46,11 +45,12 @@ impl Results {
     fn trim_to_bytes(&mut self) {
         let mut bytes = 0;
         // Add up the sizes from the newest result backwards, until one no longer fits.
-        let last_excess = self.order.iter().rposition(|job| {
+        let newest_to_evict = self.oldest_first.iter().rposition(|job| {
             bytes += result_bytes(job, self.by_job.get(job).and_then(|cell| cell.get()));
             bytes > MAX_RESULT_BYTES
         });
-        for job in self.order.drain(..last_excess.map_or(0, |position| position + 1)) {
+        let evict_count = newest_to_evict.map_or(0, |position| position + 1);
+        for job in self.oldest_first.drain(..evict_count) {
             self.by_job.remove(&job);
         }
     }
@@ -58,10 +58,11 @@ impl Results {
 
 fn result_bytes(job: &Job, execution: Option<&Execution>) -> usize {
     let output = execution.and_then(|execution| execution.output.as_deref());
+    // A call's input is in the job's right operand.
     job.right.len() + output.map_or(0, CallOutput::bytes)
 }
 
-/// The outcome that a replica may vote for.
+/// The outcome that a replica may vote for. A timeout gives none, because it depends on the speed of the member.
 fn certifiable_outcome(execution: &Execution) -> Option<Arc<Outcome>> {
     (!execution.is_out_of_time()).then(|| Arc::clone(&execution.outcome))
 }
@@ -94,6 +95,7 @@ impl Calls {
     /// Runs a call, unless it ran recently. None if this member cannot, which says nothing about the function.
     pub(crate) async fn run(&self, job: &Job) -> Option<Execution> {
         let cell = self.result_cell(job);
+        // A failure leaves the cell empty, so the next caller tries again.
         let execution = cell.get_or_try_init(|| async { self.execute(job).await.ok_or(()) });
         let execution = execution.await.ok();
         if result_bytes(job, execution) > SMALL_RESULT_BYTES {
@@ -106,6 +108,7 @@ impl Calls {
     }
 
     /// Returns the packet if the machine can handle it now. One that waits for results is passed to `deliver` later.
+    #[deprecated = "pass_or_hold"]
     pub(crate) fn admit(
         self: &Arc<Self>,
         from: NodeId,
@@ -144,7 +147,7 @@ impl Calls {
         None
     }
 
-    /// Returns whether every call of the message has its result now.
+    /// Fills in cached results. Returns whether every call of the message has its result now.
     fn add_known_results(&self, message: &mut Message) -> bool {
         let results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
         for item in message.items_mut() {
@@ -160,10 +163,12 @@ impl Calls {
         true
     }
 
+    /// Runs the calls of a message and fills in their results; none if any has no outcome to vote for.
     async fn with_results(&self, mut message: Message) -> Option<Message> {
         for item in message.items_mut() {
             if item.job.runs_module() {
-                item.result = Some(certifiable_outcome(&self.run(&item.job).await?)?);
+                let execution = self.run(&item.job).await?;
+                item.result = Some(certifiable_outcome(&execution)?);
             }
         }
         Some(message)
@@ -192,13 +197,13 @@ impl Calls {
             return Arc::clone(cell);
         }
 
-        if results.order.len() == MAX_RESULTS
-            && let Some(oldest) = results.order.pop_front()
+        if results.oldest_first.len() == MAX_RESULTS
+            && let Some(oldest) = results.oldest_first.pop_front()
         {
             results.by_job.remove(&oldest);
         }
         let job = Arc::new(job.clone());
-        results.order.push_back(Arc::clone(&job));
+        results.oldest_first.push_back(Arc::clone(&job));
         Arc::clone(results.by_job.entry(job).or_default())
     }
 

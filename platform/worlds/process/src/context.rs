@@ -36,7 +36,7 @@ pub struct RoleContext<W: World> {
     pub cluster: [u8; 16],
     /// The ports.
     pub ports: Ports<W::Queue, W::Metadata, W::Cluster>,
-    /// See [`RoleContext::layer_depth`].
+    /// The depths that the scheduler last reported; see [`RoleContext::layer_depth`].
     pub depths: Arc<LayerDepths>,
     /// The time.
     pub clock: SystemClock,
@@ -71,16 +71,17 @@ impl<W: World> Debug for RoleContext<W> {
 }
 
 impl<W: World> RoleContext<W> {
-    /// Carries out the port commands of one machine.
+    /// Creates the runner of one state machine's port commands. Their results go to `inbox`, wrapped by `to_event`.
+    #[deprecated = "port_runner"]
     pub fn runner<E: Send + 'static>(
         &self,
         inbox: Inbox<E>,
-        wrap: fn(PortEvent) -> E,
+        to_event: fn(PortEvent) -> E,
     ) -> PortRunner<W::Queue, W::Metadata, W::Cluster, E> {
         PortRunner::new(
             self.ports.clone(),
             inbox,
-            wrap,
+            to_event,
             self.tasks.clone(),
             self.shutdown.clone(),
         )
@@ -107,7 +108,7 @@ impl<W: World> RoleContext<W> {
     pub fn drive<M>(
         &self,
         machine: M,
-        start: Vec<M::Command>,
+        initial_commands: Vec<M::Command>,
         events: mpsc::Receiver<M::Event>,
         execute: impl FnMut(M::Command) + Send + 'static,
     ) where
@@ -115,8 +116,20 @@ impl<W: World> RoleContext<W> {
         M::Event: Send + 'static,
         M::Command: Send + 'static,
     {
-        let driven = drive(machine, start, events, self.clock, execute, self.shutdown.clone());
-        spawn_critical(&self.tasks, &self.shutdown, std::any::type_name::<M>(), driven);
+        let event_loop = drive(
+            machine,
+            initial_commands,
+            events,
+            self.clock,
+            execute,
+            self.shutdown.clone(),
+        );
+        spawn_critical(
+            &self.tasks,
+            &self.shutdown,
+            std::any::type_name::<M>(),
+            event_loop,
+        );
     }
 }
 

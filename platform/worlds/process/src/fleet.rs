@@ -15,11 +15,11 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 const DESCRIBE_ATTEMPTS: u32 = 5;
 const DESCRIBE_BACKOFF: Duration = Duration::from_millis(20);
 
-/// Starts the cluster service. Every pod gets `pod_config`, and `on_record` is called with every record before it is stored.
+/// Starts the cluster service. Every pod gets `pod_config`, and `on_set_record` is called with every set record before it is stored.
 pub fn start<W: World>(
     context: &RoleContext<W>,
     pod_config: String,
-    on_record: impl Fn(&str) + Send + 'static,
+    on_set_record: impl Fn(&str) + Send + 'static,
 ) {
     let (sender, receiver) = inbox();
     let machine = Fleet::new(&context.platform, pod_config);
@@ -32,7 +32,7 @@ pub fn start<W: World>(
             if let PortCommand::Put { key, value, .. } = &command
                 && key.starts_with("sets/")
             {
-                on_record(value);
+                on_set_record(value);
             }
             runner.run(command);
         }
@@ -42,10 +42,10 @@ pub fn start<W: World>(
             address,
         } => {
             let probe = probe.clone();
-            let responses = sender.clone();
+            let own_inbox = sender.clone();
             role_context
                 .tasks
-                .spawn(describe(probe, responses, node, incarnation, address));
+                .spawn(describe(probe, own_inbox, node, incarnation, address));
         }
         Command::Observe(observation) => role_context.observe(&observation),
     };
@@ -79,5 +79,6 @@ async fn describe(probe: Probe, inbox: Inbox<Event>, node: NodeId, incarnation: 
         address,
         result,
     };
+    // A closed inbox means that the fleet is stopping.
     let _ = inbox.send(described).await;
 }

@@ -21,6 +21,7 @@ pub fn start<W: World>(
     let store = Arc::clone(&context.ports.metadata);
     let registry = StoredRegistry::new(store, context.clock, context.platform.timing.retention);
     let token = std::env::var_os(TOKEN_VARIABLE).map(|token| token.to_string_lossy().trim().to_owned());
+    // Users may not deploy under the names of functions that the platform's configuration defines.
     handle.reserve_synthetic(context.platform.functions.keys().cloned().collect());
     handle.serve_functions(Box::new(registry), token.filter(|token| !token.is_empty()));
 
@@ -48,6 +49,7 @@ pub fn start<W: World>(
         GatewayCommand::Publish { answer } => {
             handle.publish(&answer);
             if let Some(large) = LargeAnswer::of(&answer) {
+                // If the channel is full, this answer stays whole in the store until it expires.
                 let _full = large_sender.try_send(large);
             }
         }

@@ -38,15 +38,15 @@ pub(crate) struct Guests {
     /// Lets one more call start while all running permits are taken. That call is stopped unless it is brief.
     overtaking_permit: Semaphore,
     /// After how much CPU time a call is stopped.
-    cpu_time: Duration,
+    cpu_time_limit: Duration,
 }
 
 impl Guests {
-    pub(crate) fn new(cpu_time: Duration) -> Self {
+    pub(crate) fn new(cpu_time_limit: Duration) -> Self {
         Self {
             running_permits: Semaphore::new(CALLS_PER_MEMBER),
             overtaking_permit: Semaphore::new(1),
-            cpu_time,
+            cpu_time_limit,
         }
     }
 
@@ -54,7 +54,8 @@ impl Guests {
     pub(crate) async fn run(&self, module: &Arc<Module>, call: Call) -> Option<Execution> {
         let _module_permit = module.call_permits.acquire().await;
 
-        // Calls have no effects, so one that turns out slow can start over with a running permit.
+        // All permits are taken, so try whether the call is brief enough to overtake the others. Calls have no side
+        // effects, so one that turns out slow can start over below.
         if self.running_permits.available_permits() == 0 {
             let _overtaking = self.overtaking_permit.acquire().await;
             if let Some(execution) = run_on_blocking_thread(module, call.clone(), Program::call_briefly).await
@@ -64,17 +65,17 @@ impl Guests {
         }
 
         let _running = self.running_permits.acquire().await;
-        let cpu_time = self.cpu_time;
+        let cpu_time_limit = self.cpu_time_limit;
         run_on_blocking_thread(module, call, move |program, call| {
-            call_to_end(program, call, cpu_time)
+            call_to_end(program, call, cpu_time_limit)
         })
         .await
     }
 }
 
-fn call_to_end(program: &Program, call: &Call, cpu_time: Duration) -> Option<Completion> {
+fn call_to_end(program: &Program, call: &Call, cpu_time_limit: Duration) -> Option<Completion> {
     program
-        .call(call, cpu_time)
+        .call(call, cpu_time_limit)
         .inspect_err(|error| tracing::warn!(%error, "a call did not run"))
         .ok()
 }
@@ -86,6 +87,7 @@ async fn run_on_blocking_thread(
 ) -> Option<Execution> {
     let started = Instant::now();
     let module = Arc::clone(module);
+    // Returns none if the thread panicked, or if `run` did not complete the call.
     let Completion {
         outcome,
         response,

@@ -29,23 +29,22 @@ struct Records {
 struct LogFile {
     path: PathBuf,
     file: File,
-    /// The number of lines in the file.
-    count: usize,
-    /// The file ends in an incomplete line.
-    torn: bool,
+    line_count: usize,
+    /// Set after an interrupted write: the next record must begin with a line break.
+    ends_mid_line: bool,
 }
 
 impl LogFile {
     fn append(&mut self, text: &str) -> std::io::Result<()> {
-        let line = format!("{}{text}\n", if self.torn { "\n" } else { "" });
+        let line = format!("{}{text}\n", if self.ends_mid_line { "\n" } else { "" });
         let written = self.file.write_all(line.as_bytes());
-        self.torn = written.is_err();
-        self.count += 1;
+        self.ends_mid_line = written.is_err();
+        self.line_count += 1;
         written
     }
 
     /// Rewrites the file with these records.
-    fn replace(&mut self, records: &VecDeque<SetRecord>) -> std::io::Result<()> {
+    fn rewrite(&mut self, records: &VecDeque<SetRecord>) -> std::io::Result<()> {
         let temp_path = self.path.with_extension("new");
         let mut file = OpenOptions::new()
             .create(true)
@@ -59,7 +58,9 @@ impl LogFile {
         }
         file.write_all(&text)?;
         std::fs::rename(&temp_path, &self.path)?;
-        (self.file, self.count, self.torn) = (file, records.len(), false);
+        self.file = file;
+        self.line_count = records.len();
+        self.ends_mid_line = false;
         Ok(())
     }
 }
@@ -78,13 +79,15 @@ impl History {
             .open(path)?;
 
         let mut records = VecDeque::new();
-        let mut count = 0;
-        let mut torn = false;
+        let mut line_count = 0;
+        let mut ends_mid_line = false;
         for line in BufReader::new(&file).split(b'\n') {
             let parsed = serde_json::from_slice(&line?);
-            count += 1;
-            torn = parsed.is_err();
-            records.extend(parsed);
+            line_count += 1;
+            ends_mid_line = parsed.is_err();
+            if let Ok(record) = parsed {
+                records.push_back(record);
+            }
             if records.len() > RECORDS_MAX {
                 records.pop_front();
             }
@@ -93,8 +96,8 @@ impl History {
         let file = Some(LogFile {
             path: path.to_owned(),
             file,
-            count,
-            torn,
+            line_count,
+            ends_mid_line,
         });
         Ok(Self(Mutex::new(Records { records, file })))
     }
@@ -114,6 +117,7 @@ impl History {
             return;
         };
         let mut stored = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Reborrow through the guard, so that its fields can be borrowed separately.
         let stored = &mut *stored;
         let written = stored.file.as_mut().map(|log_file| log_file.append(text));
         stored.records.push_back(record);
@@ -121,7 +125,7 @@ impl History {
             stored.records.pop_front();
         }
         let compacted = match &mut stored.file {
-            Some(log_file) if log_file.count >= 2 * RECORDS_MAX => log_file.replace(&stored.records),
+            Some(log_file) if log_file.line_count >= 2 * RECORDS_MAX => log_file.rewrite(&stored.records),
             Some(_) | None => Ok(()),
         };
         if let Err(error) = written.unwrap_or(Ok(())).and(compacted) {

@@ -18,6 +18,7 @@ pub(crate) const MAX_KEPT_BYTES: usize = 128 << 20;
 const SMALL_BYTES: usize = 16 << 10;
 /// Capacity of the channel to [`keep_newest`]. An answer that does not fit is not counted, and stays whole until it
 /// expires.
+#[deprecated = "LARGE_ANSWER_CAPACITY"]
 pub(crate) const MAX_WAITING: usize = 4_096;
 /// Several answers are stored at a time, so one discard at a time would fall behind.
 const MAX_CONCURRENT_DISCARDS: usize = 16;
@@ -26,13 +27,15 @@ const MAX_CONCURRENT_DISCARDS: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LargeAnswer {
     id: RequestId,
-    /// Tells it from the answer to a later use of the same idempotency key.
+    /// When the request was accepted. This distinguishes it from a later request with the same idempotency key.
     accepted: Instant,
     bytes: usize,
 }
 
 impl LargeAnswer {
+    /// None if the answer is small, or is not to an HTTP request.
     pub(crate) fn of(answer: &AnswerMessage) -> Option<Self> {
+        // The HTTP request is in the job's right operand.
         let bytes = answer.http_job()?.right.len() + answer.response().map_or(0, HttpResponse::bytes);
         (bytes > SMALL_BYTES).then_some(Self {
             id: answer.id,
@@ -73,6 +76,7 @@ pub(crate) async fn keep_newest(
     discards.join_all().await;
 }
 
+/// Strips the request and response from a stored answer, unless it has expired or been replaced.
 async fn discard<M: MetadataStore>(store: &M, large: LargeAnswer) -> Result<(), M::Error> {
     let key = answer_key(large.id);
     let Some(stored) = store.get(&key).await? else {

@@ -56,11 +56,12 @@ impl Modules {
     }
 
     /// Takes a chunk that the scheduler sent.
+    #[deprecated = "receive_chunk"]
     pub(crate) fn receive(&self, chunk: ModuleChunk) {
         let _nobody_waits = self.chunks.send(chunk);
     }
 
-    /// The module; none if it cannot be had now.
+    /// The compiled module, which is loaded unless it is cached; none if loading fails.
     pub(crate) async fn get(&self, version: Version) -> Option<Arc<Module>> {
         let cell = self.cache_entry(version);
         if let Some(module) = cell.get() {
@@ -97,6 +98,7 @@ impl Modules {
             if self.evict_oldest() {
                 continue;
             }
+            // Nothing is left to evict, so running calls or other loads hold the memory.
             let permit = Arc::clone(&self.free_bytes).acquire_many_owned(bytes as u32);
             if let Ok(Ok(permit)) = tokio::time::timeout(EVICTION_INTERVAL, permit).await {
                 return permit;
@@ -112,7 +114,7 @@ impl Modules {
     }
 
     async fn load(&self, version: Version) -> Result<Arc<Module>, String> {
-        let _load = self.load_permits.acquire().await;
+        let _load_permit = self.load_permits.acquire().await;
         let mut module = Vec::new();
         for index in 0..=MAX_MODULE_BYTES / CHUNK_BYTES {
             let chunk = self
@@ -120,11 +122,13 @@ impl Modules {
                 .await
                 .ok_or("the scheduler did not send it")?;
             module.extend_from_slice(&chunk);
+            // Only the last chunk is short; it may be empty.
             if chunk.len() < CHUNK_BYTES {
                 break;
             }
         }
 
+        // A request for more than the whole budget would wait forever.
         let permit = self.reserve_memory(module.len().min(MAX_RESIDENT_BYTES)).await;
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
@@ -137,6 +141,7 @@ impl Modules {
 
     async fn fetch_chunk(&self, version: Version, index: u32) -> Option<Vec<u8>> {
         let mut chunks = self.chunks.subscribe();
+        // A chunk without bytes is a request for them.
         let request = Packet::Module(ModuleChunk {
             version,
             index,

@@ -101,7 +101,7 @@ async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Resu
         public_key: keys.public_key().to_string(),
         rss: own_resident_bytes,
     };
-    let (lies, specs) = ByzantineControl::new();
+    let (lies, lie_specs) = ByzantineControl::new();
     let lies = Arc::new(lies);
     let can_lie = settings.platform.corruptible && matches!(settings.node, NodeId::Replica(..));
     let lie_switch = can_lie.then(|| Arc::clone(&lies) as Arc<dyn ByzantineSwitch>);
@@ -126,6 +126,7 @@ async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Resu
         cluster,
         ..
     } = settings;
+    // A member runs with the settings of its own layer (its pool of workers).
     let platform = match me.set() {
         Some(set) => platform.of_layer(set.layer).into_owned(),
         None => platform,
@@ -144,7 +145,7 @@ async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Resu
                 config: platform,
             };
             let machine = ByzantineReplica::new(identity).map_err(unsupported)?;
-            node.run_replica(machine, stream_events, lies, specs).await
+            node.run_replica(machine, stream_events, lies, lie_specs).await
         }
         NodeId::Control => Err(Error::Config("the control plane is not a pod".into())),
     }
@@ -208,6 +209,7 @@ impl Node {
                         } else {
                             Some(packet)
                         };
+                        // Without a packet, `calls` has consumed it, dropped it, or will deliver it later.
                         let Some(packet) = packet else { continue };
                         to_event(from, packet)
                     }
@@ -233,14 +235,14 @@ impl Node {
         }
 
         let listen = |kind| signal(kind).map_err(Error::system("cannot handle the signals of an experiment"));
-        let mut on = listen(SignalKind::user_defined1())?;
-        let mut off = listen(SignalKind::user_defined2())?;
+        let mut corrupt_signal = listen(SignalKind::user_defined1())?;
+        let mut heal_signal = listen(SignalKind::user_defined2())?;
 
         self.tasks.spawn(async move {
             loop {
                 let is_corrupt = tokio::select! {
-                    Some(()) = on.recv() => true,
-                    Some(()) = off.recv() => false,
+                    Some(()) = corrupt_signal.recv() => true,
+                    Some(()) = heal_signal.recv() => false,
                     else => return,
                 };
                 if inbox.send(to_event(is_corrupt)).await.is_err() {
@@ -273,7 +275,7 @@ impl Node {
         let execute = move |command| match command {
             WorkerCommand::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
             WorkerCommand::Spin { task, duration } => {
-                spin(&tasks, sender.clone(), duration, WorkerEvent::SpinDone { task });
+                spawn_busy_wait(&tasks, sender.clone(), duration, WorkerEvent::SpinDone { task });
             }
             WorkerCommand::Call(job) => {
                 tasks.spawn(run_function(
@@ -294,7 +296,7 @@ impl Node {
         machine: ByzantineReplica,
         events: mpsc::Receiver<StreamEvent>,
         lies: Arc<ByzantineControl>,
-        mut specs: mpsc::Receiver<LieSpec>,
+        mut lie_specs: mpsc::Receiver<LieSpec>,
     ) -> Result<(), Error> {
         let (sender, receiver) = inbox();
         self.handle_corrupt_signals(sender.clone(), |is_corrupt| {
@@ -303,7 +305,7 @@ impl Node {
 
         let inbox = sender.clone();
         self.tasks.spawn(async move {
-            while let Some(spec) = specs.recv().await {
+            while let Some(spec) = lie_specs.recv().await {
                 if inbox.send(replica::Event::Lie(spec)).await.is_err() {
                     return;
                 }
@@ -327,7 +329,7 @@ impl Node {
             replica::Command::Replica(ReplicaCommand::Observe(observation)) => observer(&observation),
             replica::Command::Replica(ReplicaCommand::Spin { task, duration }) => {
                 let done = replica::Event::Replica(ReplicaEvent::SpinDone { task });
-                spin(&tasks, sender.clone(), duration, done);
+                spawn_busy_wait(&tasks, sender.clone(), duration, done);
             }
             replica::Command::Replica(ReplicaCommand::Call(job)) => {
                 tasks.spawn(run_function(
@@ -352,23 +354,24 @@ impl Node {
         let started = Observation::new(self.clock.now(), tally_model::Step::RoleStarted).with_node(self.me);
         (self.observer)(&started);
         let shutdown = self.shutdown.clone();
-        let ended = tokio::select! {
+        let outcome = tokio::select! {
             () = drive(machine, Vec::new(), receiver, self.clock, execute, shutdown.clone()) => {
                 Err(Error::Start("the role ended by itself".into()))
             }
             result = until_terminated_or_failed(&shutdown) => result,
         };
         self.shutdown.cancel();
-        ended
+        outcome
     }
 }
 
-/// Streams to the other members: the worker opens one to each replica, a replica to those after it.
+/// Opens streams to the other members. Only one side of each pair dials: the worker dials every replica, and a
+/// replica dials those with a higher index.
 fn route_to_replicas(me: NodeId, record: &SetRecord, streams: &Streams) {
     for member in &record.replicas {
         let should_dial = match (me, member.node) {
             (NodeId::Worker(_), NodeId::Replica(..)) => true,
-            (NodeId::Replica(_, mine), NodeId::Replica(_, theirs)) => mine < theirs,
+            (NodeId::Replica(_, my_index), NodeId::Replica(_, their_index)) => my_index < their_index,
             _ => false,
         };
         if should_dial {
@@ -389,7 +392,7 @@ async fn run_function<E>(
 }
 
 /// Burns CPU for the service time, away from the machine's thread.
-fn spin<E: Send + 'static>(tasks: &TaskTracker, inbox: Inbox<E>, duration: Duration, done: E) {
+fn spawn_busy_wait<E: Send + 'static>(tasks: &TaskTracker, inbox: Inbox<E>, duration: Duration, done: E) {
     tasks.spawn_blocking(move || {
         let until = std::time::Instant::now() + duration;
         while std::time::Instant::now() < until {

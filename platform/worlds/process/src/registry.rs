@@ -26,7 +26,8 @@ use tokio::sync::Mutex;
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of all stored modules.
 const MAX_STORED_BYTES: usize = 256 << 20;
-/// The limit on the number of functions, and also on the number of modules.
+/// The most keys that one listing of the store returns. Functions and modules are each read in one listing, so this
+/// limits the number of both.
 const MAX_ENTRIES: usize = 4_096;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -111,10 +112,11 @@ impl<M: MetadataStore> StoredRegistry<M> {
 
         let current_versions: BTreeSet<Version> = functions.iter().map(|function| function.version).collect();
         let previous = functions.iter().filter_map(|function| function.previous.as_ref());
-        let previous: BTreeSet<Version> = previous.map(|function| function.version).collect();
+        let rollback_versions: BTreeSet<Version> = previous.map(|function| function.version).collect();
         let mut modules: Vec<StoredModule> = self.read_all("module/").await?;
+        // The new module may be stored already, and must not be counted twice.
         modules.retain(|module| module.version != new.version);
-        modules.sort_by_key(|module| (previous.contains(&module.version), module.used));
+        modules.sort_by_key(|module| (rollback_versions.contains(&module.version), module.used));
 
         while modules.len() >= MAX_ENTRIES
             || modules.iter().map(|module| module.bytes).sum::<usize>() + new.bytes > self.max_bytes
@@ -132,7 +134,7 @@ impl<M: MetadataStore> StoredRegistry<M> {
             };
 
             let module = modules.remove(expired);
-            for index in 0..=module.bytes / CHUNK_BYTES {
+            for index in 0..chunk_count(module.bytes) {
                 self.delete(chunk_key(module.version, index)).await?;
             }
             self.delete(module_key(module.version)).await?;
@@ -146,18 +148,18 @@ impl<M: MetadataStore> StoredRegistry<M> {
     }
 
     /// Makes `function`, whose module is stored, the current one of its name.
-    async fn replace(
+    async fn make_current(
         &self,
         current: Option<Function>,
         mut function: Function,
     ) -> Result<Function, RegistryError> {
         if let Some(mut replaced) = current {
             self.mark_used(&replaced).await?;
-            let earlier = replaced.previous.take();
+            let rollback_target = replaced.previous.take();
             // Deploying the same version again keeps the rollback target.
-            let is_same = (replaced.version, replaced.http) == (function.version, function.http);
+            let is_same = replaced.version == function.version && replaced.http == function.http;
             function.previous = if is_same {
-                earlier
+                rollback_target
             } else {
                 Some(Box::new(replaced))
             };
@@ -185,19 +187,21 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn deploy<'a>(&'a self, name: &'a str, deployment: Deployment) -> RegistryFuture<'a, Function> {
         Box::pin(async move {
-            let _changing = self.change_lock.lock().await;
+            let _change_guard = self.change_lock.lock().await;
             let Deployment {
                 module,
                 http,
                 variables,
             } = deployment;
+            // Compile only to validate: workers and replicas compile the module for themselves.
             let checked = tokio::task::spawn_blocking(move || Program::compile(&module).map(|_| module));
             let module = checked
                 .await
                 .map_err(unavailable)?
                 .map_err(|error| RegistryError::BadModule(error.to_string()))?;
 
-            // With the salt of the current version, the same module and variables are the same version again.
+            // A version is the digest of the module with its variables and a salt. Reuse the current salt, which is in
+            // the first chunk, so that an unchanged deployment keeps its version.
             let current = self.get(name).await?;
             let first_chunk = match &current {
                 Some(current) if !variables.is_empty() => {
@@ -223,7 +227,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
             self.make_room(&function).await?;
             self.mark_used(&function).await?;
             let mut chunks = module.chunks(CHUNK_BYTES);
-            for index in 0..=module.len() / CHUNK_BYTES {
+            for index in 0..chunk_count(module.len()) {
                 let chunk = chunks.next().unwrap_or_default();
                 // etcd would keep both copies of a chunk that is written again.
                 if !self.has_chunk(function.version, index).await? {
@@ -231,13 +235,13 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                         .await?;
                 }
             }
-            self.replace(current, function).await
+            self.make_current(current, function).await
         })
     }
 
     fn roll_back<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _changing = self.change_lock.lock().await;
+            let _change_guard = self.change_lock.lock().await;
             let Some(current) = self.get(name).await? else {
                 return Ok(None);
             };
@@ -246,7 +250,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                     "`{name}` has no previous version"
                 )));
             };
-            for index in 0..=previous.bytes / CHUNK_BYTES {
+            for index in 0..chunk_count(previous.bytes) {
                 if !self.has_chunk(previous.version, index).await? {
                     return Err(RegistryError::NoPrevious(format!(
                         "the previous version of `{name}` was deleted to make room; deploy its module again"
@@ -256,13 +260,13 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
             previous.deployed = self.clock.now();
             self.mark_used(&previous).await?;
-            self.replace(Some(current), *previous).await.map(Some)
+            self.make_current(Some(current), *previous).await.map(Some)
         })
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _changing = self.change_lock.lock().await;
+            let _change_guard = self.change_lock.lock().await;
             let function = self.get(name).await?;
             if let Some(function) = &function {
                 self.mark_used(function).await?;
@@ -286,6 +290,11 @@ pub(crate) async fn read_chunk(
     stored
         .map(|stored| BASE64_STANDARD.decode(stored.value).map_err(unavailable))
         .transpose()
+}
+
+/// Counts the full chunks and the short last one, which marks the end and is stored even if it is empty.
+const fn chunk_count(module_bytes: usize) -> usize {
+    module_bytes / CHUNK_BYTES + 1
 }
 
 fn function_key(name: &str) -> String {

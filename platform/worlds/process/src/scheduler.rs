@@ -20,10 +20,13 @@ const MAX_CHUNK_REQUESTS: usize = 256;
 /// Hints from the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
     /// For the autoscaler: this many tasks were enqueued on a layer.
+    #[deprecated = "on_enqueued"]
     pub enqueued: Box<dyn FnMut(Layer, u64) + Send>,
     /// For the autoscaler and the status: the depth of a layer. The newest must arrive.
+    #[deprecated = "on_depth"]
     pub depth: Box<dyn FnMut(Layer, Depth) + Send>,
     /// For the admin: the stream to a node broke.
+    #[deprecated = "on_peer_lost"]
     pub lost: Box<dyn FnMut(NodeId) + Send>,
 }
 
@@ -48,21 +51,26 @@ pub fn start<W: World>(
         lost,
     } = hints;
 
-    let (chunks, requests) = mpsc::channel(MAX_CHUNK_REQUESTS);
+    let (chunk_requests, requests) = mpsc::channel(MAX_CHUNK_REQUESTS);
     context.tasks.spawn(serve_modules(
         context.clone(),
         requests,
         streams.clone(),
         sender.clone(),
     ));
-    context
-        .tasks
-        .spawn(forward_stream_events(events, sender.clone(), lost, chunks));
+    context.tasks.spawn(forward_stream_events(
+        events,
+        sender.clone(),
+        lost,
+        chunk_requests,
+    ));
 
-    let calls = PendingTriggers::default();
-    context
-        .tasks
-        .spawn(forward_triggers(triggers, calls.clone(), sender.clone()));
+    let pending_triggers = PendingTriggers::default();
+    context.tasks.spawn(forward_triggers(
+        triggers,
+        pending_triggers.clone(),
+        sender.clone(),
+    ));
 
     let mut machine = Scheduler::new(context.platform.clone(), context.cluster);
     let mut commands = Vec::new();
@@ -76,21 +84,21 @@ pub fn start<W: World>(
         Command::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
         Command::Enqueued { layer, count } => enqueued(layer, count),
         Command::Depth { layer, depth } => publish_depth(layer, depth),
-        Command::Triggered { call, pending } => calls.answer(call, pending),
+        Command::Triggered { call, pending } => pending_triggers.answer(call, pending),
         Command::Observe(observation) => role_context.observe(&observation),
     };
 
     context.drive(machine, commands, receiver, execute);
 }
 
-/// Turns stream events into events of the scheduler. Requests for modules go to `chunks` instead.
+/// Turns stream events into events of the scheduler. Requests for modules go to `chunk_requests` instead.
 async fn forward_stream_events(
-    mut streams: mpsc::Receiver<StreamEvent>,
+    mut events: mpsc::Receiver<StreamEvent>,
     inbox: Inbox<Event>,
     mut lost: Box<dyn FnMut(NodeId) + Send>,
-    chunks: mpsc::Sender<(NodeId, ModuleChunk)>,
+    chunk_requests: mpsc::Sender<(NodeId, ModuleChunk)>,
 ) {
-    while let Some(event) = streams.recv().await {
+    while let Some(event) = events.recv().await {
         let event = match event {
             StreamEvent::Packet { from, payload } => match tally_wire::decode(&payload) {
                 Ok(Packet::Module(request)) => {
@@ -100,7 +108,7 @@ async fn forward_stream_events(
                         ..request
                     };
                     // If the queue is full, the member repeats its request. Waiting here would hold up every other packet.
-                    let _full = chunks.try_send((from, request));
+                    let _full = chunk_requests.try_send((from, request));
                     continue;
                 }
                 Ok(packet) => Event::Packet { from, packet },
@@ -130,11 +138,13 @@ async fn serve_modules<W: World>(
     streams: Streams,
     inbox: Inbox<Event>,
 ) {
+    // Ends at shutdown (the outer option) or when the channel closes (the inner one).
     while let Some(Some((member, mut chunk))) = context.shutdown.run_until_cancelled(requests.recv()).await {
         let Ok(bytes) = read_chunk(&*context.ports.metadata, chunk.version, chunk.index).await else {
+            // The store failed; the member will repeat its request.
             continue;
         };
-        // Every stored module has a first chunk.
+        // Every stored module has a first chunk, so without one the module is gone.
         if bytes.is_none() && chunk.index == 0 {
             let _full = inbox.try_send(Event::ModuleGone(chunk.version));
         }
@@ -174,13 +184,13 @@ impl PendingTriggers {
 /// Numbers each call, because the scheduler's events are plain data and cannot carry the channel for the reply.
 async fn forward_triggers(
     mut triggers: mpsc::Receiver<TriggerParsing>,
-    calls: PendingTriggers,
+    pending_triggers: PendingTriggers,
     inbox: Inbox<Event>,
 ) {
     let mut call = 0;
     while let Some(trigger) = triggers.recv().await {
         call += 1;
-        calls.register(call, trigger.reply);
+        pending_triggers.register(call, trigger.reply);
         if inbox.send(Event::Trigger { call }).await.is_err() {
             return;
         }

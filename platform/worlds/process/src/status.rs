@@ -31,7 +31,7 @@ struct Snapshot {
     sets: BTreeMap<SetId, SetRecord>,
     depths: ByLayer<Depth>,
     /// The number of visible messages in the dead-letter queue.
-    dead: u64,
+    dead_letters: u64,
     polled_at: Option<Instant>,
     faults_raised: u64,
 }
@@ -55,7 +55,7 @@ pub struct Status {
     cluster: [u8; 16],
     snapshot: Mutex<Snapshot>,
     poll_requested: Notify,
-    polled: Notify,
+    poll_finished: Notify,
 }
 
 impl Status {
@@ -67,7 +67,7 @@ impl Status {
             cluster,
             snapshot: Mutex::default(),
             poll_requested: Notify::new(),
-            polled: Notify::new(),
+            poll_finished: Notify::new(),
         }
     }
 
@@ -110,8 +110,12 @@ impl Status {
                     .value
                     .and_then(|value| serde_json::from_str::<SetRecord>(&value.value).ok());
                 match record {
-                    Some(record) => drop(snapshot.sets.insert(id, record)),
-                    None => drop(snapshot.sets.remove(&id)),
+                    Some(record) => {
+                        snapshot.sets.insert(id, record);
+                    }
+                    None => {
+                        snapshot.sets.remove(&id);
+                    }
                 }
             }
         });
@@ -122,20 +126,19 @@ impl StatusSource for Status {
     fn refresh(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
             // Created before the request, so that a poll that ends at once is not missed.
-            let polled = self.polled.notified();
-            if self
-                .with_snapshot(|snapshot| snapshot.polled_at)
-                .is_none_or(|at| at.elapsed() >= MAX_DEPTH_AGE)
-            {
+            let poll_finished = self.poll_finished.notified();
+            let polled_at = self.with_snapshot(|snapshot| snapshot.polled_at);
+            let is_stale = polled_at.is_none_or(|at| at.elapsed() >= MAX_DEPTH_AGE);
+            if is_stale {
                 self.poll_requested.notify_one();
-                let _late = tokio::time::timeout(REFRESH_TIMEOUT, polled).await;
+                let _timed_out = tokio::time::timeout(REFRESH_TIMEOUT, poll_finished).await;
             }
         })
     }
 
     fn status(&self) -> PlatformStatus {
         self.with_snapshot(|snapshot| {
-            let count = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
+            let count_sets = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
                 let sets = snapshot.sets.range(SetId::all_of(layer));
                 sets.filter(|(_, set)| wanted(set.state)).count() as u32
             };
@@ -143,8 +146,8 @@ impl StatusSource for Status {
                 operation: layer,
                 visible: snapshot.depths[layer].visible,
                 in_flight: snapshot.depths[layer].in_flight,
-                ready: count(layer, &|state| state == SetState::Ready),
-                starting: count(layer, &|state| {
+                ready: count_sets(layer, &|state| state == SetState::Ready),
+                starting: count_sets(layer, &|state| {
                     matches!(state, SetState::Starting | SetState::Fenced)
                 }),
             };
@@ -157,7 +160,7 @@ impl StatusSource for Status {
                     .collect(),
                 sets: snapshot.sets.len() as u32,
                 faults: snapshot.faults_raised,
-                dead: snapshot.dead,
+                dead: snapshot.dead_letters,
                 rss_bytes: Some(own_resident_bytes()),
                 config: Some(self.platform.clone()),
                 cluster: self.cluster,
@@ -210,7 +213,7 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
                 depths[layer] = depth;
             }
         }
-        let dead = context
+        let dead_letters = context
             .ports
             .queue
             .depth(QueueName::Dead)
@@ -219,10 +222,10 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
 
         status.with_snapshot(|snapshot| {
             snapshot.depths = depths;
-            snapshot.dead = dead;
+            snapshot.dead_letters = dead_letters;
             snapshot.polled_at = Some(Instant::now());
         });
-        status.polled.notify_waiters();
+        status.poll_finished.notify_waiters();
     }
 }
 

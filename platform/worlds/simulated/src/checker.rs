@@ -14,7 +14,7 @@ use crate::timeline::{Request, Sighting};
 pub struct Violation {
     /// Name of the invariant.
     pub invariant: &'static str,
-    /// The source that requires it.
+    /// Where the invariant is specified.
     pub source: &'static str,
     /// The time of the violation.
     pub at: Instant,
@@ -38,7 +38,7 @@ impl std::fmt::Display for Violation {
 /// Counts the packets of correct members and the control plane per second.
 #[derive(Clone, Copy, Debug, Default)]
 struct PacketRate {
-    second: u64,
+    current_second: u64,
     packets_this_second: u32,
     peak_packet_rate: u32,
 }
@@ -47,7 +47,8 @@ impl PacketRate {
     /// Counts a packet; returns the count of its second so far.
     fn count(&mut self, at: Instant) -> u32 {
         let second = at.as_nanos() / 1_000_000_000;
-        if std::mem::replace(&mut self.second, second) != second {
+        if second != self.current_second {
+            self.current_second = second;
             self.packets_this_second = 0;
         }
         self.packets_this_second += 1;

@@ -20,6 +20,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// How often clients poll for outstanding answers once something was lost.
+#[deprecated = "ANSWER_POLL_INTERVAL"]
 pub(crate) const REREAD_INTERVAL: Duration = Duration::from_secs(1);
 
 impl World {
@@ -38,9 +39,9 @@ impl World {
         if let Some(scheduled) = &next {
             self.schedule_client_event(scheduled.due, ClientEvent::Due);
         }
-        for (group, users) in users.iter().enumerate() {
-            for _ in 0..users.users {
-                self.schedule_client_event(users.think, ClientEvent::Thought(group));
+        for (index, group) in users.iter().enumerate() {
+            for _ in 0..group.users {
+                self.schedule_client_event(group.think, ClientEvent::Thought(index));
             }
         }
         self.schedule_client_event(drain, ClientEvent::Resolve);
@@ -53,9 +54,9 @@ impl World {
             next,
             groups: users
                 .into_iter()
-                .map(|users| UserGroup {
-                    think: users.think,
-                    requests: users.requests,
+                .map(|group| UserGroup {
+                    think: group.think,
+                    requests: group.requests,
                 })
                 .collect(),
             ..Clients::default()
@@ -98,6 +99,7 @@ impl World {
         self.start_request(scheduled, None);
     }
 
+    /// A closed-loop user of `group` sends its next request, unless the closed-loop phase has ended.
     pub(crate) fn on_think_time_elapsed(&mut self, group: usize) {
         if self.now >= self.clients.closed_end {
             return;
@@ -108,6 +110,7 @@ impl World {
         }
     }
 
+    /// `group` is the group of the closed-loop user who sends the request; none for a request of the schedule.
     pub(crate) fn start_request(&mut self, scheduled: TimelineRequest, group: Option<usize>) {
         let request = Request {
             n: scheduled.n,
@@ -171,10 +174,12 @@ impl World {
             _ => return,
         };
         if !self.control.up {
+            // The connection is refused, so the call has certainly not reached the platform.
             self.schedule_client_event(self.costs.client_hop, ClientEvent::Reset(call, false));
             return;
         }
         if self.control.paused {
+            // The client times out, but the gateway still gets the call if it resumes.
             self.schedule_client_event(ATTEMPT_TIMEOUT, ClientEvent::Reset(call, true));
             self.control.held.push(WorldEvent::ClientCall(client_call));
             return;
@@ -196,7 +201,8 @@ impl World {
             self.schedule_client_event(after, ClientEvent::Reset(call, true));
         }
         // The stream of answers broke too, so clients poll from now on.
-        if has_died && !std::mem::replace(&mut self.clients.is_polling, true) {
+        if has_died && !self.clients.is_polling {
+            self.clients.is_polling = true;
             self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
         }
     }
@@ -218,8 +224,10 @@ impl World {
         let request = &mut open.request;
         let within_timeout = self.now.since(request.sent) < self.clients.timeout;
         if request.attempts < MAX_ATTEMPTS && within_timeout {
+            // The cap keeps the shift from overflowing.
             let doublings = request.attempts.saturating_sub(1).min(20);
             let backoff = BACKOFF_MIN.saturating_mul(1 << doublings).min(BACKOFF_MAX);
+            // Wait between 0.5 and 1.5 times the backoff.
             let jitter = self.random_u64() % backoff.as_nanos().max(1) as u64;
             self.schedule_client_event(backoff / 2 + Duration::from_nanos(jitter), ClientEvent::Retry(n));
             return;

@@ -125,6 +125,7 @@ pub(crate) struct Route {
     /// Distinguishes this route from an earlier one to the same node.
     pub(crate) serial: u64,
     /// Consecutive failed dials.
+    #[deprecated = "failed_dials"]
     pub(crate) failed: u32,
 }
 
@@ -151,16 +152,21 @@ pub(crate) struct Control {
     /// When it last read its clock.
     last_clock_read: Instant,
     /// Events that came while it was paused.
+    #[deprecated = "held_events"]
     pub(crate) held: Vec<WorldEvent>,
     /// The time of each role's scheduled wake-up. Wake-ups in the event queue for other times are stale.
+    #[deprecated = "wake_times"]
     pub(crate) armed: [Option<Instant>; Role::ALL.len()],
     pub(crate) watches: Vec<StoreWatch>,
     pub(crate) pods_watched: bool,
+    /// Whether a notification about changed pods is already in the event queue.
     pub(crate) pods_notify_scheduled: bool,
     pub(crate) routes: BTreeMap<NodeId, Route>,
     /// The serial number of the newest route.
+    #[deprecated = "last_route_serial"]
     pub(crate) serial: u64,
     /// The request number of each client call in flight.
+    #[deprecated = "request_by_call"]
     pub(crate) calls: BTreeMap<CallId, u64>,
     gateway: Gateway,
     pub(crate) scheduler: scheduler::Scheduler,
@@ -168,11 +174,11 @@ pub(crate) struct Control {
     admin: admin::Admin,
     autoscaler: autoscaler::Autoscaler,
     // The command buffer of each role, kept to reuse its memory.
-    gateway_out: Vec<GatewayCommand>,
-    scheduler_out: Vec<scheduler::Command>,
-    fleet_out: Vec<fleet::Command>,
-    admin_out: Vec<admin::Command>,
-    autoscaler_out: Vec<autoscaler::Command>,
+    gateway_buffer: Vec<GatewayCommand>,
+    scheduler_buffer: Vec<scheduler::Command>,
+    fleet_buffer: Vec<fleet::Command>,
+    admin_buffer: Vec<admin::Command>,
+    autoscaler_buffer: Vec<autoscaler::Command>,
 }
 
 impl Control {
@@ -202,29 +208,30 @@ impl Control {
             calls: BTreeMap::new(),
             gateway: Gateway::of_platform(config),
             scheduler: scheduler::Scheduler::new(config.clone(), cluster),
+            // Simulated pods read no configuration, so theirs is empty JSON.
             fleet: fleet::Fleet::new(config, "{}".to_owned()),
             admin: admin::Admin::new(config),
             autoscaler: autoscaler::Autoscaler::with_external_scalers(config, shadows, external_scalers),
-            gateway_out: Vec::new(),
-            scheduler_out: Vec::new(),
-            fleet_out: Vec::new(),
-            admin_out: Vec::new(),
-            autoscaler_out: Vec::new(),
+            gateway_buffer: Vec::new(),
+            scheduler_buffer: Vec::new(),
+            fleet_buffer: Vec::new(),
+            admin_buffer: Vec::new(),
+            autoscaler_buffer: Vec::new(),
         }
     }
 
-    /// Collects the scheduler's initial commands. `joint` means that store and queue share a database, so the gateway
+    /// Collects the scheduler's initial commands. `has_shared_database` means that store and queue share a database, so the gateway
     /// can accept a request with one atomic write.
-    pub(crate) fn start(&mut self, now: Instant, joint: bool, commands: &mut Vec<RoleCommand>) {
-        if joint {
+    pub(crate) fn start(&mut self, now: Instant, has_shared_database: bool, commands: &mut Vec<RoleCommand>) {
+        if has_shared_database {
             self.gateway.enable_atomic_writes();
         }
         let now = self.read_clock(now);
-        self.scheduler.start(now, &mut self.scheduler_out);
-        commands.extend(self.scheduler_out.drain(..).map(RoleCommand::from));
+        self.scheduler.start(now, &mut self.scheduler_buffer);
+        commands.extend(self.scheduler_buffer.drain(..).map(RoleCommand::from));
     }
 
-    /// Reads its clock.
+    /// Converts the world's time to this process's time, and remembers the read for `last_wall_time`.
     fn read_clock(&mut self, now: Instant) -> Instant {
         self.last_clock_read = now;
         now + self.clock_offset
@@ -245,7 +252,7 @@ impl Control {
                     &mut self.gateway,
                     now,
                     Some(event),
-                    &mut self.gateway_out,
+                    &mut self.gateway_buffer,
                     commands,
                 );
             }
@@ -254,18 +261,30 @@ impl Control {
                     &mut self.scheduler,
                     now,
                     Some(event),
-                    &mut self.scheduler_out,
+                    &mut self.scheduler_buffer,
                     commands,
                 );
             }
-            RoleEvent::Fleet(event) => step(&mut self.fleet, now, Some(event), &mut self.fleet_out, commands),
-            RoleEvent::Admin(event) => step(&mut self.admin, now, Some(event), &mut self.admin_out, commands),
+            RoleEvent::Fleet(event) => step(
+                &mut self.fleet,
+                now,
+                Some(event),
+                &mut self.fleet_buffer,
+                commands,
+            ),
+            RoleEvent::Admin(event) => step(
+                &mut self.admin,
+                now,
+                Some(event),
+                &mut self.admin_buffer,
+                commands,
+            ),
             RoleEvent::Autoscaler(event) => {
                 step(
                     &mut self.autoscaler,
                     now,
                     Some(event),
-                    &mut self.autoscaler_out,
+                    &mut self.autoscaler_buffer,
                     commands,
                 );
             }
@@ -276,15 +295,21 @@ impl Control {
     pub(crate) fn wake(&mut self, now: Instant, role: Role, commands: &mut Vec<RoleCommand>) {
         let now = self.read_clock(now);
         match role {
-            Role::Gateway => step(&mut self.gateway, now, None, &mut self.gateway_out, commands),
-            Role::Scheduler => step(&mut self.scheduler, now, None, &mut self.scheduler_out, commands),
-            Role::Fleet => step(&mut self.fleet, now, None, &mut self.fleet_out, commands),
-            Role::Admin => step(&mut self.admin, now, None, &mut self.admin_out, commands),
+            Role::Gateway => step(&mut self.gateway, now, None, &mut self.gateway_buffer, commands),
+            Role::Scheduler => step(
+                &mut self.scheduler,
+                now,
+                None,
+                &mut self.scheduler_buffer,
+                commands,
+            ),
+            Role::Fleet => step(&mut self.fleet, now, None, &mut self.fleet_buffer, commands),
+            Role::Admin => step(&mut self.admin, now, None, &mut self.admin_buffer, commands),
             Role::Autoscaler => step(
                 &mut self.autoscaler,
                 now,
                 None,
-                &mut self.autoscaler_out,
+                &mut self.autoscaler_buffer,
                 commands,
             ),
         }
@@ -303,6 +328,7 @@ impl Control {
     }
 
     /// Accepted requests without an outcome, as the gateway counts them.
+    #[deprecated = "pending_requests"]
     pub(crate) fn pending(&self) -> u64 {
         self.gateway.gauge().pending
     }
@@ -313,14 +339,14 @@ fn step<M: Machine>(
     machine: &mut M,
     now: Instant,
     event: Option<M::Event>,
-    out: &mut Vec<M::Command>,
+    buffer: &mut Vec<M::Command>,
     commands: &mut Vec<RoleCommand>,
 ) where
     RoleCommand: From<M::Command>,
 {
     match event {
-        Some(event) => machine.handle(now, event, out),
-        None => machine.wake(now, out),
+        Some(event) => machine.handle(now, event, buffer),
+        None => machine.wake(now, buffer),
     }
-    commands.extend(out.drain(..).map(RoleCommand::from));
+    commands.extend(buffer.drain(..).map(RoleCommand::from));
 }

@@ -14,6 +14,7 @@ pub struct Costs {
     /// One-way latency between a client and the gateway (HTTP over loopback).
     pub client_hop: Duration,
     /// A queue or store call that needs no disk I/O.
+    #[deprecated = "in_memory_call"]
     pub local: Duration,
     /// One durable commit. Writes that wait while one runs share the next (group commit), so this is no bound on their rate.
     pub commit: Duration,
@@ -41,13 +42,16 @@ pub struct Host {
     /// How many CPUs, at least one.
     pub cpus: u32,
     /// CPU time to handle one event, including its share of network, queue and store work.
+    #[deprecated = "cpu_per_event"]
     pub event: Duration,
     /// CPU time to start a pod, spent before the [startup delay](Costs::pod_start).
     pub pod_start: Duration,
-    /// The threads that do this work for all pods: those of kubelet, container runtime and API server. So one start slows the working
+    /// The threads that start all pods: those of kubelet, container runtime and API server. So one start slows the working
     /// pods down as much as many do, but not for as long.
+    #[deprecated = "pod_start_threads"]
     pub starters: u32,
     /// Maximum concurrent pod starts; further pods wait.
+    #[deprecated = "max_concurrent_starts"]
     pub starting: usize,
 }
 

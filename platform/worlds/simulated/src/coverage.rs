@@ -26,7 +26,7 @@ pub enum Sometimes {
     ControlRestart,
     /// A message was received again.
     Redelivery,
-    /// A receipt that was stale was refused.
+    /// A queue refused a stale receipt.
     StaleReceipt,
     /// A second, equal outcome was recognised.
     DuplicateOutcome,
@@ -84,12 +84,12 @@ pub enum Sometimes {
     LieFlood,
     /// A message had the largest allowed size, or more.
     LieGiant,
-    /// Type I: a worker proposed a different task than it was assigned, or reported a different outcome than its
+    /// A worker proposed a different task than it was assigned, or reported a different outcome than its
     /// replicas certified.
     LieTamper,
     /// A paused process was resumed.
     Resumed,
-    /// A port call failed.
+    /// A call to a port (queue, store or cluster) failed.
     PortTrouble,
     /// A queue duplicated a message.
     QueueTwice,
@@ -251,25 +251,25 @@ pub struct Coverage {
 
 impl Coverage {
     /// Counts one occurrence.
-    pub fn hit(&mut self, what: Sometimes) {
-        *self.counts.entry(what).or_insert(0) += 1;
+    pub fn hit(&mut self, event: Sometimes) {
+        *self.counts.entry(event).or_insert(0) += 1;
     }
 
     /// How often it happened.
-    pub fn count(&self, what: Sometimes) -> u64 {
-        self.counts.get(&what).copied().unwrap_or(0)
+    pub fn count(&self, event: Sometimes) -> u64 {
+        self.counts.get(&event).copied().unwrap_or(0)
     }
 
     /// The number of added runs in which it happened.
-    pub fn runs(&self, what: Sometimes) -> u64 {
-        self.runs.get(&what).copied().unwrap_or(0)
+    pub fn runs(&self, event: Sometimes) -> u64 {
+        self.runs.get(&event).copied().unwrap_or(0)
     }
 
     /// Adds the coverage of one run.
     pub fn add(&mut self, run: &Self) {
-        for (what, count) in &run.counts {
-            *self.counts.entry(*what).or_insert(0) += count;
-            *self.runs.entry(*what).or_insert(0) += 1;
+        for (event, count) in &run.counts {
+            *self.counts.entry(*event).or_insert(0) += count;
+            *self.runs.entry(*event).or_insert(0) += 1;
         }
     }
 
@@ -291,11 +291,12 @@ impl Coverage {
     }
 
     pub(crate) fn on_set_record(&mut self, record: &SetRecord) {
-        let replaced = |member: &&tally_model::Member| member.incarnation > 1;
+        // The first member with a node id has incarnation 1.
+        let is_replacement = |member: &&tally_model::Member| member.incarnation > 1;
         if record.state != SetState::Ready {
             return;
         }
-        for member in record.members().filter(replaced) {
+        for member in record.members().filter(is_replacement) {
             self.hit(Sometimes::Replacement);
             if record.role_of(member.node) == Some(MemberRole::Leader) {
                 self.hit(Sometimes::LeaderReplaced);
@@ -310,15 +311,17 @@ impl Coverage {
     }
 
     pub(crate) fn on_observation(&mut self, observation: &Observation) {
-        let what = match observation.step {
+        let event = match observation.step {
             Step::DuplicateOutcome => Sometimes::DuplicateOutcome,
             Step::DegradedCertificate => Sometimes::Degraded,
             Step::CertificateRefused => Sometimes::CertificateRefused,
             Step::FaultCleared => Sometimes::FaultCleared,
             Step::SetDeleted => Sometimes::ScaleDown,
-            Step::Decision if observation.value.is_some_and(|wanted| wanted > 1.0) => Sometimes::ScaleUp,
+            Step::Decision if observation.value.is_some_and(|wanted_sets| wanted_sets > 1.0) => {
+                Sometimes::ScaleUp
+            }
             _ => return,
         };
-        self.hit(what);
+        self.hit(event);
     }
 }

@@ -27,7 +27,7 @@ use super::hints;
 use super::selector::Selector;
 use super::serving::bind;
 
-/// Path of the group's version.
+/// The root path of the external metrics API.
 const API_PATH: &str = "/apis/external.metrics.k8s.io/v1beta1";
 const DEPTH_METRIC: &str = "tally_layer_depth";
 const RATE_METRIC: &str = "tally_layer_rate";
@@ -47,11 +47,12 @@ pub(crate) async fn start<W: World>(
     let rates = Arc::new(Rates::default());
     let (sender, mut receiver) = mpsc::channel(HINT_CAPACITY);
     hints::forward_arrivals(context, sender);
-    let (counted, clock) = (Arc::clone(&rates), context.clock);
+    let shared_rates = Arc::clone(&rates);
+    let clock = context.clock;
     context.tasks.spawn(async move {
         while let Some(event) = receiver.recv().await {
             if let autoscaler::Event::Enqueued { layer, count } = event {
-                counted.count(clock.now(), layer, count);
+                shared_rates.count(clock.now(), layer, count);
             }
         }
     });
@@ -82,7 +83,7 @@ struct Adapter<W: World> {
 impl<W: World> Adapter<W> {
     async fn page(&self, path: &str, query: &str) -> Page {
         if path == API_PATH {
-            return (200, resources().to_string());
+            return (200, discovery_document().to_string());
         }
         let (metric, layers) = match parse_request(path, query, &self.context.platform.initial_layers()) {
             Ok(requested) => requested,
@@ -93,7 +94,7 @@ impl<W: World> Adapter<W> {
             let value = self.value(metric, layer).await;
             self.observe_response(metric, layer, &value);
             match value {
-                Ok(value) => items.push(item(metric, layer, &value, wall_clock())),
+                Ok(value) => items.push(item(metric, layer, &value, now_rfc3339())),
                 Err(problem) => return (503, failure_status(503, &problem).to_string()),
             }
         }
@@ -105,10 +106,10 @@ impl<W: World> Adapter<W> {
 
     async fn value(&self, metric: &str, layer: Layer) -> Result<String, String> {
         if metric == RATE_METRIC {
-            return Ok(self.rates.milli(self.context.clock.now(), layer));
+            return Ok(self.rates.rate_quantity(self.context.clock.now(), layer));
         }
-        let requested = self.context.layer_depth(layer).await;
-        let depth = requested.map_err(|error| error.to_string())?;
+        let reply = self.context.layer_depth(layer).await;
+        let depth = reply.map_err(|error| error.to_string())?;
         let depth = depth.visible + depth.in_flight;
         self.observe_threshold(layer, depth);
         Ok(depth.to_string())
@@ -116,34 +117,38 @@ impl<W: World> Adapter<W> {
 
     /// Records every response: these and the current scale are the only inputs of a live autoscaler.
     fn observe_response(&self, metric: &str, layer: Layer, answer: &Result<String, String>) {
-        let step = Observation::new(self.context.clock.now(), Step::MetricServed)
+        let observation = Observation::new(self.context.clock.now(), Step::MetricServed)
             .with_operation(layer)
             .with_metric(metric);
         self.context.observe(&match answer {
             Ok(quantity) => match parse_quantity(quantity) {
-                Some(value) => step.with_value(value),
-                None => step.with_note(format!("{quantity} is not a number")),
+                Some(value) => observation.with_value(value),
+                None => observation.with_note(format!("{quantity} is not a number")),
             },
-            Err(problem) => step.with_note(problem),
+            Err(problem) => observation.with_note(problem),
         });
     }
 
     /// The metric counts as visible when its first value above the threshold is served.
     fn observe_threshold(&self, layer: Layer, depth: u64) {
-        let is_over = depth > u64::from(self.context.platform.threshold);
-        let was_over = {
+        let is_above = depth > u64::from(self.context.platform.threshold);
+        let was_above = {
             let mut over_threshold = self.over_threshold.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::replace(&mut over_threshold[layer], is_over)
+            std::mem::replace(&mut over_threshold[layer], is_above)
         };
-        if is_over && !was_over {
-            let step = Observation::new(self.context.clock.now(), Step::MetricVisible).with_operation(layer);
-            self.context
-                .observe(&step.with_value(depth as f64).with_note("external metric served"));
+        if is_above && !was_above {
+            let observation =
+                Observation::new(self.context.clock.now(), Step::MetricVisible).with_operation(layer);
+            self.context.observe(
+                &observation
+                    .with_value(depth as f64)
+                    .with_note("external metric served"),
+            );
         }
     }
 }
 
-/// Tasks enqueued lately, per layer.
+/// For each layer, when tasks were recently enqueued and how many, oldest first.
 #[derive(Debug, Default)]
 struct Rates(Mutex<ByLayer<VecDeque<(Instant, u64)>>>);
 
@@ -155,8 +160,8 @@ impl Rates {
         arrivals.push_back((now, count));
     }
 
-    /// Tasks per second as a quantity with the suffix `m`.
-    fn milli(&self, now: Instant, layer: Layer) -> String {
+    /// Tasks per second as a Kubernetes quantity in thousandths: 2.5 is `2500m`.
+    fn rate_quantity(&self, now: Instant, layer: Layer) -> String {
         let mut layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let arrivals = &mut layers[layer];
         evict_expired(arrivals, now);
@@ -179,10 +184,11 @@ type Refusal = (u16, String);
 
 /// The metric that a request asks for, and which of `layers`.
 fn parse_request(path: &str, query: &str, layers: &[Layer]) -> Result<(&'static str, Vec<Layer>), Refusal> {
+    // The path is `<API_PATH>/namespaces/<namespace>/<metric>`.
     let metric = path
         .strip_prefix(API_PATH)
         .and_then(|rest| rest.strip_prefix("/namespaces/")?.split_once('/'))
-        .and_then(|(_, metric)| {
+        .and_then(|(_namespace, metric)| {
             [DEPTH_METRIC, RATE_METRIC]
                 .into_iter()
                 .find(|known| *known == metric)
@@ -207,7 +213,7 @@ fn item(metric: &str, layer: Layer, value: &str, timestamp: String) -> Value {
     })
 }
 
-fn resources() -> Value {
+fn discovery_document() -> Value {
     let resource = |name: &str| {
         json!({
             "name": name, "singularName": "", "namespaced": true, "kind": "ExternalMetricValueList", "verbs": ["get"],
@@ -223,8 +229,7 @@ fn failure_status(code: u16, message: &str) -> Value {
     json!({ "kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code })
 }
 
-/// Now, in RFC 3339.
-fn wall_clock() -> String {
+fn now_rfc3339() -> String {
     jiff::Timestamp::now().to_string()
 }
 
@@ -263,8 +268,8 @@ mod tests {
         let at = |seconds| Instant::from_nanos(0) + Duration::from_secs(seconds);
         rates.count(at(1), Layer::Add, 40);
         rates.count(at(5), Layer::Add, 10);
-        assert_eq!(rates.milli(at(6), Layer::Add), "5000m");
-        assert_eq!(rates.milli(at(12), Layer::Add), "1000m");
-        assert_eq!(rates.milli(at(12), Layer::Sub), "0m");
+        assert_eq!(rates.rate_quantity(at(6), Layer::Add), "5000m");
+        assert_eq!(rates.rate_quantity(at(12), Layer::Add), "1000m");
+        assert_eq!(rates.rate_quantity(at(12), Layer::Sub), "0m");
     }
 }

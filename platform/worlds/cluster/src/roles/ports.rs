@@ -21,7 +21,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_mins(2);
 /// The timeout of each etcd call.
 const ETCD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The prefix of the keys of all platforms.
-const ROOT: &str = "tally/";
+const ETCD_ROOT: &str = "tally/";
 /// Largest message, and largest batch, in bytes: Amazon's limit, and the default of `tally serve queue`. The certificates
 /// of 1,600 tasks fit, at 640 bytes each in `pbft` with four replicas and short numbers; an answer with more ends in
 /// `answer_too_large`. etcd accepts 1.5 MiB.
@@ -58,12 +58,16 @@ impl Stores {
         cluster: [u8; 16],
         prune_old_platforms: bool,
     ) -> Result<Self, Error> {
-        let name = format!("{:032x}", u128::from_be_bytes(cluster));
+        let cluster_name = format!("{:032x}", u128::from_be_bytes(cluster));
         let (queue, metadata) = tokio::try_join!(
-            with_retries("queue", || Sqs::connect(sqs_config(config, platform, &name))),
-            with_retries("etcd", || Etcd::connect(etcd_config(config, &name))),
+            with_retries("queue", || Sqs::connect(sqs_config(
+                config,
+                platform,
+                &cluster_name
+            ))),
+            with_retries("etcd", || Etcd::connect(etcd_config(config, &cluster_name))),
         )?;
-        if prune_old_platforms && let Err(error) = metadata.reclaim(ROOT).await {
+        if prune_old_platforms && let Err(error) = metadata.reclaim(ETCD_ROOT).await {
             // There may be enough space anyway; if not, the first write fails.
             tracing::warn!(%error, "what earlier platforms left in etcd was not removed");
         }
@@ -76,15 +80,18 @@ impl Stores {
 
 /// On `tally serve queue` every platform has queues of its own. On Amazon all use the same queues, whose policy and price
 /// are set once.
-fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, name: &str) -> SqsConfig {
+fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, cluster_name: &str) -> SqsConfig {
+    // Without an endpoint, the queues are Amazon's.
+    let is_self_hosted = config.queue.is_some();
     SqsConfig {
         endpoint: config.queue.clone(),
         region: config.region.clone(),
-        prefix: match config.queue {
-            Some(_) => format!("{}{}-", config.queue_prefix, &name[..8]),
-            None => config.queue_prefix.clone(),
+        prefix: if is_self_hosted {
+            format!("{}{}-", config.queue_prefix, &cluster_name[..8])
+        } else {
+            config.queue_prefix.clone()
         },
-        credentials: if config.queue.is_some() {
+        credentials: if is_self_hosted {
             Credentials::Unchecked
         } else {
             Credentials::WebIdentity
@@ -99,10 +106,10 @@ fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, name: &str) -> Sq
 }
 
 /// Every platform has keys of its own.
-fn etcd_config(config: &StoreConfig, name: &str) -> EtcdConfig {
+fn etcd_config(config: &StoreConfig, cluster_name: &str) -> EtcdConfig {
     EtcdConfig {
         endpoints: vec![config.etcd.clone()],
-        prefix: format!("{ROOT}{name}/"),
+        prefix: format!("{ETCD_ROOT}{cluster_name}/"),
         timeout: ETCD_TIMEOUT,
     }
 }

@@ -19,7 +19,8 @@ const MAX_VERSIONS: u64 = 16_384;
 #[derive(Debug)]
 pub(crate) struct Recording<M> {
     store: M,
-    next: OnceCell<AtomicU64>,
+    /// Where the next version goes, modulo `MAX_VERSIONS`. It is read from the store before the first write.
+    next_slot: OnceCell<AtomicU64>,
 }
 
 impl<M: MetadataStore> Recording<M> {
@@ -27,21 +28,21 @@ impl<M: MetadataStore> Recording<M> {
     pub(crate) const fn new(store: M) -> Self {
         Self {
             store,
-            next: OnceCell::const_new(),
+            next_slot: OnceCell::const_new(),
         }
     }
 
     /// Continues after the versions of an earlier process. A full ring buffer wraps around to its first slot.
-    async fn first_free(&self) -> Result<AtomicU64, M::Error> {
+    async fn find_next_slot(&self) -> Result<AtomicU64, M::Error> {
         let kept = self.store.list(HISTORY_PREFIX, MAX_VERSIONS as usize).await?;
         let newest = kept.iter().max_by_key(|(_, value)| value.version);
-        let slot = newest.and_then(|(key, _)| key.strip_prefix(HISTORY_PREFIX)?.parse::<u64>().ok());
-        Ok(AtomicU64::new(slot.map_or(0, |slot| slot + 1)))
+        let newest_slot = newest.and_then(|(key, _)| key.strip_prefix(HISTORY_PREFIX)?.parse::<u64>().ok());
+        Ok(AtomicU64::new(newest_slot.map_or(0, |slot| slot + 1)))
     }
 
     async fn record(&self, value: &str) -> Result<(), M::Error> {
-        let next = self.next.get_or_try_init(|| self.first_free()).await?;
-        let slot = next.fetch_add(1, Ordering::Relaxed) % MAX_VERSIONS;
+        let next_slot = self.next_slot.get_or_try_init(|| self.find_next_slot()).await?;
+        let slot = next_slot.fetch_add(1, Ordering::Relaxed) % MAX_VERSIONS;
         let key = format!("{HISTORY_PREFIX}{slot:05}");
         self.store
             .put(&key, value.to_owned(), Precondition::Any)

@@ -28,20 +28,21 @@ impl Selector {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        // Split at commas, except those within the parentheses of a set of values.
-        let mut depth = 0;
-        let parts = text.split(|letter| {
-            match letter {
-                '(' => depth += 1,
-                ')' => depth -= 1,
-                _ => {}
-            }
-            letter == ',' && depth == 0
-        });
-        let parts = parts.map(str::trim);
         if text.trim().is_empty() {
             return Ok(Self::default());
         }
+
+        // Split at commas, except those within the parentheses of a set of values.
+        let mut open_parentheses = 0;
+        let parts = text.split(|character| {
+            match character {
+                '(' => open_parentheses += 1,
+                ')' => open_parentheses -= 1,
+                _ => {}
+            }
+            character == ',' && open_parentheses == 0
+        });
+        let parts = parts.map(str::trim);
         parts.map(Requirement::parse).collect::<Result<_, _>>().map(Self)
     }
 
@@ -57,14 +58,17 @@ impl Selector {
 
 impl Requirement {
     fn parse(text: &str) -> Result<Self, String> {
+        // The forms, in order: `!key`, `key!=a`, `key==a` or `key=a`, `key in (a,b)` or `key notin (a,b)`, and `key`.
         let (key, values, negated) = if let Some(key) = text.strip_prefix('!') {
             (key, None, true)
         } else if let Some((key, value)) = text.split_once("!=") {
             (key, Some(value), true)
         } else if let Some((key, value)) = text.split_once("==").or_else(|| text.split_once('=')) {
             (key, Some(value), false)
-        } else if let Some((head, values)) = text.strip_suffix(')').and_then(|text| text.split_once('(')) {
-            match head.trim_end().rsplit_once(' ') {
+        } else if let Some((key_and_operator, values)) =
+            text.strip_suffix(')').and_then(|text| text.split_once('('))
+        {
+            match key_and_operator.trim_end().rsplit_once(' ') {
                 Some((key, "in")) => (key, Some(values), false),
                 Some((key, "notin")) => (key, Some(values), true),
                 _ => return Err(unsupported_message(text)),
@@ -72,9 +76,9 @@ impl Requirement {
         } else {
             (text, None, false)
         };
-        let is_set = text.ends_with(')');
+        let is_value_list = text.ends_with(')');
         let values: Option<BTreeSet<String>> = values.map(|values| {
-            if is_set {
+            if is_value_list {
                 values.split(',').map(|value| value.trim().to_owned()).collect()
             } else {
                 BTreeSet::from([values.trim().to_owned()])

@@ -13,13 +13,14 @@ use tonic::transport::server::Router;
 /// Maximum concurrent connections to the probe endpoints; a kubelet needs one.
 const MAX_PROBE_CONNECTIONS: usize = 64;
 
-/// A listener.
+/// Listens on `address`; an error names the address.
 pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
     let listener = TcpListener::bind(address).await;
     listener.map_err(Error::system(format!("cannot listen on {address}")))
 }
 
 /// A server with the gRPC health service.
+#[deprecated = "router_with_health"]
 pub(crate) fn grpc() -> Router {
     let (_, health) = tonic_health::server::health_reporter();
     tonic::transport::Server::builder().add_service(health)
@@ -32,9 +33,9 @@ pub(crate) async fn serve_grpc(
     shutdown: &CancellationToken,
 ) -> Result<(), Error> {
     let listener = bind(address).await?;
-    let served = tally_grpc::serve(router, tally_grpc::incoming(listener), shutdown);
+    let server = tally_grpc::serve(router, tally_grpc::incoming(listener), shutdown);
     tokio::spawn(async move {
-        if let Err(error) = served.await {
+        if let Err(error) = server.await {
             tracing::error!(%error, "the gRPC server ended");
         }
     });
@@ -46,11 +47,13 @@ pub(crate) async fn serve_grpc(
 pub(crate) struct Ready(Arc<AtomicBool>);
 
 impl Ready {
+    #[deprecated = "mark_ready"]
     pub(crate) fn set(&self) {
         self.0.store(true, Ordering::Release);
     }
 
     /// Serves the probe endpoints until shutdown, within `limits` but with few connections.
+    #[deprecated = "serve_probes"]
     pub(crate) async fn serve(
         &self,
         address: SocketAddr,

@@ -23,9 +23,11 @@ pub fn is_foreign_data(data: &Path) -> bool {
     let is_claimed = [SETTINGS_FILE, "tally.redb", "events/control.jsonl"]
         .iter()
         .any(|name| data.join(name).exists());
-    let interrupted_claim = format!("{SETTINGS_FILE}.new");
+    // An interrupted claim leaves this file behind, so it is not the user's.
+    let temp_name = format!("{SETTINGS_FILE}.new");
+    // A folder that is missing or unreadable counts as empty.
     let mut entries = fs::read_dir(data).into_iter().flatten().flatten();
-    !is_claimed && entries.any(|entry| entry.file_name() != interrupted_claim.as_str())
+    !is_claimed && entries.any(|entry| entry.file_name() != temp_name.as_str())
 }
 
 /// The settings that a platform and its files must have in common.
@@ -70,11 +72,13 @@ impl MadeWith {
         let made = match fs::read(&file) {
             Ok(text) => serde_json::from_slice(&text).ok(),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                if !MARKER_FILES.iter().any(|name| data.join(name).exists()) {
+                let was_used = MARKER_FILES.iter().any(|name| data.join(name).exists());
+                if !was_used {
                     return self
                         .persist(data)
                         .map_err(system(format!("cannot write {}", file.display())));
                 }
+                // A platform ran here with unknown settings, which counts as a mismatch.
                 None
             }
             Err(error) => return Err(system(format!("cannot read {}", file.display()))(error)),

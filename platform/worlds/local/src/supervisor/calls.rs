@@ -23,7 +23,9 @@ use crate::disk_and_clock::DiskOrClockFault;
 
 /// How long a process may take to react to a signal.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The polling interval.
+/// The pod name by which requests refer to the control plane.
+const CONTROL_PLANE_POD: &str = "control-plane";
+/// How often a process is checked for its reaction to a signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The supervisor's gRPC service.
@@ -32,13 +34,14 @@ pub(super) struct SupervisorService {
     processes: Processes,
     control_plane: ControlPlane,
     faults: Faults,
+    /// Whether workers and replicas handle the signals that make them answer wrongly.
     corruptible: bool,
+    /// Authenticates the supervisor to workers and replicas.
     secret: Secret,
     shutdown: CancellationToken,
 }
 
 impl SupervisorService {
-    /// `corruptible`: whether processes handle the signals that make them answer wrongly. `secret`: that of the members.
     pub(super) fn new(
         processes: Processes,
         control_plane: ControlPlane,
@@ -56,7 +59,7 @@ impl SupervisorService {
         }
     }
 
-    /// Waits until the process reports that it answers wrongly. There is no event for that; it takes as long as a signal.
+    /// Waits until the process reports that it answers wrongly. It does so by changing its name, which must be polled.
     async fn until_corrupt(&self, process: u32) -> Result<(), Status> {
         let poller = Poller::new(SIGNAL_TIMEOUT, POLL_INTERVAL);
         while !is_corrupt(process) {
@@ -77,7 +80,7 @@ impl SupervisorService {
         process: u32,
         until: Instant,
     ) -> Result<(), Status> {
-        if request.pod != "control-plane" {
+        if request.pod != CONTROL_PLANE_POD {
             return Err(Status::failed_precondition(
                 "only the control plane stores something and can be started with another clock",
             ));
@@ -85,6 +88,7 @@ impl SupervisorService {
 
         match fault {
             DiskOrClockFault::Disk(fault) => {
+                // A power loss kills the process, which must stay down until the fault ends.
                 if matches!(fault, DiskFault::PowerLoss { .. }) {
                     self.control_plane.delay_restart(until);
                 }
@@ -98,10 +102,10 @@ impl SupervisorService {
     }
 
     async fn pid_of(&self, pod: &str) -> Result<u32, Status> {
-        let gone =
+        let not_running =
             || Status::failed_precondition(format!("`{pod}` does not run, so nothing can be done to it"));
-        if pod == "control-plane" {
-            return self.control_plane.process().ok_or_else(gone);
+        if pod == CONTROL_PLANE_POD {
+            return self.control_plane.process().ok_or_else(not_running);
         }
         let found = self
             .processes
@@ -110,9 +114,9 @@ impl SupervisorService {
             .map_err(|error| Status::internal(error.to_string()))?;
         let found = found.ok_or_else(|| Status::not_found(format!("there is no pod `{pod}`")))?;
         if found.phase == PodPhase::Gone {
-            return Err(gone());
+            return Err(not_running());
         }
-        found.process.ok_or_else(gone)
+        found.process.ok_or_else(not_running)
     }
 }
 
@@ -142,10 +146,11 @@ impl Supervisor for SupervisorService {
                 request.kind
             ))
         })?;
-        if kind == Kind::Kill && request.pod == "control-plane" {
+        // Otherwise the supervisor would restart the control plane before the fault ends.
+        if kind == Kind::Kill && request.pod == CONTROL_PLANE_POD {
             self.control_plane.delay_restart(Instant::now() + duration);
         }
-        if kind == Kind::Corrupt && (!self.corruptible || request.pod == "control-plane") {
+        if kind == Kind::Corrupt && (!self.corruptible || request.pod == CONTROL_PLANE_POD) {
             return Err(Status::failed_precondition("it was not started as corruptible"));
         }
 
@@ -175,12 +180,12 @@ impl Supervisor for SupervisorService {
             .processes
             .all()
             .into_iter()
-            .map(|(pod, ended)| pod_to_wire(&pod, ended))
+            .map(|(pod, exit_reason)| pod_to_wire(&pod, exit_reason))
             .collect();
-        let (control_plane, ended) = self.control_plane.pod();
+        let (control_plane, exit_reason) = self.control_plane.pod();
         Ok(Response::new(SupervisorStatus {
             pods,
-            control_plane: Some(pod_to_wire(&control_plane, ended)),
+            control_plane: Some(pod_to_wire(&control_plane, exit_reason)),
             faults: self.faults.list(),
             vitals: Some(self.control_plane.vitals()),
         }))

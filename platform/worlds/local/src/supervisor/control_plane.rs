@@ -27,22 +27,22 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// What is known of the control plane now.
 #[derive(Clone, Debug, Default)]
-struct View {
+struct ProcessState {
     process: Option<u32>,
     announcement: Option<Announcement>,
-    starts: u32,
+    start_count: u32,
     /// How the last process ended, such as `signal 9`.
-    ended: String,
+    exit_reason: String,
 }
 
 #[derive(Debug)]
 struct Shared {
-    view: watch::Sender<View>,
+    state: watch::Sender<ProcessState>,
     restart_not_before: Mutex<Option<Instant>>,
     /// A fault of its disk, and its end.
-    disk: watch::Sender<Option<(DiskFault, Instant)>>,
+    disk_fault: watch::Sender<Option<(DiskFault, Instant)>>,
     /// How far its clock is ahead, in milliseconds, and until when.
-    clock: Mutex<Option<(i64, Instant)>>,
+    clock_fault: Mutex<Option<(i64, Instant)>>,
     /// The effects of disk and clock faults that the process has reported.
     vitals: Mutex<Vitals>,
     shutdown: CancellationToken,
@@ -62,10 +62,10 @@ pub(super) struct ControlPlane {
 impl ControlPlane {
     pub(super) fn start(config: ControlPlaneConfig, log: PathBuf, shutdown: CancellationToken) -> Self {
         let shared = Shared {
-            view: watch::Sender::new(View::default()),
+            state: watch::Sender::new(ProcessState::default()),
             restart_not_before: Mutex::new(None),
-            disk: watch::Sender::new(None),
-            clock: Mutex::new(None),
+            disk_fault: watch::Sender::new(None),
+            clock_fault: Mutex::new(None),
             vitals: Mutex::default(),
             shutdown,
             tasks: TaskTracker::new(),
@@ -77,33 +77,38 @@ impl ControlPlane {
             .shared
             .tasks
             .spawn(control_plane.clone().supervise(config, log));
+        // `stop` waits for the tracker, which finishes only once it is closed.
         control_plane.shared.tasks.close();
         control_plane
     }
 
     /// Waits until the control plane has reported the addresses on which it listens.
+    #[deprecated = "wait_for_announcement"]
     pub(super) async fn announced(&self) -> Announcement {
-        let mut view = self.shared.view.subscribe();
+        let mut state = self.shared.state.subscribe();
         loop {
-            let announcement = view.borrow_and_update().announcement.clone();
+            let announcement = state.borrow_and_update().announcement.clone();
             if let Some(announcement) = announcement {
                 return announcement;
             }
-            if view.changed().await.is_err() {
+            if state.changed().await.is_err() {
+                // The sender is gone, so no announcement will ever come.
                 std::future::pending::<()>().await;
             }
         }
     }
 
     /// Its process id, if it is running.
+    #[deprecated = "process_id"]
     pub(super) fn process(&self) -> Option<u32> {
-        self.shared.view.borrow().process
+        self.shared.state.borrow().process
     }
 
     /// The control plane as a pod, and how its last process ended. The incarnation counts its starts from 0.
+    #[deprecated = "pod_with_exit_reason"]
     pub(super) fn pod(&self) -> (Pod, String) {
-        let view = self.shared.view.borrow().clone();
-        let phase = match (&view.process, &view.announcement) {
+        let state = self.shared.state.borrow().clone();
+        let phase = match (&state.process, &state.announcement) {
             (Some(_), Some(_)) => PodPhase::Running,
             (Some(_), None) => PodPhase::Starting,
             (None, _) => PodPhase::Gone,
@@ -111,14 +116,14 @@ impl ControlPlane {
         let pod = Pod {
             name: "control-plane".into(),
             node: NodeId::Control,
-            incarnation: view.starts.saturating_sub(1),
+            incarnation: state.start_count.saturating_sub(1),
             phase,
-            address: view
+            address: state
                 .announcement
                 .map(|announcement| announcement.grpc.to_string()),
-            process: view.process,
+            process: state.process,
         };
-        (pod, view.ended)
+        (pod, state.exit_reason)
     }
 
     /// Does not restart it before `until`.
@@ -128,12 +133,12 @@ impl ControlPlane {
 
     /// Makes its disk fail until then, now and after every start.
     pub(super) fn inject_disk_fault(&self, fault: DiskFault, until: Instant) {
-        self.shared.disk.send_replace(Some((fault, until)));
+        self.shared.disk_fault.send_replace(Some((fault, until)));
     }
 
     /// Restarts it with a clock that is `millis` ahead, and again with the right clock after `until`.
     pub(super) fn inject_clock_offset(&self, millis: i64, until: Instant) {
-        *lock(&self.shared.clock) = Some((millis, until));
+        *lock(&self.shared.clock_fault) = Some((millis, until));
         self.kill();
         let control_plane = self.clone();
         tokio::spawn(async move {
@@ -153,7 +158,7 @@ impl ControlPlane {
         *lock(&self.shared.vitals)
     }
 
-    fn on_message(&self, line: &str) {
+    fn on_fault_notice(&self, line: &str) {
         let mut vitals = lock(&self.shared.vitals);
         match serde_json::from_str(line) {
             Ok(FaultNotice::Disk(DiskEvent::Refused)) => vitals.refused += 1,
@@ -163,7 +168,7 @@ impl ControlPlane {
                 vitals.outages += 1;
                 vitals.lost += lost;
                 // The power loss is over for the next process.
-                self.shared.disk.send_replace(None);
+                self.shared.disk_fault.send_replace(None);
             }
             Ok(FaultNotice::Durable) => vitals.durable += 1,
             Ok(FaultNotice::Clock(child_clock)) => {
@@ -173,9 +178,10 @@ impl ControlPlane {
         }
     }
 
-    /// Kills it and waits until it is gone; shutdown must have been asked for.
+    /// Terminates it and waits until it is gone. Cancel the shutdown token first, or it is restarted.
     pub(super) async fn stop(&self) {
         if let Some(process) = self.process() {
+            // A paused process cannot handle SIGTERM.
             signal(process, Signal::CONT);
             signal(process, Signal::TERM);
         }
@@ -184,12 +190,12 @@ impl ControlPlane {
 
     async fn supervise(self, mut config: ControlPlaneConfig, log: PathBuf) {
         let mut backoff = BACKOFF_MIN;
-        let mut disk = self.shared.disk.subscribe();
+        let mut disk = self.shared.disk_fault.subscribe();
         while !self.shared.shutdown.is_cancelled() {
             let started = Instant::now();
             let fault = *disk.borrow_and_update();
             config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::until(fault, until));
-            let clock = *lock(&self.shared.clock);
+            let clock = *lock(&self.shared.clock_fault);
             config.clock = match clock {
                 Some((millis, until)) if until > started => millis,
                 _ => 0,
@@ -207,9 +213,8 @@ impl ControlPlane {
                 (backoff * 2).min(BACKOFF_MAX)
             };
             let not_before = lock(&self.shared.restart_not_before).take();
-            let until = not_before
-                .unwrap_or(started)
-                .max(Instant::now() + backoff.min(BACKOFF_MAX));
+            let backoff_end = Instant::now() + backoff;
+            let until = not_before.map_or(backoff_end, |fault_end| fault_end.max(backoff_end));
             tokio::select! {
                 () = tokio::time::sleep_until(until.into()) => {}
                 () = self.shared.shutdown.cancelled() => return,
@@ -217,7 +222,7 @@ impl ControlPlane {
         }
     }
 
-    /// Runs the control plane once, until it exits.
+    /// Runs the control plane once, until it exits. Returns the addresses that it announced, if it got that far.
     async fn run_once(
         &self,
         config: &ControlPlaneConfig,
@@ -233,9 +238,9 @@ impl ControlPlane {
         };
 
         let id = process.id;
-        self.shared.view.send_modify(|view| {
-            view.process = Some(id);
-            view.starts += 1;
+        self.shared.state.send_modify(|state| {
+            state.process = Some(id);
+            state.start_count += 1;
         });
 
         let mut announcement = None;
@@ -244,10 +249,10 @@ impl ControlPlane {
                 line = process.line() => match line {
                     Some(line) => match serde_json::from_str::<Announcement>(&line) {
                         Ok(announced) => {
-                            self.shared.view.send_modify(|view| view.announcement = Some(announced.clone()));
+                            self.shared.state.send_modify(|state| state.announcement = Some(announced.clone()));
                             announcement = Some(announced);
                         }
-                        Err(_) => self.on_message(&line),
+                        Err(_) => self.on_fault_notice(&line),
                     },
                     None => break,
                 },
@@ -259,11 +264,11 @@ impl ControlPlane {
             }
         }
 
-        let ended = self.wait_for_exit(&mut process).await;
-        self.shared.view.send_modify(|view| {
-            view.process = None;
-            view.announcement = None;
-            view.ended = ended;
+        let exit_reason = self.wait_for_exit(&mut process).await;
+        self.shared.state.send_modify(|state| {
+            state.process = None;
+            state.announcement = None;
+            state.exit_reason = exit_reason;
         });
         announcement
     }

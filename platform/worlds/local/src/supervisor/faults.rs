@@ -32,7 +32,7 @@ impl Kind {
 }
 
 #[derive(Clone, Debug)]
-struct Active {
+struct InjectedFault {
     kind: String,
     pod: String,
     process: u32,
@@ -42,7 +42,7 @@ struct Active {
 /// The active faults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Faults {
-    active: Arc<Mutex<Vec<Active>>>,
+    active: Arc<Mutex<Vec<InjectedFault>>>,
 }
 
 impl Faults {
@@ -50,7 +50,7 @@ impl Faults {
     pub(super) fn mark_active(&self, kind: &str, pod: &str, process: u32, until: Instant) {
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         active.retain(|fault| fault.until > Instant::now());
-        active.push(Active {
+        active.push(InjectedFault {
             kind: kind.to_owned(),
             pod: pod.to_owned(),
             process,
@@ -65,6 +65,7 @@ impl Faults {
             Kind::Pause => ("pause", Signal::STOP),
             Kind::Corrupt => ("corrupt", Signal::USR1),
         };
+        // Identify the process now, so that the end of the fault cannot hit another one that reuses its id.
         let victim = Process::read(process);
         signal(process, fault_signal);
         let until = Instant::now() + duration;

@@ -43,8 +43,8 @@ impl Failure for Error {
 #[derive(Debug)]
 struct Entry {
     pod: Pod,
-    /// How its process ended.
-    ended: String,
+    /// How its process ended, such as `signal 9`; empty while it runs.
+    exit_reason: String,
     /// Deleted: leaves the table when its process is gone.
     deleted: bool,
 }
@@ -60,7 +60,7 @@ struct Shared {
     table: Mutex<Table>,
     changes: broadcast::Sender<Pod>,
     /// Notified whenever a pod's process has exited.
-    ended: Notify,
+    process_exited: Notify,
     log: PathBuf,
 }
 
@@ -75,29 +75,30 @@ impl Processes {
         Self(Arc::new(Shared {
             table: Mutex::default(),
             changes,
-            ended: Notify::new(),
+            process_exited: Notify::new(),
             log,
         }))
     }
 
-    fn table<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+    fn with_table<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
         act(&mut self.0.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Every pod, with how it ended.
+    #[deprecated = "pods_with_exit_reasons"]
     pub(super) fn all(&self) -> Vec<(Pod, String)> {
-        self.table(|table| {
+        self.with_table(|table| {
             table
                 .pods
                 .values()
-                .map(|entry| (entry.pod.clone(), entry.ended.clone()))
+                .map(|entry| (entry.pod.clone(), entry.exit_reason.clone()))
                 .collect()
         })
     }
 
     /// Updates a pod and tells the watchers. A deleted pod leaves the table once its process is gone.
-    fn change(&self, name: &str, act: impl FnOnce(&mut Entry)) {
-        let changed = self.table(|table| {
+    fn update_pod(&self, name: &str, act: impl FnOnce(&mut Entry)) {
+        let changed = self.with_table(|table| {
             let entry = table.pods.get_mut(name)?;
             act(entry);
             let pod = entry.pod.clone();
@@ -114,8 +115,9 @@ impl Processes {
     /// Kills everything and waits until it is gone.
     pub(super) async fn stop_all(&self) {
         loop {
-            let ended = self.0.ended.notified();
-            let running: Vec<u32> = self.table(|table| {
+            // Created before the table is read, so that no exit is missed.
+            let next_exit = self.0.process_exited.notified();
+            let running: Vec<u32> = self.with_table(|table| {
                 table
                     .pods
                     .values()
@@ -129,14 +131,14 @@ impl Processes {
             for process in running {
                 signal(process, Signal::KILL);
             }
-            ended.await;
+            next_exit.await;
         }
     }
 
     /// Adds a pod unless it exists; true if it is new.
     fn register(&self, spec: &PodSpec) -> Result<(Pod, bool), Error> {
         let name = spec.name();
-        self.table(|table| {
+        self.with_table(|table| {
             if let Some(entry) = table.pods.get(&name) {
                 return Ok((entry.pod.clone(), false));
             }
@@ -156,7 +158,7 @@ impl Processes {
             };
             let entry = Entry {
                 pod: pod.clone(),
-                ended: String::new(),
+                exit_reason: String::new(),
                 deleted: false,
             };
             table.pods.insert(name, entry);
@@ -165,22 +167,22 @@ impl Processes {
     }
 
     /// Follows a pod's process: it is running once it announces its address, and gone once it exits.
-    async fn run(self, name: String, mut process: AsyncChild) {
+    async fn follow_process(self, name: String, mut process: AsyncChild) {
         let line = process.line().await.unwrap_or_default();
         if let Ok(announcement) = serde_json::from_str::<Announcement>(&line) {
-            self.change(&name, |entry| {
+            self.update_pod(&name, |entry| {
                 entry.pod.phase = PodPhase::Running;
                 entry.pod.address = Some(announcement.grpc.to_string());
             });
         }
         let ended = process.exited().await;
         tracing::info!(pod = name, ended, "a pod is gone");
-        self.change(&name, |entry| {
+        self.update_pod(&name, |entry| {
             entry.pod.phase = PodPhase::Gone;
             entry.pod.address = None;
-            entry.ended = ended;
+            entry.exit_reason = ended;
         });
-        self.0.ended.notify_waiters();
+        self.0.process_exited.notify_waiters();
     }
 
     async fn start(&self, spec: &PodSpec) -> Result<(), Error> {
@@ -214,12 +216,12 @@ impl Processes {
             })?;
 
         let id = process.id;
-        self.change(&name, |entry| entry.pod.process = Some(id));
+        self.update_pod(&name, |entry| entry.pod.process = Some(id));
         // The pod may have been deleted before its process id was known.
-        if self.table(|table| table.pods.get(&name).is_some_and(|entry| entry.deleted)) {
+        if self.with_table(|table| table.pods.get(&name).is_some_and(|entry| entry.deleted)) {
             signal(id, Signal::KILL);
         }
-        tokio::spawn(self.clone().run(name, process));
+        tokio::spawn(self.clone().follow_process(name, process));
         Ok(())
     }
 }
@@ -233,29 +235,34 @@ impl Cluster for Processes {
             let processes = self.clone();
             let spec = spec.clone();
             // In a task of its own: this call is dropped if the control plane is killed, and the pod would be starting forever.
-            let started = tokio::spawn(async move {
+            let start_task = tokio::spawn(async move {
                 let started = processes.start(&spec).await;
-                started.inspect_err(|_| drop(processes.table(|table| table.pods.remove(&spec.name()))))
+                if started.is_err() {
+                    // Unregister the pod, so that a retry starts it again.
+                    processes.with_table(|table| table.pods.remove(&spec.name()));
+                }
+                started
             });
-            started.await.map_err(|error| Error::Spawn {
+            start_task.await.map_err(|error| Error::Spawn {
                 name: pod.name.clone(),
                 source: error.into(),
             })??;
         }
+        // Read the pod again, because starting it has added its process id.
         Ok(self.get_pod(&pod.name).await?.unwrap_or(pod))
     }
 
     async fn get_pod(&self, name: &str) -> Result<Option<Pod>, Error> {
-        Ok(self.table(|table| table.pods.get(name).map(|entry| entry.pod.clone())))
+        Ok(self.with_table(|table| table.pods.get(name).map(|entry| entry.pod.clone())))
     }
 
     async fn list_pods(&self) -> Result<Vec<Pod>, Error> {
-        Ok(self.table(|table| table.pods.values().map(|entry| entry.pod.clone()).collect()))
+        Ok(self.with_table(|table| table.pods.values().map(|entry| entry.pod.clone()).collect()))
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), Error> {
-        self.change(name, |entry| entry.deleted = true);
-        let process = self.table(|table| table.pods.get(name).and_then(|entry| entry.pod.process));
+        self.update_pod(name, |entry| entry.deleted = true);
+        let process = self.with_table(|table| table.pods.get(name).and_then(|entry| entry.pod.process));
         if let Some(process) = process {
             signal(process, Signal::KILL);
         }
@@ -263,7 +270,7 @@ impl Cluster for Processes {
     }
 
     async fn create_service(&self, service: &Service) -> Result<(), Error> {
-        self.table(|table| {
+        self.with_table(|table| {
             table
                 .services
                 .entry(service.name.clone())
@@ -281,7 +288,7 @@ impl Cluster for Processes {
     }
 
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
-        Ok(self.table(|table| {
+        Ok(self.with_table(|table| {
             let worker_address = |operation, entry: &Entry| match entry.pod.node {
                 NodeId::Worker(set) if set.layer == operation => entry.pod.address.clone(),
                 NodeId::Worker(_) | NodeId::Replica(..) | NodeId::Control => None,
@@ -299,15 +306,15 @@ impl Cluster for Processes {
     }
 
     async fn delete_service(&self, name: &str) -> Result<(), Error> {
-        self.table(|table| table.services.remove(name));
+        self.with_table(|table| table.services.remove(name));
         Ok(())
     }
 
     async fn watch_pods(&self) -> Result<BoxSource<PodEvent>, Error> {
         let changes = self.0.changes.subscribe();
-        let first = self.list_pods().await?;
+        let pods = self.list_pods().await?;
         Ok(Box::new(PodChanges {
-            first: Some(first),
+            initial_pods: Some(pods),
             changes,
         }))
     }
@@ -315,14 +322,14 @@ impl Cluster for Processes {
 
 /// A watch that yields the list of all pods first, and then their changes.
 struct PodChanges {
-    first: Option<Vec<Pod>>,
+    initial_pods: Option<Vec<Pod>>,
     changes: broadcast::Receiver<Pod>,
 }
 
 impl Source<PodEvent> for PodChanges {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Vec<PodEvent>>> + Send + '_>> {
         Box::pin(async move {
-            if let Some(pods) = self.first.take() {
+            if let Some(pods) = self.initial_pods.take() {
                 return Some(pods.into_iter().map(|pod| PodEvent { pod }).collect());
             }
             // A lagging watch ends here; the watcher then relists and gets the current state.
