@@ -52,6 +52,7 @@ struct AnswerError {
 
 /// Computes the expression on the running platform, or on one started for it.
 pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
+    // The argument is a bare expression, or has the form `"expression": 3 + 5`.
     let text = match tally_expression::parse_report_form(&args.expression) {
         Ok(text) => text,
         Err(diagnostic) if args.expression.trim_start().starts_with('"') => {
@@ -68,12 +69,12 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let running = if args.reference {
+    let running_gateway = if args.reference {
         None
     } else {
         crate::gateway::find(args.platform)
     };
-    if running.is_none()
+    if running_gateway.is_none()
         && let Some((name, _)) = expression.calls().next()
     {
         let help =
@@ -88,17 +89,17 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
         output.document(&json!({ "outcome": outcome, "certified": false }));
         return exit_of(&outcome);
     }
-    let (address, temporary) = match running {
+    let (address, temporary_platform) = match running_gateway {
         Some(address) => (address, None),
         None => match start_temporary_platform(output) {
-            Ok(platform) => (platform.0.state().http, Some(platform)),
+            Ok(started) => (started.platform.state().http, Some(started)),
             Err(problem) => {
                 output.error(&problem, None);
                 return Exit::Setup;
             }
         },
     };
-    let exit = match compute(address, text, answer_timeout(args.wait)) {
+    let exit = match submit_and_wait(address, text, answer_timeout(args.wait)) {
         Ok(mut answer) => {
             answer["expression"] = json!(text);
             print_answer(&answer, args, output)
@@ -108,15 +109,16 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
             exit
         }
     };
-    drop(temporary);
+    drop(temporary_platform);
     exit
 }
 
 /// A platform started for one expression, with its data directory.
-struct TemporaryPlatform(
-    Platform,
-    #[allow(dead_code, reason = "removes the folder when dropped")] tempfile::TempDir,
-);
+struct TemporaryPlatform {
+    platform: Platform,
+    /// Declared last, so that it is removed only after the platform has stopped.
+    _data_dir: tempfile::TempDir,
+}
 
 fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String> {
     let dir = tempfile::Builder::new()
@@ -141,10 +143,17 @@ fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String
         START_TIMEOUT,
         &progress,
     )?;
-    Ok(TemporaryPlatform(platform, dir))
+    Ok(TemporaryPlatform {
+        platform,
+        _data_dir: dir,
+    })
 }
 
-fn compute(address: SocketAddr, expression: &str, timeout: Duration) -> Result<Value, (Exit, String)> {
+fn submit_and_wait(
+    address: SocketAddr,
+    expression: &str,
+    timeout: Duration,
+) -> Result<Value, (Exit, String)> {
     let mut client = Client::new(address, Duration::from_secs(5));
     let key = format!("calc-{:032x}", rand::random::<u128>());
     let submission = Submission {
@@ -154,18 +163,18 @@ fn compute(address: SocketAddr, expression: &str, timeout: Duration) -> Result<V
         tag: None,
         work_key: None,
     };
-    let accepted = client
+    let reply = client
         .submit(&submission, timeout)
         .map_err(|error| (Exit::Fail, error.to_string()))?;
-    if accepted.status == 400
-        && let Some(refusal) = Refusal::from_body(&accepted.body)
+    if reply.status == 400
+        && let Some(refusal) = Refusal::from_body(&reply.body)
     {
         return Err((Exit::BadInput, refusal.message));
     }
 
-    let body: Value = serde_json::from_slice(&accepted.body).unwrap_or(Value::Null);
+    let body: Value = serde_json::from_slice(&reply.body).unwrap_or(Value::Null);
     let Accepted { id } = Accepted::deserialize(&body)
-        .map_err(|_| (Exit::Fail, format!("not accepted ({}): {body}", accepted.status)))?;
+        .map_err(|_| (Exit::Fail, format!("not accepted ({}): {body}", reply.status)))?;
     await_answer(address, &id, timeout).map_err(|problem| (Exit::Fail, problem))
 }
 
@@ -177,15 +186,15 @@ fn answer_timeout(seconds: u64) -> Duration {
 fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Value, String> {
     let deadline = std::time::Instant::now() + timeout;
     loop {
-        let left = deadline.saturating_duration_since(std::time::Instant::now());
+        let time_left = deadline.saturating_duration_since(std::time::Instant::now());
         let path = format!(
             "/v1/expressions/{id}?certificate=true&wait={}ms",
-            left.min(MAX_LONG_POLL).as_millis()
+            time_left.min(MAX_LONG_POLL).as_millis()
         );
-        let reply = Client::new(address, left.min(MAX_LONG_POLL) + Duration::from_secs(5)).get(&path);
+        let reply = Client::new(address, time_left.min(MAX_LONG_POLL) + Duration::from_secs(5)).get(&path);
 
         // The request is durable, so its answer survives a restart of the control plane.
-        let last = match reply {
+        let last_poll = match reply {
             Ok(reply) if reply.status == 404 => return Err(format!("the platform no longer knows {id}")),
             Ok(reply) => match serde_json::from_slice::<Value>(&reply.body) {
                 Ok(answer) if Poll::deserialize(&answer).is_ok_and(|poll| poll.status == "done") => {
@@ -195,9 +204,9 @@ fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Valu
             },
             Err(error) => error.to_string(),
         };
-        if left.is_zero() {
+        if time_left.is_zero() {
             return Err(format!(
-                "no answer within {timeout:?}; it stays accepted as {id} (the last poll: {last})"
+                "no answer within {timeout:?}; it stays accepted as {id} (the last poll: {last_poll})"
             ));
         }
         std::thread::sleep(RETRY_INTERVAL);
@@ -232,7 +241,7 @@ fn print_answer(document: &Value, args: &Calc, output: &Output) -> Exit {
     }
 }
 
-/// A named error is an answer, but not the number that was asked for.
+/// An error such as a division by zero is a valid answer, but the command fails because it has no value to print.
 fn exit_of(outcome: &Outcome) -> Exit {
     match outcome.value() {
         Ok(_) => Exit::Pass,

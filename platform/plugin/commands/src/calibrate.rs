@@ -29,10 +29,10 @@ const TOLERANCE: f64 = 0.25;
 
 /// Measures, fits and stores. An error has been reported already.
 pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, Exit> {
-    let set = parse_overrides(&args.set, output).ok_or(Exit::BadInput)?;
-    let experiments = read_experiments(args, &set, output)?;
+    let overrides = parse_overrides(&args.set, output).ok_or(Exit::BadInput)?;
+    let experiments = read_experiments(args, &overrides, output)?;
     let settings = Settings {
-        changes: set_flags(&set),
+        changes: set_flags(&overrides),
         ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
     };
 
@@ -45,7 +45,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         held_out.extend(held_out_runs);
     }
 
-    let failed = |problem: String| {
+    let report_failure = |problem: String| {
         output.error(&problem, None);
         if interrupt.is_set() {
             Exit::Interrupted
@@ -55,26 +55,26 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
     };
 
     let mut progress = output.progress();
-    let mut candidates = 0;
+    let mut candidates_tried = 0;
     let costs = fit(cpus, |costs| {
         if interrupt.is_set() {
             return Err("interrupted; no calibration was stored".to_owned());
         }
-        candidates += 1;
+        candidates_tried += 1;
         progress.tick(&format!(
-            "fitting the costs: candidate {candidates}, of usually about 60"
+            "fitting the costs: candidate {candidates_tried}, of usually about 60"
         ));
         predict(&training, costs)
     });
     drop(progress);
 
-    let costs = costs.map_err(failed)?;
+    let costs = costs.map_err(report_failure)?;
     let calibration = Calibration {
         schema_version: Calibration::VERSION,
         costs,
-        predictions: predict(&held_out, costs).map_err(failed)?,
+        predictions: predict(&held_out, costs).map_err(report_failure)?,
     };
-    let path = calibration.store(&global.runs_dir).map_err(failed)?;
+    let path = calibration.store(&global.runs_dir).map_err(report_failure)?;
 
     for prediction in &calibration.predictions {
         output.line(&format!(
@@ -87,11 +87,11 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         ));
     }
 
-    let is_close = calibration
+    let is_within_tolerance = calibration
         .predictions
         .iter()
         .all(|prediction| (prediction.ratio() - 1.0).abs() <= TOLERANCE);
-    let (exit, quantifier) = if is_close {
+    let (exit, quantifier) = if is_within_tolerance {
         (Exit::Pass, "all")
     } else {
         (Exit::Fail, "not all")
@@ -113,7 +113,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
 /// The source and settings of every trial, by experiment.
 fn read_experiments(
     args: &Sim,
-    set: &[(String, String)],
+    overrides: &[(String, String)],
     output: &Output,
 ) -> Result<Vec<Vec<(String, Experiment)>>, Exit> {
     let seeds = args.seeds.unwrap_or(DEFAULT_SEEDS);
@@ -130,8 +130,8 @@ fn read_experiments(
     } else {
         &args.files
     };
-    let trials = |file: &PathBuf| {
-        let (_, experiment) = load(file, set, output)?;
+    let load_trials = |file: &PathBuf| {
+        let (_, experiment) = load(file, overrides, output)?;
         unsupported::check_for_simulation([&experiment], output)?;
         if let Some((problem, _)) = unsupported::settings(&experiment, Location::Local).first() {
             output.error(
@@ -140,14 +140,15 @@ fn read_experiments(
             );
             return Err(Exit::BadInput);
         }
-        let trial = |index| {
+        let load_trial = |index| {
             let single_trial = [("seed", experiment.seed.wrapping_add(index)), ("trials", 1)]
                 .map(|(key, value)| (key.to_owned(), value.to_string()));
-            load(file, &[set, &single_trial].concat(), output)
+            load(file, &[overrides, &single_trial].concat(), output)
         };
-        (0..seeds * 2).map(trial).collect()
+        // `seeds` trials to train the fit, and as many to test it.
+        (0..seeds * 2).map(load_trial).collect()
     };
-    files.iter().map(trials).collect()
+    files.iter().map(load_trials).collect()
 }
 
 /// Runs the trials of one experiment. The valid ones go alternately to the fit and to its test.
@@ -170,6 +171,7 @@ fn measure(
             tally_commands::run::print_finished(&finished, output);
             return Err(finished.exit);
         }
+        // The empty name selects the window `always`.
         let latency = finished
             .report
             .as_ref()

@@ -79,15 +79,18 @@ impl CommandPlugin for PlatformCommands {
         let serve = Serve::augment_args(clap::Command::new("serve"))
             .about("Run a role of the platform or a helper process (started by other commands, not by hand)")
             .hide(true);
-        let run = |run: clap::Command| {
+        let add_run_flags = |run: clap::Command| {
+            // `augment_args` overwrites the description with the doc comment of `RunFlags`, so it is put back.
             let about = run.get_about().cloned().unwrap_or_default();
             RunFlags::augment_args(run).about(about).long_about(None)
         };
         Command::augment_subcommands(cli)
-            .mut_subcommand("run", run)
+            .mut_subcommand("run", add_run_flags)
             .mut_subcommand("explain", |explain| explain.arg(expr))
             .mut_subcommand("init", |init| init.arg(deploy))
-            .mut_subcommand("down", |own| down.display_order(own.get_display_order()))
+            .mut_subcommand("down", |original| {
+                down.display_order(original.get_display_order())
+            })
             .mut_subcommand("serve", |_| serve)
     }
 
@@ -105,15 +108,20 @@ impl CommandPlugin for PlatformCommands {
         let Some((name, flags)) = matches.subcommand() else {
             return Ok(None);
         };
+        // `Ok(None)` leaves the command to the harness, as for `explain` without `--expr`.
         Ok(Some(match name {
-            "run" => run::run(bundle, &read(flags)?, &read(flags)?, global, output),
+            "run" => {
+                let harness_flags = parse_args(flags)?;
+                let platform_flags = parse_args(flags)?;
+                run::run(bundle, &harness_flags, &platform_flags, global, output)
+            }
             "doctor" => {
-                tally_commands::doctor::run(&read(flags)?, &|| doctor::findings(bundle), global, output)
+                tally_commands::doctor::run(&parse_args(flags)?, &|| doctor::findings(bundle), global, output)
             }
             "hpa-replay" => {
-                tally_commands::hpa_replay::run(&read(flags)?, hpa_replay::replay, global, output)
+                tally_commands::hpa_replay::run(&parse_args(flags)?, hpa_replay::replay, global, output)
             }
-            "serve" => serve::run(&read(flags)?),
+            "serve" => serve::run(&parse_args(flags)?),
             "explain" => {
                 return Ok(flags
                     .get_one::<String>("expr")
@@ -123,13 +131,13 @@ impl CommandPlugin for PlatformCommands {
                 let write = |dir: &PathBuf| init::write_deploy(bundle, dir, flags.get_flag("force"), output);
                 return Ok(flags.get_one("deploy").map(write));
             }
-            "down" => match read(flags)? {
+            "down" => match parse_args(flags)? {
                 Down { file: Some(file), .. } => tally_commands::restore(&file, output),
                 args if args.target == "local" => down::run(&args, output),
                 args => on_cluster::down(bundle, &args, output),
             },
             _ if !Command::has_subcommand(name) => return Ok(None),
-            _ => match read(matches)? {
+            _ => match parse_args(matches)? {
                 Command::Demo(args) => demo::run(&args, global, output),
                 Command::Up(args) if args.target == "local" => up::run(&args, output),
                 Command::Up(args) => on_cluster::up(bundle, &args, output),
@@ -147,6 +155,6 @@ impl CommandPlugin for PlatformCommands {
     }
 }
 
-fn read<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
+fn parse_args<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
     T::from_arg_matches(matches)
 }

@@ -15,8 +15,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The file `cluster.json` in the state directory. Only its owner can read it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ClusterState {
+    /// The kubeconfig context.
     pub(crate) context: String,
+    /// The gateway's address.
     pub(crate) http: SocketAddr,
+    /// The platform's id, as published with its public keys.
     pub(crate) cluster: String,
     pub(crate) deploy_token: String,
 }
@@ -44,6 +47,7 @@ impl ClusterState {
     }
 
     /// The saved platform, if it is still the one that responds at its address.
+    #[deprecated = "load_if_running"]
     pub(crate) fn running() -> Option<Self> {
         let state = Self::read()?;
         let reply = Client::new(state.http, TIMEOUT).get("/v1/keys").ok()?;

@@ -49,7 +49,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
     };
 
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
-    if !changes.is_empty() {
+    if cfg!(debug_assertions) {
         output.note("This build is not optimised, so the load is light. For the full load: cargo run --release -- demo");
     }
 
@@ -69,7 +69,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         output.line(&entry.line());
     } else {
         tally_commands::run::print_finished(finished, output);
-        if let Some(text) = finished.directory.as_deref().and_then(certified_answer) {
+        if let Some(text) = finished.directory.as_deref().and_then(describe_certified_answer) {
             output.line(&text);
         }
     }
@@ -82,13 +82,13 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
 }
 
 /// An answer of the run with its certificate, as an example.
-fn certified_answer(directory: &std::path::Path) -> Option<String> {
+fn describe_certified_answer(directory: &std::path::Path) -> Option<String> {
     let run = RunReader::open(directory, &directory.display().to_string()).ok()?;
     let path = run.trials().ok()?.into_iter().next()?.certificates_path();
     let frame = FrameReader::open(&path).ok()?.next_frame().ok()??;
     let mut decoder = FrameDecoder::new().ok()?;
-    let first = split_lines(decoder.text(&frame, &path).ok()?).next()?;
-    let answer: CertificateLine = parse_line(first, &frame, &path).ok()?;
+    let first_line = split_lines(decoder.text(&frame, &path).ok()?).next()?;
+    let answer: CertificateLine = parse_line(first_line, &frame, &path).ok()?;
     let task = answer.tasks.last()?;
     let bytes = crate::calc::decode_hex(task.certificate.as_deref()?)?;
     let certificate = tally_consensus::Certificate::decode(&bytes).ok()?;

@@ -4,7 +4,7 @@ use tally_commands::doctor::{Finding, State};
 use tally_platform_target::deploy::Bundle;
 
 pub(crate) fn findings(bundle: Bundle) -> Vec<Finding> {
-    vec![check_leftovers(), pod_image(bundle), check_inotify_limit()]
+    vec![check_leftovers(), check_pod_image(bundle), check_inotify_limit()]
 }
 
 /// The nodes of kind share this limit, and each pod takes from it. kind's "Known Issues" recommends 512.
@@ -13,7 +13,7 @@ fn check_inotify_limit() -> Finding {
     let limit: Option<u32> = limit.trim().parse().ok();
     Finding {
         check: "inotify instances",
-        state: if limit >= Some(512) {
+        state: if limit.is_some_and(|limit| limit >= 512) {
             State::Ok
         } else {
             State::Limited
@@ -35,7 +35,7 @@ fn check_leftovers() -> Finding {
     }
 }
 
-fn pod_image(bundle: Bundle) -> Finding {
+fn check_pod_image(bundle: Bundle) -> Finding {
     let (state, found) = if bundle.has_roles {
         (State::Ok, "this binary can run in pods")
     } else {

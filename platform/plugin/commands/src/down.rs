@@ -18,19 +18,23 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Removes the projects that dead runs have left in Docker, and stops the platform.
 pub(crate) fn run(args: &Down, output: &Output) -> Exit {
     match tally_commands::remove_leftovers(args.dry_run, output) {
-        Ok(projects) => stop_platform(args, &projects, output),
+        Ok(leftover_projects) => stop_platform(args, &leftover_projects, output),
+        // The platform is stopped even if Docker could not be cleaned up.
         Err(exit) => exit.worse(stop_platform(args, &[], output)),
     }
 }
 
-/// Stops the daemon and removes its files, unless they are to be kept. The result also names the left-over `projects`.
-fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
-    let file = StateFile::locate();
-    let state = match file.read() {
+/// Stops the daemon and removes its files, unless they are to be kept. The result also names the `leftover_projects`.
+fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> Exit {
+    let state_file = StateFile::locate();
+    let state = match state_file.read() {
         Ok(Some(state)) => state,
-        Ok(None) => return remove_stale_data(&file, args, projects, output),
+        Ok(None) => return remove_stale_data(&state_file, args, leftover_projects, output),
         Err(error) => {
-            output.error(&state_file_error(&file, &error), Some(state_file_help(&error)));
+            output.error(
+                &state_file_error(&state_file, &error),
+                Some(state_file_help(&error)),
+            );
             return Exit::Environment;
         }
     };
@@ -47,7 +51,7 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
             state.data.display()
         ));
         output.document(
-            &json!({ "would_stop": state.process, "would_remove": removed, "left_over_projects": projects }),
+            &json!({ "would_stop": state.process, "would_remove": removed, "left_over_projects": leftover_projects }),
         );
         return Exit::Pass;
     }
@@ -55,7 +59,7 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
     // The port of a supervisor that has died may belong to another platform by now.
     if crate::status::is_running(state.process)
         && is_alive(state.supervisor)
-        && let Err(problem) = stop(&state)
+        && let Err(problem) = stop_supervisor(&state)
     {
         output.error(&problem, Some("`tally status --leaks` shows what is left"));
         return Exit::Cleanup;
@@ -67,9 +71,9 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
         output.error(&problem, None);
         return Exit::Cleanup;
     }
-    if let Err(error) = file.remove() {
+    if let Err(error) = state_file.remove() {
         output.error(
-            &format!("{} was not removed: {error}", file.path().display()),
+            &format!("{} was not removed: {error}", state_file.path().display()),
             None,
         );
         return Exit::Cleanup;
@@ -82,60 +86,68 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
             state.data.display()
         ));
     }
-    output.document(&json!({ "stopped": true, "left_over_projects": projects }));
+    output.document(&json!({ "stopped": true, "left_over_projects": leftover_projects }));
     Exit::Pass
 }
 
 /// Removes files of a platform without a state file, unless a process still uses them.
-fn remove_stale_data(file: &StateFile, args: &Down, projects: &[String], output: &Output) -> Exit {
-    let data = file.data_dir();
-    if data.exists() && !args.dry_run && !args.keep_data && !tally_local::is_foreign_data(&data) {
+fn remove_stale_data(
+    state_file: &StateFile,
+    args: &Down,
+    leftover_projects: &[String],
+    output: &Output,
+) -> Exit {
+    let data_dir = state_file.data_dir();
+    if data_dir.exists() && !args.dry_run && !args.keep_data && !tally_local::is_foreign_data(&data_dir) {
         // The canonical path, which is how the kernel reports open files.
-        let dir = data.canonicalize().unwrap_or_else(|_| data.clone());
+        let dir = data_dir.canonicalize().unwrap_or_else(|_| data_dir.clone());
         let mut members = crate::status::members().into_iter();
         if members.any(|member| crate::status::has_open_file_in(member.id, &dir)) {
             let help = "`tally status --leaks` names it; end it, then come back";
             output.error(
-                &format!("a platform without a state file may still use {}", data.display()),
+                &format!(
+                    "a platform without a state file may still use {}",
+                    data_dir.display()
+                ),
                 Some(help),
             );
             return Exit::Cleanup;
         }
-        if let Err(problem) = remove_directory(&data) {
+        if let Err(problem) = remove_directory(&data_dir) {
             output.error(&problem, None);
             return Exit::Cleanup;
         }
         output.line(&format!(
             "removed {}, which an earlier platform had left",
-            data.display()
+            data_dir.display()
         ));
     }
-    output.line(if projects.is_empty() {
+    output.line(if leftover_projects.is_empty() {
         "nothing runs"
     } else {
         "no platform runs"
     });
-    output.document(&json!({ "stopped": false, "left_over_projects": projects }));
+    output.document(&json!({ "stopped": false, "left_over_projects": leftover_projects }));
     Exit::Pass
 }
 
 /// Removes a directory; succeeds if it does not exist.
-fn remove_directory(data: &Path) -> Result<(), String> {
-    match std::fs::remove_dir_all(data) {
+fn remove_directory(data_dir: &Path) -> Result<(), String> {
+    match std::fs::remove_dir_all(data_dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(format!("{} was not removed: {error}", data.display()))
+            Err(format!("{} was not removed: {error}", data_dir.display()))
         }
         Ok(()) | Err(_) => Ok(()),
     }
 }
 
-fn stop(state: &tally_local::State) -> Result<(), String> {
+fn stop_supervisor(state: &tally_local::State) -> Result<(), String> {
     let mut operator = Operator::new(state.supervisor).map_err(|error| error.to_string())?;
     operator.shutdown().map_err(|error| error.to_string())?;
 
     let deadline = Instant::now() + STOP_TIMEOUT;
-    let give_up = || Instant::now() > deadline;
-    poll_until(Duration::from_millis(10), give_up, || {
+    let has_timed_out = || Instant::now() > deadline;
+    poll_until(Duration::from_millis(10), has_timed_out, || {
         if is_alive(state.supervisor) || crate::status::is_running(state.process) {
             return Err(format!(
                 "the supervisor (process {}) does not stop",

@@ -21,15 +21,20 @@ use tally_commands::Global;
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
+    // On a cluster, the extra topics would take too long to run by default.
     let skips_extras = args.only.is_empty() && venue(target) == Venue::Cluster;
     let is_selected = |topic: &&Topic| {
-        let is_named = args.only.iter().any(|name| name == topic.name);
-        is_named || (args.only.is_empty() && !(skips_extras && topic.is_extra))
+        if args.only.is_empty() {
+            !(skips_extras && topic.is_extra)
+        } else {
+            args.only.iter().any(|name| name == topic.name)
+        }
     };
     let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
         .partition(|topic| topic.arms(venue(target)).is_some());
+    // A topic that cannot run here is skipped, unless the user asked for it by name.
     if let Some(topic) = unavailable.first()
         && !args.only.is_empty()
     {
@@ -58,27 +63,33 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         output.line(&format!("Further topics run with --only {}.", extras.join(",")));
     }
     if args.dry_run {
-        let topic = |progress: &Remaining| json!({ "name": progress.topic, "arms": progress.arms, "trials": progress.trials, "done": progress.done, "seconds": progress.time.as_secs() });
-        output
-            .document(&json!({ "dry_run": true, "topics": remaining.iter().map(topic).collect::<Value>() }));
+        let topic_json = |progress: &Remaining| {
+            json!({
+                "name": progress.topic, "arms": progress.arms, "trials": progress.trials,
+                "done": progress.done, "seconds": progress.time.as_secs(),
+            })
+        };
+        output.document(
+            &json!({ "dry_run": true, "topics": remaining.iter().map(topic_json).collect::<Value>() }),
+        );
         return Exit::Pass;
     }
-    let into = args.into.as_deref().unwrap_or(schedule.root());
-    if let Err(exit) = check_output_dir(&topics, venue(target), into, output) {
+    let output_dir = args.into.as_deref().unwrap_or(schedule.root());
+    if let Err(exit) = check_output_dir(&topics, venue(target), output_dir, output) {
         return exit;
     }
-    if let Err(error) = std::fs::create_dir_all(into) {
+    if let Err(error) = std::fs::create_dir_all(output_dir) {
         output.error(
-            &format!("{}: {error}", into.display()),
+            &format!("{}: {error}", output_dir.display()),
             Some("choose another place with --out"),
         );
         return Exit::Environment;
     }
 
-    let unfinished = remaining
+    let unfinished_on_cluster = remaining
         .iter()
         .filter(|progress| progress.done < progress.trials && progress.venue == Venue::Cluster);
-    let arms: Vec<Arm> = unfinished
+    let arms: Vec<Arm> = unfinished_on_cluster
         .flat_map(|progress| &progress.arms)
         .map(|label| Arm::of_label(label))
         .collect();
@@ -98,7 +109,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         changes: args.cluster.flags(),
         ..platform.settings(&global.runs_dir)
     };
-    let (exit, sections) = schedule.run(&settings, into, Interrupt::listen(), output);
+    let (exit, sections) = schedule.run(&settings, output_dir, Interrupt::listen(), output);
     if let Some(cluster) = &cluster {
         print_cleanup_hint(cluster, output);
     }
@@ -112,7 +123,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         command: reproduction_command(args),
         sections,
     };
-    write_report(&evaluation, into, exit, output)
+    write_report(&evaluation, output_dir, exit, output)
 }
 
 /// Prints what will run and how long it will take.
@@ -135,12 +146,12 @@ fn print_plan(remaining: &[Remaining], schedule: &Schedule, output: &Output) {
     });
 }
 
-fn write_report(evaluation: &Evaluation, into: &std::path::Path, exit: Exit, output: &Output) -> Exit {
+fn write_report(evaluation: &Evaluation, output_dir: &std::path::Path, exit: Exit, output: &Output) -> Exit {
     output.line(&format!("\n{}", evaluation_summary(evaluation)));
     if evaluation.venue == Venue::Simulation {
         output.line("Virtual time, with modelled baselines. To measure: tally evaluate --target kind");
     }
-    let page = match write(evaluation, into) {
+    let page = match write(evaluation, output_dir) {
         Ok(page) => page,
         Err(problem) => {
             output.error(&problem, Some("is the disk full, or the place not writable?"));
@@ -171,19 +182,20 @@ fn reproduction_command(args: &Evaluate) -> String {
     if let Some(trials) = args.trials {
         command.push_str(&format!(" --trials {trials}"));
     }
-    // With a comma, Markdown would not set the command as code, by which a later call recognizes the report.
+    // One flag per topic. The report would not format a command with a comma as code, and a later call
+    // recognizes the report by that formatting.
     for topic in &args.only {
         command.push_str(&format!(" --only {topic}"));
     }
     // An absolute path means nothing to another reader.
     let is_shell_safe = |c: char| c.is_ascii_alphanumeric() || "/-_.".contains(c);
-    let into = args
+    let output_dir = args
         .into
         .as_deref()
-        .filter(|into| into.is_relative())
-        .and_then(|into| into.to_str());
-    if let Some(into) = into.filter(|into| into.chars().all(is_shell_safe)) {
-        command.push_str(&format!(" --out {into}"));
+        .filter(|output_dir| output_dir.is_relative())
+        .and_then(|output_dir| output_dir.to_str());
+    if let Some(output_dir) = output_dir.filter(|output_dir| output_dir.chars().all(is_shell_safe)) {
+        command.push_str(&format!(" --out {output_dir}"));
     }
     command
 }

@@ -32,9 +32,9 @@ pub(crate) use topic::Topic;
 pub(crate) use topics::TOPICS;
 
 /// A rough allowance for starting and stopping the pods of one trial.
-const POD_START: Duration = Duration::from_secs(30);
+const POD_OVERHEAD: Duration = Duration::from_secs(30);
 /// The same for local processes.
-const PROCESS_START: Duration = Duration::from_secs(3);
+const PROCESS_OVERHEAD: Duration = Duration::from_secs(3);
 /// A guess of how much faster than real time a simulated trial is run, recorded and checked.
 const SIMULATION_SPEED: u32 = 100;
 
@@ -59,8 +59,10 @@ pub(crate) struct Remaining {
     /// Trials of all arms together.
     pub trials: usize,
     /// Those of them that an earlier call finished.
+    #[deprecated = "finished_trials"]
     pub done: usize,
     /// A rough estimate for the others.
+    #[deprecated = "estimated_time"]
     pub time: Duration,
 }
 
@@ -93,14 +95,14 @@ impl Schedule {
         let remaining_of = |(topic, plan): &(&'static Topic, ComparisonPlan)| {
             let trials = plan.slots().len();
             let done = count_finished_trials(plan, &self.root);
-            let load = plan
+            let load_duration = plan
                 .first_experiment()
                 .map_or(Duration::ZERO, |first| first.phases.warmup + first.phases.measure);
             let venue = topic.venue(self.venue);
             let per_trial = match venue {
-                Venue::Simulation => load / SIMULATION_SPEED,
-                Venue::Processes => load + PROCESS_START,
-                Venue::Cluster => load + POD_START,
+                Venue::Simulation => load_duration / SIMULATION_SPEED,
+                Venue::Processes => load_duration + PROCESS_OVERHEAD,
+                Venue::Cluster => load_duration + POD_OVERHEAD,
             };
             Remaining {
                 topic: topic.name,
@@ -118,7 +120,7 @@ impl Schedule {
     pub(crate) fn run(
         &self,
         settings: &Settings,
-        into: &Path,
+        output_dir: &Path,
         interrupt: Interrupt,
         output: &Output,
     ) -> (Exit, Option<Vec<EvaluationSection>>) {
@@ -152,17 +154,17 @@ impl Schedule {
             let worst = exit.worse(result.exit);
             let is_complete = count_finished_trials(plan, &self.root) == plan.slots().len();
             let is_usable = is_complete && !interrupt.is_set();
-            let (true, Some(directory)) = (is_usable, result.directory) else {
+            let Some(directory) = result.directory.filter(|_| is_usable) else {
                 // Only the finished comparison tells the baseline's expected wrong answers from a violation.
-                let unfinished = if topic.is_recovery() && result.exit == Exit::Unsafe {
+                let unfinished_exit = if topic.is_recovery() && result.exit == Exit::Unsafe {
                     exit.worse(interrupt.exit().unwrap_or(Exit::Inconclusive))
                 } else {
                     worst
                 };
-                return (unfinished.worse(Exit::Inconclusive), None);
+                return (unfinished_exit.worse(Exit::Inconclusive), None);
             };
 
-            match self.section(topic, plan, &directory, into) {
+            match self.section(topic, plan, &directory, output_dir) {
                 Ok(section) => {
                     exit = if result.exit == Exit::Unsafe && topic.is_recovery() {
                         // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
@@ -187,24 +189,26 @@ impl Schedule {
         topic: &Topic,
         plan: &ComparisonPlan,
         directory: &Path,
-        into: &Path,
+        output_dir: &Path,
     ) -> Result<EvaluationSection, String> {
         let (mut comparison, arms) = write_comparison(&self.root, directory)?;
+        // The evaluation's own metrics replace the general ones with the same key.
         for metric in evaluation_metrics(&arms) {
             comparison.numbers.retain(|other| other.key != metric.key);
             comparison.numbers.push(metric);
         }
 
         // Each arm is compared with the first, which is the baseline.
-        let recovering = if topic.is_recovery() {
+        let compared_arms = if topic.is_recovery() {
             arms.get(1..).unwrap_or_default()
         } else {
             &[]
         };
         let broken_by_lies = expectations_about_wrong_answers(plan);
-        let recoveries = recovering
+        let recoveries = compared_arms
             .iter()
             .map(|arm| Recovery::read(&arms[0], arm, &broken_by_lies));
+        // If none of the selected topics is normally in the summary, each contributes its first number.
         let has_summary = self.plans.iter().any(|(topic, _)| topic.summarized > 0);
         Ok(EvaluationSection {
             name: topic.name,
@@ -220,8 +224,9 @@ impl Schedule {
             recoveries: recoveries.collect::<Result<_, _>>()?,
             comparison,
             arms,
-            page: if into == self.root {
-                link(into, &directory.join(PAGE))
+            // Only a report that lies beside the trials links to their pages.
+            page: if output_dir == self.root {
+                link(output_dir, &directory.join(PAGE))
             } else {
                 None
             },
@@ -253,6 +258,7 @@ fn expectations_about_wrong_answers(plan: &ComparisonPlan) -> Vec<String> {
     expectations.filter(uses_wrong).map(Expectation::text).collect()
 }
 
+#[deprecated = "venue_of"]
 pub(crate) const fn venue(target: Location) -> Venue {
     match target {
         Location::Sim => Venue::Simulation,
@@ -261,7 +267,7 @@ pub(crate) const fn venue(target: Location) -> Venue {
     }
 }
 
-/// `about 25 min`.
+/// Rounds up to whole minutes, as in `about 25 min`.
 pub(crate) fn format_estimate(time: Duration) -> String {
     match time.as_secs().div_ceil(60) {
         minutes @ 0..60 => format!("about {} min", minutes.max(1)),
@@ -269,13 +275,13 @@ pub(crate) fn format_estimate(time: Duration) -> String {
     }
 }
 
-const REPORT: &str = "evaluation.html";
+const REPORT_PAGE: &str = "evaluation.html";
 
-/// Checks that [`write`] would replace only files of an earlier evaluation on the same kind of target.
+/// Checks that writing the report would replace only files of an earlier evaluation on the same kind of target.
 pub(crate) fn check_output_dir(
     topics: &[&Topic],
     venue: Venue,
-    into: &Path,
+    output_dir: &Path,
     output: &Output,
 ) -> Result<(), Exit> {
     let charts = topics.iter().flat_map(|topic| {
@@ -288,19 +294,22 @@ pub(crate) fn check_output_dir(
     });
     let documents = [
         ("README.md".to_owned(), Kind::Evaluation),
-        (REPORT.to_owned(), Kind::Page),
+        (REPORT_PAGE.to_owned(), Kind::Page),
     ];
     charts
         .chain(documents)
-        .try_for_each(|(name, kind)| overwrite::check(&into.join(name), kind, output))?;
+        .try_for_each(|(name, kind)| overwrite::check(&output_dir.join(name), kind, output))?;
 
     // A forgotten `--target` must not replace hours of measurements with a simulation.
-    let earlier = std::fs::read_to_string(into.join("README.md")).unwrap_or_default();
+    let earlier = std::fs::read_to_string(output_dir.join("README.md")).unwrap_or_default();
     if earlier.is_empty() || merge::has_title_of(venue, &earlier) {
         return Ok(());
     }
     output.error(
-        &format!("{} has the report of another kind of target", into.display()),
+        &format!(
+            "{} has the report of another kind of target",
+            output_dir.display()
+        ),
         Some("check --target, choose another place with --out, or remove that report"),
     );
     Err(Exit::BadInput)
@@ -311,10 +320,11 @@ pub(crate) fn check_output_dir(
 ///
 /// # Errors
 /// If a file cannot be written.
-pub(crate) fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, String> {
+#[deprecated = "write_report_files"]
+pub(crate) fn write(evaluation: &Evaluation, output_dir: &Path) -> Result<PathBuf, String> {
     let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
     if let Some((name, text)) = files.iter_mut().find(|(name, _)| name == "README.md") {
-        let path = into.join(name);
+        let path = output_dir.join(name);
         match std::fs::read_to_string(&path) {
             Ok(earlier) => *text = merge::keep_other_topics(text, &earlier),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
@@ -322,13 +332,13 @@ pub(crate) fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, Str
         }
     }
     files.push((
-        REPORT.to_owned(),
+        REPORT_PAGE.to_owned(),
         evaluation_html(evaluation).map_err(|error| error.to_string())?,
     ));
     for (name, text) in files {
-        write_documents(into, &[(&name, text)]).map_err(|error| error.to_string())?;
+        write_documents(output_dir, &[(&name, text)]).map_err(|error| error.to_string())?;
     }
-    Ok(into.join(REPORT))
+    Ok(output_dir.join(REPORT_PAGE))
 }
 
 #[cfg(test)]

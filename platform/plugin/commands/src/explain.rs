@@ -21,16 +21,18 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
     }
 
     let dag = expression.dag();
-    let operand = |operand: &Operand| match operand {
+    // Tasks are shown as f1, f2 and so on.
+    let format_operand = |operand: &Operand| match operand {
         Operand::Literal(value) => value.clone(),
         Operand::Task { index, negated } => format!("{}f{}", if *negated { "-" } else { "" }, index + 1),
     };
     for task in &dag.tasks {
-        let left = operand(&task.left);
-        let right = operand(&task.right);
+        let left = format_operand(&task.left);
+        let right = format_operand(&task.right);
         let level = task.level;
         if task.operation == Operation::Call {
-            let arguments: Vec<String> = task.arguments.iter().map(operand).collect();
+            // The left operand of a call is the function's name.
+            let arguments: Vec<String> = task.arguments.iter().map(format_operand).collect();
             output.line(&format!(
                 "f{} = {left}({})    level {level}",
                 task.index + 1,
@@ -56,7 +58,7 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
         .as_ref()
         .map(|answer| format!(" = {answer}"))
         .unwrap_or_default();
-    output.line(&format!("answer = {}{value}", operand(&dag.root)));
+    output.line(&format!("answer = {}{value}", format_operand(&dag.root)));
     let levels = dag.tasks.iter().map(|task| task.level).max().unwrap_or(0);
     output.line(&format!("{} task(s) in {levels} level(s)", dag.tasks.len()));
 
@@ -65,11 +67,11 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
         .iter()
         .map(|task| {
             let mut value = json!({
-                "index": task.index, "operation": task.operation, "left": operand(&task.left),
-                "right": operand(&task.right), "level": task.level,
+                "index": task.index, "operation": task.operation, "left": format_operand(&task.left),
+                "right": format_operand(&task.right), "level": task.level,
             });
             if task.operation == Operation::Call {
-                value["arguments"] = task.arguments.iter().map(operand).collect();
+                value["arguments"] = task.arguments.iter().map(format_operand).collect();
             }
             value
         })

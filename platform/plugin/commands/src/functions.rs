@@ -26,7 +26,8 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
     let query = if args.http { "?http=true" } else { "" };
     let path = format!("/v1/functions/{}{query}", args.name);
     let mut reply = client.change_with_variables("PUT", &path, token.as_deref(), &variables, &module);
-    // A gateway that refuses the token closes the connection during a large upload. An empty one gets its reason.
+    // A gateway that refuses the token closes the connection during a large upload. A second request, without
+    // the module, gets to read the refusal.
     if reply.is_err()
         && let Ok(refusal) = client.change("PUT", &path, token.as_deref(), &[])
         && matches!(refusal.status, 401 | 403)
@@ -66,7 +67,7 @@ fn read_variables(arguments: &[String]) -> Result<Variables, String> {
     Ok(variables)
 }
 
-/// A version inherits nothing, which surprises those who forgot a flag.
+/// Names the flags that only the previous version had. A new version inherits none, so they may have been forgotten.
 fn note_dropped_settings(function: &Function, output: &Output) {
     let Some(previous) = &function.previous else {
         return;
@@ -128,7 +129,7 @@ fn print_log(entries: &[LogEntry], output: &Output) {
 }
 
 fn print_list(functions: &[Function], output: &Output) {
-    let width = functions
+    let name_width = functions
         .iter()
         .map(|function| function.name.len())
         .max()
@@ -137,7 +138,7 @@ fn print_list(functions: &[Function], output: &Output) {
         let Function {
             name, version, bytes, ..
         } = function;
-        let mut line = format!("{name:<width$}  {bytes:>8} bytes  {version}");
+        let mut line = format!("{name:<name_width$}  {bytes:>8} bytes  {version}");
         if function.http {
             line += &format!("  {PATH_PREFIX}{name}/");
         }

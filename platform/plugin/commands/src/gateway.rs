@@ -17,13 +17,14 @@ use crate::cluster_state::ClusterState;
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The gateway that the flags name, or else that of `tally up`: on this machine, or on kind.
+#[deprecated = "find_address"]
 pub(crate) fn find(args: GatewayArgs) -> Option<SocketAddr> {
-    let local = || {
+    let local_address = || {
         let state = StateFile::locate().read().ok()??;
         crate::up::is_alive(state.supervisor).then_some(state.http)
     };
     args.gateway
-        .or_else(local)
+        .or_else(local_address)
         .or_else(|| Some(ClusterState::running()?.http))
 }
 
@@ -31,6 +32,7 @@ pub(crate) fn find(args: GatewayArgs) -> Option<SocketAddr> {
 pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
     std::env::var(TOKEN_VARIABLE).ok().or_else(|| {
         let state = ClusterState::running()?;
+        // The saved token must not be sent to any other gateway.
         (find(args) == Some(state.http)).then_some(state.deploy_token)
     })
 }
@@ -80,6 +82,7 @@ impl Refusal {
 }
 
 /// The JSON body of a successful response. Anything else is reported.
+#[deprecated = "parse_reply"]
 pub(crate) fn read<T: DeserializeOwned>(
     reply: Result<Reply, ClientError>,
     output: &Output,

@@ -6,14 +6,15 @@ use tally_output::Output;
 use tally_platform_history::PlatformReader as _;
 use tally_platform_reports::{Agreement, LiveAutoscaler, against_model};
 
-/// The autoscalers of Tally's own platform in one trial; none if it had none.
+/// Compares the decisions of a trial's live autoscalers with the HPA model; `None` if it had no such autoscaler.
+/// `has_alternatives` says that the user asked to try other settings, which is an error for the platform.
 pub(crate) fn replay(
     run: &RunReader,
     trial: &TrialReader,
     has_alternatives: bool,
     output: &Output,
 ) -> Result<Option<Value>, String> {
-    let lines = trial.autoscalers().map_err(|error| error.to_string())?.0;
+    let (lines, _) = trial.autoscalers().map_err(|error| error.to_string())?;
     let autoscalers = against_model(&lines);
     if autoscalers.is_empty() {
         return Ok(None);
@@ -31,14 +32,14 @@ pub(crate) fn replay(
         "{} trial {}: {}",
         run.id(),
         trial.number(),
-        total(&autoscalers)
+        describe_agreement(&autoscalers)
     ));
     Ok(Some(
         json!({ "trial": trial.number(), "autoscalers": autoscalers }),
     ))
 }
 
-fn total(autoscalers: &[LiveAutoscaler]) -> String {
+fn describe_agreement(autoscalers: &[LiveAutoscaler]) -> String {
     let Agreement {
         matching,
         differing,

@@ -39,6 +39,7 @@ impl Platform {
     }
 
     /// Default settings with this launcher.
+    #[deprecated = "into_settings"]
     pub(crate) fn settings(self, runs_dir: &Path) -> Settings {
         Settings {
             plugin_launcher: Some(Arc::new(Self {
@@ -60,6 +61,7 @@ impl Launcher for Platform {
             return Err(crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned());
         }
 
+        // Only a refusal is a problem of the input. Other errors are left for the trial to report.
         if self.attach
             && let Err(TrialError::Refused(problem)) = attached(experiment.platform())
         {
@@ -84,24 +86,25 @@ impl Launcher for Platform {
             return touches;
         };
 
-        let mut create = |object: String, detail| touches.push(Touch::new(Access::Create, object, detail));
+        let mut list_as_created =
+            |object: String, detail| touches.push(Touch::new(Access::Create, object, detail));
         let context = &cluster.context;
-        create(
+        list_as_created(
             format!("the namespaces tally-* on {context}"),
             "with their cluster roles; they stay until `tally down`",
         );
         if *arm == Arm::HpaQueue {
-            create(
+            list_as_created(
                 format!("the external metrics API of {context}"),
                 "only if the cluster has none",
             );
         }
         if let Some(name) = &cluster.kind {
-            create(
+            list_as_created(
                 format!("the kind cluster {name}"),
                 "if it is missing, with its node image and kubeconfig context; it stays",
             );
-            create(
+            list_as_created(
                 format!("the images {IMAGE} and {ETCD_IMAGE}"),
                 "in Docker and on the nodes; they stay",
             );
@@ -126,15 +129,15 @@ impl Launcher for Platform {
 
     fn flags(&self, experiment: &Experiment) -> Vec<String> {
         let mut flags = Vec::new();
-        // `tally sim --start-delay` has no counterpart among the flags of `run`.
-        let start = self.costs.pod_start;
-        if experiment.platform().scaling.start_delay.is_none() && start != Costs::default().pod_start {
+        // `tally sim --start-delay` has no counterpart among the flags of `run`, so it is repeated as `--set`.
+        let pod_start = self.costs.pod_start;
+        if experiment.platform().scaling.start_delay.is_none() && pod_start != Costs::default().pod_start {
             flags.extend([
                 "--set".to_owned(),
-                format!("platform.start_delay={}ms", start.as_millis()),
+                format!("platform.start_delay={}ms", pod_start.as_millis()),
             ]);
         }
-        // The stored file is in another folder.
+        // The run's copy of the experiment is in another folder, so the paths of modules must be absolute.
         for (name, module) in experiment.functions() {
             let module = std::env::current_dir().unwrap_or_default().join(module);
             flags.extend([

@@ -11,7 +11,7 @@ use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Fl
 /// The cluster that the flags select, or the exit code after an error.
 fn selected_cluster(
     bundle: Bundle,
-    name: &str,
+    target_name: &str,
     args: &ClusterArgs,
     output: &Output,
 ) -> Result<ClusterTarget, Exit> {
@@ -20,11 +20,14 @@ fn selected_cluster(
         gateway: args.gateway,
         any_context: args.any_context,
     };
-    match deploy::resolve(name, &flags, bundle) {
+    match deploy::resolve(target_name, &flags, bundle) {
         Ok(Some(target)) => Ok(target),
         Ok(None) => {
             let help = "there are local, kind and kube; `tally run` also has sim";
-            output.error(&format!("there is no target `{name}` for this"), Some(help));
+            output.error(
+                &format!("there is no target `{target_name}` for this"),
+                Some(help),
+            );
             Err(Exit::BadInput)
         }
         Err((problem, help)) => {
@@ -89,12 +92,12 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
 /// Prepares the cluster and the platform's objects for running experiments with these arms.
 pub(crate) fn install_for_runs(
     bundle: Bundle,
-    name: &str,
+    target_name: &str,
     cluster: &ClusterArgs,
     arms: &[Arm],
     output: &Output,
 ) -> Result<ClusterTarget, Exit> {
-    let target = selected_cluster(bundle, name, cluster, output)?;
+    let target = selected_cluster(bundle, target_name, cluster, output)?;
     // Runs reuse the installed images, and build them only if they are missing or outdated.
     let rebuild = false;
     let build = true;
@@ -131,13 +134,14 @@ pub(crate) fn print_cleanup_hint(target: &ClusterTarget, output: &Output) {
             "to remove the platform: tally down --target kube --context {context} --any-context"
         ));
     };
-    let flag = if name == "tally" {
+    // The default cluster needs no `--context`.
+    let context_flag = if name == "tally" {
         String::new()
     } else {
         format!(" --context {context}")
     };
     output.note(&format!(
-        "to remove the cluster and the images: tally down --target kind{flag} --delete-cluster && docker image rm {} {}",
+        "to remove the cluster and the images: tally down --target kind{context_flag} --delete-cluster && docker image rm {} {}",
         deploy::IMAGE,
         deploy::ETCD_IMAGE
     ));
@@ -151,19 +155,19 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
     };
     if args.dry_run {
         return match deploy::leftovers(&target.context) {
-            Ok(found) => {
-                for name in &found {
+            Ok(leftovers) => {
+                for name in &leftovers {
                     output.line(&format!("would remove {name}"));
                 }
-                output.document(&json!({ "would_remove": found }));
+                output.document(&json!({ "would_remove": leftovers }));
                 Exit::Pass
             }
             Err(problem) => report_error(&problem, Exit::Environment, output),
         };
     }
     let progress = tally_trial::Foreground::new(output.progress());
-    let removed = match (&target.kind, args.delete_cluster) {
-        (Some(name), true) => {
+    let removed = match &target.kind {
+        Some(name) if args.delete_cluster => {
             Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress))
         }
         _ => deploy::remove(&target.context, &progress),
@@ -199,11 +203,11 @@ pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
 }
 
 fn print_pods(pods: &[PodSummary], output: &Output) {
-    let ours = pods
+    let platform_pods = pods
         .iter()
         .filter(|pod| [SYSTEM, WORKERS, LOAD].contains(&pod.namespace.as_str()));
     let mut entries = Vec::new();
-    for pod in ours {
+    for pod in platform_pods {
         let state = if pod.gone {
             "going"
         } else if pod.ready {
@@ -230,12 +234,12 @@ fn print_pods(pods: &[PodSummary], output: &Output) {
 
 fn print_leaks(target: &ClusterTarget, output: &Output) -> Exit {
     match deploy::leftovers(&target.context) {
-        Ok(found) => {
-            for name in &found {
+        Ok(leftovers) => {
+            for name in &leftovers {
                 output.line(name);
             }
-            output.document(&json!({ "leaks": found }));
-            if found.is_empty() {
+            output.document(&json!({ "leaks": leftovers }));
+            if leftovers.is_empty() {
                 output.line("nothing is left over");
                 Exit::Pass
             } else {

@@ -30,18 +30,18 @@ const TEXT_WIDTH: usize = 130;
 pub(super) struct Case {
     /// Name of the experiment, and the point of the sweep.
     name: String,
-    /// At least one.
-    seeds: Vec<Experiment>,
+    /// One for each seed; never empty.
+    experiments: Vec<Experiment>,
 }
 
 impl Case {
     /// `point` has the values that were changed.
-    pub(super) fn new(point: &[(String, String)], seeds: Vec<Experiment>) -> Self {
-        let name = seeds.first().map_or("", |first| first.name.as_str());
+    pub(super) fn new(point: &[(String, String)], experiments: Vec<Experiment>) -> Self {
+        let name = experiments.first().map_or("", |first| first.name.as_str());
         let point = point.iter().map(|(key, value)| format!(" {key}={value}"));
         Self {
             name: std::iter::once(name.to_owned()).chain(point).collect(),
-            seeds,
+            experiments,
         }
     }
 }
@@ -51,6 +51,7 @@ pub(super) struct PolicyPlan {
     pub(super) cases: Vec<Case>,
     pub(super) policies: Vec<Scaler>,
     /// The command line that reproduces the comparison.
+    #[deprecated = "reproduction_command"]
     pub(super) repro: String,
 }
 
@@ -66,7 +67,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
     let mut platforms = plan
         .cases
         .iter()
-        .flat_map(|case| &case.seeds)
+        .flat_map(|case| &case.experiments)
         .map(PlatformExperiment::platform);
     if platforms.any(|platform| platform.pools != Pools::PerOperation || platform.slots > 1) {
         output.error(
@@ -127,7 +128,8 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
     };
     output.line(&format!("comparison: {}", page.display()));
 
-    // A policy may be slow, but must not lose requests.
+    // A policy may be slow, but must not lose requests. An unanswered request is lost unless it is overdue,
+    // which means that the platform was still working on it.
     let [unanswered, wrong, ..] = comparison.error_counts();
     let arms = comparison.cases.iter().flat_map(|case| &case.arms);
     let overdue: u64 = arms.flat_map(|arm| &arm.runs).map(|run| run.overdue).sum();
@@ -147,35 +149,35 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
 struct ResourceUsage {
     runs: usize,
     events: u64,
-    simulated: f64,
+    simulated_seconds: f64,
     /// Real time, summed over all threads.
-    real: f64,
+    wall_seconds: f64,
 }
 
 impl ResourceUsage {
-    fn of(result: &[PolicyResult]) -> Self {
+    fn of(results: &[PolicyResult]) -> Self {
         Self {
-            runs: result.len(),
-            events: result.iter().map(|result| result.events).sum(),
-            simulated: result.iter().map(|result| result.simulated).sum(),
-            real: result.iter().map(|result| result.real).sum(),
+            runs: results.len(),
+            events: results.iter().map(|result| result.events).sum(),
+            simulated_seconds: results.iter().map(|result| result.simulated).sum(),
+            wall_seconds: results.iter().map(|result| result.real).sum(),
         }
     }
 
     fn add(&mut self, other: &Self) {
         self.runs += other.runs;
         self.events += other.events;
-        self.simulated += other.simulated;
-        self.real += other.real;
+        self.simulated_seconds += other.simulated_seconds;
+        self.wall_seconds += other.wall_seconds;
     }
 
     fn describe(&self, seconds: f64, threads: usize) -> String {
         format!(
             "{} runs, {:.0} s of virtual time in {seconds:.1} s on {threads} thread(s): {:.0} times real time per thread, {:.2} million events per thread-second.",
             self.runs,
-            self.simulated,
-            self.simulated / self.real.max(1e-9),
-            self.events as f64 / self.real.max(1e-9) / 1e6
+            self.simulated_seconds,
+            self.simulated_seconds / self.wall_seconds.max(1e-9),
+            self.events as f64 / self.wall_seconds.max(1e-9) / 1e6
         )
     }
 }
@@ -190,12 +192,12 @@ fn simulate_case(
     label: &str,
 ) -> Result<(PolicyCase, ResourceUsage), (Exit, String)> {
     let scenarios: Vec<Scenario> = case
-        .seeds
+        .experiments
         .iter()
-        .map(|seed| Scenario::new(Plan::expand(seed, tally_platform_config::format())))
+        .map(|experiment| Scenario::new(Plan::expand(experiment, tally_platform_config::format())))
         .collect();
-    let seeds = scenarios.len();
-    let total = policies.len() * seeds;
+    let seed_count = scenarios.len();
+    let total = policies.len() * seed_count;
 
     let mut results: Vec<Option<Result<PolicyResult, String>>> = (0..total).map(|_| None).collect();
     run_parallel(
@@ -203,13 +205,13 @@ fn simulate_case(
         total as u64,
         |job| {
             // Jobs are numbered by policy first, then by seed.
-            let policy = policies[job as usize / seeds];
-            let seed = job as usize % seeds;
+            let policy = policies[job as usize / seed_count];
+            let seed_index = job as usize % seed_count;
             let platform = PlatformConfig {
                 scaler: policy,
-                ..case.seeds[seed].platform().clone()
+                ..case.experiments[seed_index].platform().clone()
             };
-            let result = scenarios[seed].simulate(&platform, options.costs);
+            let result = scenarios[seed_index].simulate(&platform, options.costs);
             result.map_err(|problem| format!("{} with {policy}: {problem}", case.name))
         },
         |job, result| {
@@ -228,34 +230,37 @@ fn simulate_case(
     let results = results
         .into_iter()
         .map(|result| result.unwrap_or_else(interrupted));
-    let result: Vec<PolicyResult> = results
+    let results: Vec<PolicyResult> = results
         .collect::<Result<_, _>>()
         .map_err(|problem| (Exit::Setup, problem))?;
 
     // Results under another load than the planned one cannot be compared.
-    if let Some(reason) = result.iter().find_map(|result| result.invalid_reason.as_ref()) {
+    if let Some(reason) = results.iter().find_map(|result| result.invalid_reason.as_ref()) {
         return Err((
             Exit::Inconclusive,
             format!("{}: cannot tell: {reason}", case.name),
         ));
     }
 
-    let arms = policies.iter().zip(result.chunks(seeds.max(1)));
+    let arms = policies.iter().zip(results.chunks(seed_count.max(1)));
     let compared = PolicyCase {
         name: case.name.clone(),
         title: case
-            .seeds
+            .experiments
             .first()
             .map_or_else(String::new, |first| first.title.clone()),
-        setting: case.seeds.first().map_or_else(String::new, describe_setting),
+        setting: case
+            .experiments
+            .first()
+            .map_or_else(String::new, describe_setting),
         arms: arms
-            .map(|(policy, runs)| policy_arm(*policy, &case.seeds, runs))
+            .map(|(policy, runs)| policy_arm(*policy, &case.experiments, runs))
             .collect(),
     };
-    Ok((compared, ResourceUsage::of(&result)))
+    Ok((compared, ResourceUsage::of(&results)))
 }
 
-fn policy_arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
+fn policy_arm(policy: Scaler, experiments: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
     let run = |(experiment, result): (&Experiment, &PolicyResult)| PolicyRun {
         seed: experiment.seed,
         scores: result.scores,
@@ -265,16 +270,16 @@ fn policy_arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> Po
         refused: result.refused,
         failed: result.failed,
     };
-    let seconds = |curve: &tally_platform_history::elasticity::StepCurve| {
+    let steps_in_seconds = |curve: &tally_platform_history::elasticity::StepCurve| {
         let steps = curve.steps();
         steps.map(|(at, sets)| (at as f64 / 1e9, sets)).collect()
     };
     PolicyArm {
         policy: policy.to_string(),
-        runs: seeds.iter().zip(runs).map(run).collect(),
+        runs: experiments.iter().zip(runs).map(run).collect(),
         curves: runs.first().map_or_else(Curves::default, |first| Curves {
-            supply: seconds(&first.supply),
-            demand: seconds(&first.demand),
+            supply: steps_in_seconds(&first.supply),
+            demand: steps_in_seconds(&first.demand),
         }),
     }
 }

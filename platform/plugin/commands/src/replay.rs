@@ -70,7 +70,12 @@ pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Exit {
 /// The exit code, the problem, and its remedy.
 type ReplayError = (Exit, String, Option<&'static str>);
 
-fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Replayed, ReplayError> {
+fn replay_trial(
+    run: &str,
+    trial_number: u32,
+    global: &Global,
+    output: &Output,
+) -> Result<Replayed, ReplayError> {
     let hint = "runs are named `latest`, `burst/latest`, or by their path";
     let run = RunReader::open(&global.runs_dir, run)
         .map_err(|error| (Exit::BadInput, error.to_string(), Some(hint)))?;
@@ -85,18 +90,18 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
 
     let unreadable = |error: HistoryError| (Exit::BadInput, error.to_string(), None);
     let trials = run.trials().map_err(unreadable)?;
-    let recorded = trials
+    let recorded_trial = trials
         .iter()
-        .find(|trial| trial.number() == number)
+        .find(|trial| trial.number() == trial_number)
         .ok_or_else(|| {
             (
                 Exit::BadInput,
-                format!("{} has no trial {number}", run.id()),
+                format!("{} has no trial {trial_number}", run.id()),
                 Some("choose one with --trial"),
             )
         })?;
-    let facts: Facts = recorded.simulation().map_err(unreadable)?;
-    let recorded_plan: Plan = plan_of(&run, recorded).map_err(unreadable)?;
+    let facts: Facts = recorded_trial.simulation().map_err(unreadable)?;
+    let recorded_plan: Plan = plan_of(&run, recorded_trial).map_err(unreadable)?;
 
     let mut stored = run.resolved().map_err(unreadable)?;
     tally_platform_config::format()
@@ -110,10 +115,10 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
         })?;
     let experiment = tally_platform_config::format().with_seed(&stored, recorded_plan.seed);
 
-    let replayed = rerun(&run, &experiment, &recorded_plan, number, &facts, output)
+    let replayed = rerun(&run, &experiment, &recorded_plan, trial_number, &facts, output)
         .map_err(|problem| (Exit::Setup, problem, None))?;
     Ok(Replayed {
-        label: format!("{} trial {number}", run.id()),
+        label: format!("{} trial {trial_number}", run.id()),
         trace: replayed.trace,
         expected: facts.trace,
         violation: None,
@@ -124,14 +129,14 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
 fn rerun(
     run: &RunReader,
     experiment: &Experiment,
-    recorded: &Plan,
-    number: u32,
+    recorded_plan: &Plan,
+    trial_number: u32,
     facts: &Facts,
     output: &Output,
 ) -> Result<Facts, String> {
     let to_message = |error: &dyn std::fmt::Display| error.to_string();
     let plan = Arc::new(Plan::expand(experiment, tally_platform_config::format()));
-    if plan.fingerprint != recorded.fingerprint {
+    if plan.fingerprint != recorded_plan.fingerprint {
         return Err("this version of the program makes another plan of the experiment".to_owned());
     }
 
@@ -154,7 +159,7 @@ fn rerun(
     )
     .map_err(|error| to_message(&error))?
     .with_plugins(tally_runner::registry().history.plugins());
-    let trial = writer.trial(number).map_err(|error| to_message(&error))?;
+    let trial = writer.trial(trial_number).map_err(|error| to_message(&error))?;
 
     let watch = Watch::new(experiment, &plan, trial.directory());
     let costs = Costs {
@@ -162,7 +167,7 @@ fn rerun(
         ..Costs::default()
     };
     let setup = Setup {
-        number,
+        number: trial_number,
         plan: &plan,
         promises: experiment.promises(&plan),
         platform: experiment.platform(),
@@ -183,10 +188,16 @@ fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, Re
     let protocols =
         protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(PROTOCOLS_HELP)))?;
     let case = SwarmCase::new(seed, &protocols);
-    let report = swarm::run(&case, tally_platform_history::reference::evaluate, true);
+    let keep_event_lines = true;
+    let report = swarm::run(
+        &case,
+        tally_platform_history::reference::evaluate,
+        keep_event_lines,
+    );
     for line in &report.lines {
         output.line(line);
     }
+    // A seed has no record, so without `--expect` it is compared with a second run.
     let expected = match &args.expect {
         Some(expected) => expected.clone(),
         None => swarm::run(&case, tally_platform_history::reference::evaluate, false).trace,

@@ -32,7 +32,7 @@ pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global,
         flags,
         target,
         cluster: OnceCell::new(),
-        live_arms: RefCell::default(),
+        cluster_arms: RefCell::default(),
     };
     tally_commands::run::run(args, Some(&plugin), global, output)
 }
@@ -41,27 +41,28 @@ struct PlatformRun<'a> {
     bundle: Bundle,
     flags: &'a RunFlags,
     target: Location,
+    /// The cluster on which `prepare` installed the platform, kept for the cleanup hint.
     cluster: OnceCell<ClusterTarget>,
     /// The arms of all comparisons that the cluster must be able to run.
-    live_arms: RefCell<Vec<deploy::Arm>>,
+    cluster_arms: RefCell<Vec<deploy::Arm>>,
 }
 
 impl RunPlugin for PlatformRun<'_> {
     fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal> {
         let name = &experiment.name;
-        let named = |(problem, help)| (format!("{name}: {problem}"), help);
-        let mut all: Vec<Refusal> = unsupported::settings(experiment, self.target)
+        let prefix_name = |(problem, help)| (format!("{name}: {problem}"), help);
+        let mut refusals: Vec<Refusal> = unsupported::settings(experiment, self.target)
             .into_iter()
-            .map(named)
+            .map(prefix_name)
             .collect();
         let is_service = experiment.service().is_some();
         match (agents, self.target) {
-            (Some(_), Location::Sim) => all.push((
+            (Some(_), Location::Sim) => refusals.push((
                 "agents send real requests, and the target is `sim`".to_owned(),
                 "remove --agents and --in-cluster, or use --target local or kind".to_owned(),
             )),
             (Some(agents), Location::Local) if agents.in_cluster && !is_service => {
-                all.push((
+                refusals.push((
                     format!(
                         "--in-cluster needs a cluster, and `{}` does not run on one",
                         experiment.name
@@ -73,7 +74,7 @@ impl RunPlugin for PlatformRun<'_> {
         }
         if self.flags.attach && is_service {
             let problem = "--attach is for Tally's platform, and a file tests a service of your own";
-            all.push((problem.to_owned(), "leave it out".to_owned()));
+            refusals.push((problem.to_owned(), "leave it out".to_owned()));
         }
         if !experiment.policies().is_empty() {
             let policy = experiment.platform().scaler;
@@ -81,7 +82,7 @@ impl RunPlugin for PlatformRun<'_> {
                 "{name}: `{policy}` drives; the `policies` of [platform] are compared by `tally sim`"
             ));
         }
-        all
+        refusals
     }
 
     /// Parses the arms, and adds the experiment's own settings as an arm unless the list `is_complete`. Also returns
@@ -99,22 +100,26 @@ impl RunPlugin for PlatformRun<'_> {
                 "leave out --attach: every trial of every arm gets a platform of its own".to_owned(),
             )]);
         }
-        let named = Arm::parse_all(names, experiment, &|text| arms::parse(text, self.target.name()))?;
-        let on_cluster = named.iter().filter(|arm| !arm.is_simulated);
-        self.live_arms
+        let named_arms = Arm::parse_all(names, experiment, &|text| arms::parse(text, self.target.name()))?;
+        let on_cluster = named_arms.iter().filter(|arm| !arm.is_simulated);
+        self.cluster_arms
             .borrow_mut()
             .extend(on_cluster.map(|arm| deploy::Arm::of_label(&arm.label)));
 
-        let is_live = named.iter().any(arms::is_live);
-        let all = if is_complete {
-            named
+        let has_live_autoscaler = named_arms.iter().any(arms::is_live);
+        let all_arms = if is_complete {
+            named_arms
         } else {
-            arms::with_experiment_arm(named, experiment)
+            arms::with_experiment_arm(named_arms, experiment)
         };
-        Ok((arms::make_comparable(all, experiment, output), is_live))
+        Ok((
+            arms::make_comparable(all_arms, experiment, output),
+            has_live_autoscaler,
+        ))
     }
 
-    /// An experiment with default settings attaches to a plain `tally up`, and is recorded with the pool that it ran on.
+    /// With `--attach`, the overrides that adapt experiments to the shared pool of a plain `tally up`, so that their
+    /// records name the pool that they ran on. There are none if an experiment explicitly asks for another pool.
     fn changes(
         &self,
         experiments: &[(String, Experiment)],
@@ -123,8 +128,8 @@ impl RunPlugin for PlatformRun<'_> {
     ) -> Vec<(String, String)> {
         let shared = PlatformConfig::shared_pool();
         let asks_for_another_pool = experiments.iter().any(|(text, experiment)| {
-            let states = |key: &str| states_key(text, overrides, "platform", key);
-            (states("pools") || states("slots"))
+            let is_stated = |key: &str| states_key(text, overrides, "platform", key);
+            (is_stated("pools") || is_stated("slots"))
                 && (experiment.platform().pools, experiment.platform().slots) != (shared.pools, shared.slots)
         });
         if !self.flags.attach || asks_for_another_pool {
@@ -165,6 +170,7 @@ impl RunPlugin for PlatformRun<'_> {
         let flags = deploy::Flags {
             context: self.flags.cluster.context.clone(),
             gateway: self.flags.cluster.gateway,
+            // A dry run changes nothing, so it may name any context.
             any_context: true,
         };
         let cluster = deploy::resolve(&self.flags.target, &flags, self.bundle)
@@ -189,7 +195,8 @@ impl RunPlugin for PlatformRun<'_> {
             ..Platform::at(self.target)
         };
         if matches!(self.target, Location::Kind | Location::Kube) {
-            let installed = install_for_runs(self.bundle, target, cluster, &self.live_arms.borrow(), output)?;
+            let installed =
+                install_for_runs(self.bundle, target, cluster, &self.cluster_arms.borrow(), output)?;
             platform.cluster = Some((self.cluster.get_or_init(|| installed).clone(), deploy::Arm::Own));
         }
         settings.changes.extend(cluster.flags());

@@ -74,6 +74,7 @@ fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
         Role::Autoscaler => tally_platform_cluster::Role::Autoscaler,
         Role::Metrics => tally_platform_cluster::Role::Metrics,
         Role::Replica => tally_platform_cluster::Role::Replica,
+        // Of these, `run` passes only `Worker`; the others are listed to keep the match exhaustive.
         Role::Worker
         | Role::Supervisor
         | Role::ControlPlane

@@ -65,6 +65,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
 }
 
 /// Reads a list of protocols.
+#[deprecated = "parse_protocols"]
 pub(super) fn protocols(names: &[String]) -> Result<Vec<Protocol>, String> {
     let parse =
         |name: &String| Protocol::from_name(name.trim()).ok_or_else(|| format!("`{name}` is not a protocol"));
@@ -99,8 +100,8 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let requested = match PolicyChoice::read(args) {
-        Ok(requested) => requested,
+    let policy_choice = match PolicyChoice::read(args) {
+        Ok(policy_choice) => policy_choice,
         Err(problems) => {
             for (problem, help) in problems {
                 output.error(&problem, Some(&help));
@@ -109,22 +110,22 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         }
     };
 
-    let Some(mut set) = parse_overrides(&args.set, output) else {
+    let Some(mut overrides) = parse_overrides(&args.set, output) else {
         return Exit::BadInput;
     };
     if let Some(minutes) = args.minutes {
-        set.push(("phases.measure".to_owned(), format!("{}s", minutes * 60.0)));
+        overrides.push(("phases.measure".to_owned(), format!("{}s", minutes * 60.0)));
     }
 
     // All files are read before the first is run, so that an error in the last is reported at once.
     let mut loaded_by_point = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
-        for point in requested.points() {
-            let changes: Vec<_> = set.iter().chain(point).cloned().collect();
+        for point in policy_choice.points() {
+            let changes: Vec<_> = overrides.iter().chain(point).cloned().collect();
             match load_once_per_seed(file, &changes, args, output) {
                 Ok(loaded) => loaded_by_point.push((point, loaded)),
-                Err(worse) => exit = exit.worse(worse),
+                Err(load_exit) => exit = exit.worse(load_exit),
             }
         }
     }
@@ -143,7 +144,7 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .iter()
         .map(|(point, loaded)| (*point, experiments_of(loaded)))
         .collect();
-    match requested.plan(&cases, args, output) {
+    match policy_choice.plan(&cases, args, output) {
         Err(exit) => return exit,
         Ok(Some(plan)) => {
             let threads = args.jobs.unwrap_or_else(cores);
@@ -162,7 +163,7 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .flat_map(|(_, loaded)| loaded)
         .collect();
     let settings = Settings {
-        changes: set_flags(&set),
+        changes: set_flags(&overrides),
         ..Platform {
             costs,
             ..Platform::at(Location::Sim)
@@ -174,7 +175,8 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         output.error("--jobs has no effect here", Some(help));
         return Exit::BadInput;
     }
-    run_all(&experiments, &settings, false, None, output)
+    let fail_fast = false;
+    run_all(&experiments, &settings, fail_fast, None, output)
 }
 
 fn cores() -> usize {
@@ -194,21 +196,25 @@ fn assumed_costs(args: &Sim) -> Result<Costs, String> {
 /// One file, once per seed.
 fn load_once_per_seed(
     file: &Path,
-    set: &[(String, String)],
+    overrides: &[(String, String)],
     args: &Sim,
     output: &Output,
 ) -> Result<Vec<(String, Experiment)>, Exit> {
-    let first = match args.seed {
+    let first_seed = match args.seed {
         Some(seed) => seed,
-        None => load(file, set, output)?.1.seed,
+        None => {
+            let (_, experiment) = load(file, overrides, output)?;
+            experiment.seed
+        }
     };
     let load_seed = |index: u64| {
-        let seed = ("seed".to_owned(), first.wrapping_add(index).to_string());
-        let overrides: Vec<_> = set.iter().cloned().chain([seed]).collect();
-        let (source, mut experiment) = load(file, &overrides, output)?;
-        // The flag replaces the value of the file, but not one of `--set`.
+        let seed = ("seed".to_owned(), first_seed.wrapping_add(index).to_string());
+        let with_seed: Vec<_> = overrides.iter().cloned().chain([seed]).collect();
+        let (source, mut experiment) = load(file, &with_seed, output)?;
+        // `--start-delay` is already in the costs, which apply once the file's own delay is cleared. A delay from
+        // `--set` wins over both.
         if args.start_delay.is_some()
-            && set
+            && overrides
                 .iter()
                 .all(|(key, _)| key.replace('-', "_") != "platform.start_delay")
         {

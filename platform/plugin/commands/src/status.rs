@@ -51,7 +51,8 @@ pub(crate) fn run(args: &Status, output: &Output) -> Exit {
 
 /// Why the state file cannot be read.
 pub(super) fn state_file_error(file: &StateFile, error: &std::io::Error) -> String {
-    // The error for another user's platform already names its directory.
+    // The error for another user's platform already names its directory. Unlike an error of the operating
+    // system, it has an inner error.
     if error.get_ref().is_some() && error.kind() == std::io::ErrorKind::PermissionDenied {
         return error.to_string();
     }
@@ -69,7 +70,7 @@ pub(super) fn state_file_help(error: &std::io::Error) -> &'static str {
 
 fn print_status(state: &State, local_status: &LocalStatus, output: &Output) {
     // `--json` passes on the whole response, with whatever keys the release of the running platform has.
-    let platform: Value = Client::new(state.http, STATUS_TIMEOUT)
+    let gateway_status: Value = Client::new(state.http, STATUS_TIMEOUT)
         .status()
         .ok()
         .and_then(|reply| serde_json::from_slice(&reply.body).ok())
@@ -94,7 +95,7 @@ fn print_status(state: &State, local_status: &LocalStatus, output: &Output) {
         local_status.pods.len()
     ));
 
-    match GatewayStatus::deserialize(&platform) {
+    match GatewayStatus::deserialize(&gateway_status) {
         Ok(status) => print_backlog(&status, output),
         // The supervisor responds even while the gateway is down.
         Err(_) => output.line("pending        null"),
@@ -106,7 +107,7 @@ fn print_status(state: &State, local_status: &LocalStatus, output: &Output) {
     let pods: Vec<_> = local_status.pods.iter().map(|occupant| &occupant.pod).collect();
     output.document(&json!({
         "running": true, "http": state.http, "control_plane": control, "pods": pods,
-        "faults": local_status.faults, "platform": platform,
+        "faults": local_status.faults, "platform": gateway_status,
     }));
 }
 
@@ -144,6 +145,7 @@ const ROLES: [&str; 4] = ["supervisor", "control-plane", "worker", "replica"];
 /// A process of a platform on this machine.
 #[derive(Debug)]
 pub(super) struct Member {
+    #[deprecated = "pid"]
     pub(super) id: u32,
     command: String,
     is_orphan: bool,
@@ -153,35 +155,36 @@ pub(super) struct Member {
 pub(super) fn orphan_processes() -> Vec<(u32, String)> {
     let orphans = members()
         .into_iter()
-        .filter(|member| member.is_orphan && !is_recorded(member.id));
+        .filter(|member| member.is_orphan && !is_recorded_supervisor(member.id));
     let orphans = orphans.map(|member| (member.id, member.command));
     orphans.chain(tally_programs::leftovers()).collect()
 }
 
 /// Whether a state directory records this process as its supervisor, which outlives `tally up` on purpose.
-fn is_recorded(id: u32) -> bool {
-    let records = |file: StateFile| matches!(file.read(), Ok(Some(state)) if state.process == id);
+fn is_recorded_supervisor(id: u32) -> bool {
+    let names_this_process = |file: StateFile| matches!(file.read(), Ok(Some(state)) if state.process == id);
     // A supervisor's standard error is `data/logs/supervisor.log` in its own state directory.
     let log = std::fs::read_link(format!("/proc/{id}/fd/2")).unwrap_or_default();
-    records(StateFile::locate())
-        || log
-            .ancestors()
-            .nth(3)
+    let state_dir = log.ancestors().nth(3);
+    names_this_process(StateFile::locate())
+        || state_dir
             .map(StateFile::in_folder)
-            .is_some_and(records)
+            .is_some_and(names_this_process)
 }
 
 /// Every process of a platform on this machine that this user may inspect, whoever its parent is.
+#[deprecated = "platform_processes"]
 pub(super) fn members() -> Vec<Member> {
-    Process::all().iter().filter_map(member).collect()
+    Process::all().iter().filter_map(as_member).collect()
 }
 
 /// True if the process has a file open under `dir`. False for processes of other users, which cannot be inspected.
 pub(super) fn has_open_file_in(id: u32, dir: &Path) -> bool {
-    let Ok(open) = std::fs::read_dir(format!("/proc/{id}/fd")) else {
+    let Ok(descriptors) = std::fs::read_dir(format!("/proc/{id}/fd")) else {
         return false;
     };
-    open.flatten()
+    descriptors
+        .flatten()
         .filter_map(|entry| std::fs::read_link(entry.path()).ok())
         .any(|file| file.starts_with(dir))
 }
@@ -191,23 +194,28 @@ pub(super) fn is_running(id: u32) -> bool {
     Process::read(id).is_some_and(|process| process.is_alive())
 }
 
-fn member(process: &Process) -> Option<Member> {
-    let (id, parent, parts) = (process.id, process.parent, process.arguments());
-    let is_role = parts.get(2).is_some_and(|role| ROLES.contains(&role.as_str()));
-    if parts.get(1).map(String::as_str) != Some("serve") || !is_role || !is_on_host(id) {
+/// Recognizes a process whose command line is `tally serve ROLE ...`.
+fn as_member(process: &Process) -> Option<Member> {
+    let id = process.id;
+    let parent = process.parent;
+    let arguments = process.arguments();
+    let is_role = arguments
+        .get(2)
+        .is_some_and(|role| ROLES.contains(&role.as_str()));
+    if arguments.get(1).map(String::as_str) != Some("serve") || !is_role || !is_on_host(id) {
         return None;
     }
     Some(Member {
         id,
-        command: parts[1..].join(" ").trim().to_owned(),
+        command: arguments[1..].join(" ").trim().to_owned(),
         is_orphan: is_orphan(executable_name(id).as_deref(), executable_name(parent).as_deref()),
     })
 }
 
 /// Whether the process that started this one is gone. It was this program too, so a parent that is another program (process 1,
 /// or the nearest subreaper, such as a user's service manager) has adopted an orphan.
-fn is_orphan(own: Option<&str>, parent: Option<&str>) -> bool {
-    parent.is_none() || parent != own
+fn is_orphan(own_executable: Option<&str>, parent: Option<&str>) -> bool {
+    parent.is_none() || parent != own_executable
 }
 
 /// The name of a process's executable, even if the file was replaced meanwhile.

@@ -26,7 +26,7 @@ pub(super) struct PolicyChoice {
     policies: Vec<Scaler>,
     /// The user's own scaling program, if it is among the policies.
     program: Option<String>,
-    grid: Vec<Changes>,
+    points: Vec<Changes>,
     has_sweep: bool,
 }
 
@@ -60,7 +60,7 @@ impl PolicyChoice {
         if !programs.is_empty() {
             policies.push(Scaler::Program);
         }
-        let grid = grid(&args.sweep).unwrap_or_else(|found| {
+        let points = sweep_points(&args.sweep).unwrap_or_else(|found| {
             problems.extend(found);
             Vec::new()
         });
@@ -68,7 +68,7 @@ impl PolicyChoice {
             Ok(Self {
                 policies,
                 program: programs.into_iter().next(),
-                grid,
+                points,
                 has_sweep: !args.sweep.is_empty(),
             })
         } else {
@@ -78,14 +78,14 @@ impl PolicyChoice {
 
     /// The points of the sweep; a single one without changes if there is no sweep.
     pub(super) fn points(&self) -> &[Changes] {
-        &self.grid
+        &self.points
     }
 
     /// The comparison that flags or files ask for; none if every file is to be run as it is. `loaded` has the experiments
     /// with every seed at every point.
     ///
     /// # Errors
-    /// A file with faults, or nothing in common.
+    /// If a file has faults, or the user's scaling program cannot be used.
     pub(super) fn plan(
         &self,
         loaded: &[(&Changes, Vec<Experiment>)],
@@ -113,7 +113,8 @@ impl PolicyChoice {
             return Ok(None);
         }
 
-        let mut refused = false;
+        let mut is_refused = false;
+        // This configuration serves only to check the program before anything runs.
         let with_program = PlatformConfig {
             scaling: Scaling {
                 program: self.program.clone(),
@@ -122,7 +123,7 @@ impl PolicyChoice {
             ..PlatformConfig::default()
         };
         if let Err(problem) = own_policy::program(&with_program) {
-            refused = true;
+            is_refused = true;
             output.error(
                 &problem,
                 Some("`--policies` names a program from the folder that you are in"),
@@ -130,7 +131,7 @@ impl PolicyChoice {
         }
 
         for experiment in experiments().filter(|experiment| !experiment.faults.is_empty()) {
-            refused = true;
+            is_refused = true;
             output.error(
                 &format!(
                     "{} has faults, and a comparison of policies runs none",
@@ -139,11 +140,11 @@ impl PolicyChoice {
                 Some("leave the file out, or run it with `tally run --target sim`"),
             );
         }
-        if refused {
+        if is_refused {
             return Err(Exit::BadInput);
         }
 
-        let case = |(point, seeds): &(&Changes, Vec<Experiment>)| {
+        let to_case = |(point, seeds): &(&Changes, Vec<Experiment>)| {
             let mut seeds = seeds.clone();
             if self.program.is_some() {
                 for experiment in &mut seeds {
@@ -153,7 +154,7 @@ impl PolicyChoice {
             Case::new(point, seeds)
         };
         Ok(Some(PolicyPlan {
-            cases: loaded.iter().map(case).collect(),
+            cases: loaded.iter().map(to_case).collect(),
             policies,
             repro: reproduction_command(args),
         }))
@@ -181,9 +182,9 @@ fn parse_policies(list: &[String]) -> (Vec<Scaler>, Vec<String>) {
 }
 
 /// Every combination of the values of a sweep; a single one without changes if there is no sweep.
-fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
+fn sweep_points(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
     let mut problems = Vec::new();
-    let mut grid: Vec<Changes> = vec![Vec::new()];
+    let mut points: Vec<Changes> = vec![Vec::new()];
     for flag in sweep {
         let pair = flag.split_once('=').filter(|(key, values)| {
             !key.trim().is_empty() && values.split(',').all(|value| !value.trim().is_empty())
@@ -193,22 +194,23 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
             problems.push((format!("--sweep {flag} is not a key with values"), help));
             continue;
         };
-        let extended = grid.iter().flat_map(|point| {
+        let extended = points.iter().flat_map(|point| {
             values.split(',').map(move |value| {
                 let change = (key.trim().to_owned(), value.trim().to_owned());
                 point.iter().cloned().chain([change]).collect()
             })
         });
-        grid = extended.take(MAX_POINTS + 1).collect();
+        // One point over the limit is enough to report it below, without building a huge product.
+        points = extended.take(MAX_POINTS + 1).collect();
     }
-    if grid.len() > MAX_POINTS {
+    if points.len() > MAX_POINTS {
         problems.push((
             format!("the sweep has more than {MAX_POINTS} points"),
             "name fewer values".to_owned(),
         ));
     }
     if problems.is_empty() {
-        Ok(grid)
+        Ok(points)
     } else {
         Err(problems)
     }
@@ -218,9 +220,9 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
 fn reproduction_command(args: &Sim) -> String {
     let mut words = vec!["tally".to_owned(), "sim".to_owned()];
     words.extend(args.files.iter().map(|file| display_path(file)));
-    let mut flag = |name: &str, value: &str| words.extend([name.to_owned(), value.to_owned()]);
+    let mut add_flag = |name: &str, value: &str| words.extend([name.to_owned(), value.to_owned()]);
     if !args.policies.is_empty() {
-        flag("--policies", &args.policies.join(","));
+        add_flag("--policies", &args.policies.join(","));
     }
     for (name, value) in [
         ("--seeds", args.seeds.map(|seeds| seeds.to_string())),
@@ -229,14 +231,14 @@ fn reproduction_command(args: &Sim) -> String {
         ("--start-delay", args.start_delay.clone()),
     ] {
         if let Some(value) = value {
-            flag(name, &value);
+            add_flag(name, &value);
         }
     }
     for pair in &args.set {
-        flag("--set", pair);
+        add_flag("--set", pair);
     }
     for sweep in &args.sweep {
-        flag("--sweep", sweep);
+        add_flag("--sweep", sweep);
     }
     tally_runner::run::shell_line(&words)
 }

@@ -63,7 +63,8 @@ start_timeout = "3m"
     for number in 0..functions {
         let index = number % FUNCTIONS_PER_GROUP;
         let millis = MEAN_DURATIONS_MS[index % MEAN_DURATIONS_MS.len()];
-        let rate = TOP_CALLS_PER_HOUR / (index as f64 + 1.0).powf(SKEW);
+        let rank = index as f64 + 1.0;
+        let calls_per_hour = TOP_CALLS_PER_HOUR / rank.powf(SKEW);
         // Writing to a string cannot fail.
         let _ = writeln!(
             platform,
@@ -75,7 +76,7 @@ start_timeout = "3m"
 [[load]]
 name = "f{number:02}"
 pattern = "poisson"
-rate = "{rate:.0}/h"
+rate = "{calls_per_hour:.0}/h"
 expr = ["f{number:02}(1)"]
 "#
         );

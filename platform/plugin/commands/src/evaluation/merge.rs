@@ -9,7 +9,7 @@ use tally_platform_reports::Venue;
 use super::TOPICS;
 
 /// Begins the line that names the command and the build.
-const ORIGIN: &str = "Written by `";
+const ORIGIN_PREFIX: &str = "Written by `";
 
 /// Whether a report has the title of `venue`.
 pub(super) fn has_title_of(venue: Venue, report: &str) -> bool {
@@ -45,22 +45,24 @@ fn is_finding_of(paragraph: &str, title: &str) -> bool {
 /// `new`, with the sections, findings and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
 /// its build. Simulated and measured reports, whose titles differ, are never mixed.
 pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
+    // An editor may have added a byte order mark or Windows line endings.
     let earlier = earlier.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     if new.lines().next() != earlier.lines().next() {
         return new.to_owned();
     }
     let (mut findings, mut rows, mut sections) = (Vec::new(), Vec::new(), Vec::new());
     for title in TOPICS.iter().map(|topic| topic.title) {
-        let is_kept = section(new, title).is_none();
-        let report = if is_kept { &earlier } else { new };
+        let is_from_earlier = section(new, title).is_none();
+        let report = if is_from_earlier { &earlier } else { new };
         let Some(text) = section(report, title) else {
             continue;
         };
         findings.extend(opening(report).lines().filter(|line| is_finding_of(line, title)));
         rows.extend(opening(report).lines().filter(|line| is_row_of(line, title)));
         sections.push(format!("## {title}"));
-        if is_kept && !text.contains(ORIGIN) {
-            let origin = report.lines().find(|line| line.starts_with(ORIGIN));
+        // A section that survived an earlier merge already names its origin.
+        if is_from_earlier && !text.contains(ORIGIN_PREFIX) {
+            let origin = report.lines().find(|line| line.starts_with(ORIGIN_PREFIX));
             sections.extend(origin.map(|line| format!("Kept from an earlier report. {line}")));
         }
         sections.push(text.to_owned());

@@ -36,17 +36,22 @@ pub(crate) struct Topic {
     /// What is run.
     pub(super) description: &'static str,
     /// The arms on a cluster. With `None`, the topic is simulated on every target.
+    #[deprecated = "cluster_arms"]
     pub(super) on_cluster: Option<Arms>,
     /// The arms in the simulation and on local processes, where Kubernetes is modelled. With `None`, the topic needs a
     /// cluster.
+    #[deprecated = "modelled_arms"]
     pub(super) modelled: Option<Arms>,
     /// Whether a cluster runs it only if `--only` names it. With these topics, the whole would take over two hours.
     pub is_extra: bool,
     /// The default number of trials of each arm.
+    #[deprecated = "default_trials"]
     pub(super) trials: u32,
     /// Keys of the comparison's numbers that the report shows.
+    #[deprecated = "metric_keys"]
     pub(super) numbers: &'static [&'static str],
     /// How many of them the summary shows.
+    #[deprecated = "metrics_in_summary"]
     pub(super) summarized: usize,
 }
 
@@ -61,6 +66,7 @@ pub(super) enum Question {
     Recovery,
 }
 
+/// A topic's arms at one venue, with the text that introduces them in the report.
 #[derive(Debug)]
 pub(crate) struct Arms {
     /// The tuned baseline, the platform's arm of the summary, then the others.
@@ -78,16 +84,16 @@ impl Topic {
         matches!(self.question, Question::Cost | Question::Scaling)
     }
 
-    /// Where it runs in an evaluation on `wanted`.
-    pub(super) const fn venue(&self, wanted: Venue) -> Venue {
+    /// Where it runs in an evaluation on `requested_venue`.
+    pub(super) const fn venue(&self, requested_venue: Venue) -> Venue {
         if self.on_cluster.is_some() {
-            wanted
+            requested_venue
         } else {
             Venue::Simulation
         }
     }
 
-    /// None if it cannot run there.
+    /// Its arms at `venue`, or `None` if it cannot run there.
     pub(crate) const fn arms(&self, venue: Venue) -> Option<&Arms> {
         match (venue, &self.on_cluster) {
             (Venue::Cluster, Some(arms)) => Some(arms),
@@ -95,6 +101,7 @@ impl Topic {
         }
     }
 
+    #[deprecated = "describe_method"]
     pub(super) fn method(&self, venue: Venue) -> String {
         format!(
             "{} {}",
@@ -104,9 +111,9 @@ impl Topic {
     }
 
     /// The experiment of every arm and pair.
-    pub(super) fn plan(&self, wanted: Venue, trials: Option<u32>) -> Result<ComparisonPlan, String> {
-        let venue = self.venue(wanted);
-        let shared = self.parse(&[])?;
+    pub(super) fn plan(&self, requested_venue: Venue, trials: Option<u32>) -> Result<ComparisonPlan, String> {
+        let venue = self.venue(requested_venue);
+        let base_experiment = self.parse(&[])?;
         let mut plan = ComparisonPlan {
             source: (self.source)(),
             experiments: Vec::new(),
@@ -121,28 +128,39 @@ impl Topic {
             }
 
             let pairs = (0..trials.unwrap_or(self.trials)).map(|pair| {
-                self.parse(&[changes.clone(), self.changes_of_pair(&shared, venue, pair)].concat())
+                self.parse(
+                    &[
+                        changes.clone(),
+                        self.changes_of_pair(&base_experiment, venue, pair),
+                    ]
+                    .concat(),
+                )
             });
             plan.experiments.push(pairs.collect::<Result<_, _>>()?);
             plan.arms.push(Arm {
                 label: (*label).to_owned(),
                 changes,
-                is_simulated: venue != wanted,
+                is_simulated: venue != requested_venue,
             });
         }
         Ok(plan)
     }
 
-    fn changes_of_pair(&self, shared: &Experiment, venue: Venue, pair: u32) -> Vec<(String, String)> {
-        let seed = seed(shared.seed, pair);
+    fn changes_of_pair(
+        &self,
+        base_experiment: &Experiment,
+        venue: Venue,
+        pair: u32,
+    ) -> Vec<(String, String)> {
+        let seed = seed(base_experiment.seed, pair);
         let mut changes = vec![change("seed", seed), change("trials", 1)];
 
         // The other venues delay the whole load by a part of the HPA's sync period. Here the surge moves instead.
         if venue == Venue::Processes && self.question == Question::Scaling {
-            let period = shared.platform().scaling.hpa.period;
+            let period = base_experiment.platform().scaling.hpa.period;
             let times = [
                 ("load.surge.at", SURGE_AT + sync_phase(period, seed)),
-                ("phases.measure", shared.phases.measure + period),
+                ("phases.measure", base_experiment.phases.measure + period),
             ];
             changes.extend(times.map(|(key, time)| change(key, format!("{}ms", time.as_millis()))));
         }

@@ -15,58 +15,69 @@ const TRIALS: u32 = 6;
 const SCALER: &str = "platform.scaler";
 const PROTOCOL: &str = "platform.protocol";
 const POOLS: &str = "platform.pools";
-const MIN: &str = "platform.min";
-const MAX: &str = "platform.max";
+const MIN_SETS: &str = "platform.min";
+const MAX_SETS: &str = "platform.max";
 const THRESHOLD_KEY: &str = "platform.threshold";
-const TARGET: &str = "platform.hpa.target";
+const HPA_TARGET: &str = "platform.hpa.target";
 const DOWN_WINDOW: &str = "platform.hpa.down_window";
 
 /// Beside a live autoscaler, the platform's own policy is idle.
 const LIVE_HPA: (&str, &str) = (SCALER, "fixed-1");
 const HPA_MODEL: (&str, &str) = (SCALER, "hpa");
-const SHARED: (&str, &str) = (POOLS, "shared");
+const SHARED_POOL: (&str, &str) = (POOLS, "shared");
 const PER_FUNCTION: (&str, &str) = (POOLS, "per-function");
 const QUICK_SYNC: (&str, &str) = ("platform.hpa.period", "1s");
-const TUNED_TARGET: (&str, &str) = (TARGET, "16");
+const TUNED_TARGET: (&str, &str) = (HPA_TARGET, "16");
 const TUNED_WINDOW: (&str, &str) = (DOWN_WINDOW, "60s");
 /// Scales up as soon as a task waits.
-const EAGER: (&str, &str) = (TARGET, "1");
+const EAGER: (&str, &str) = (HPA_TARGET, "1");
 
 // The results of tests/benchmarks/tune.py.
-const PER_FUNCTION_MAX: (&str, &str) = (MAX, "2");
+const PER_FUNCTION_MAX: (&str, &str) = (MAX_SETS, "2");
 const PER_FUNCTION_THRESHOLD: (&str, &str) = (THRESHOLD_KEY, "1");
 const KPA_PER_FUNCTION: ArmSpec = (
     "kpa+per-function",
     &[
         (SCALER, "kpa"),
         PER_FUNCTION,
-        (MIN, "0"),
-        (MAX, "2"),
+        (MIN_SETS, "0"),
+        (MAX_SETS, "2"),
         (THRESHOLD_KEY, "1"),
     ],
 );
-const POOL_OF_TWENTY: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "5")]);
-const POOL_OF_HUNDRED: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "25")]);
+const POOL_FOR_TWENTY_FUNCTIONS: ArmSpec = (
+    "kalman+shared",
+    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "5")],
+);
+const POOL_FOR_HUNDRED_FUNCTIONS: ArmSpec = (
+    "kalman+shared",
+    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "25")],
+);
 const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
-const BURST_MAX: (&str, &str) = (MAX, "3");
-const BURST_TARGET: (&str, &str) = (TARGET, "1");
+const BURST_MAX: (&str, &str) = (MAX_SETS, "3");
+const BURST_TARGET: (&str, &str) = (HPA_TARGET, "1");
 const BURST_WINDOW: (&str, &str) = (DOWN_WINDOW, "0s");
 const BURST_KALMAN: ArmSpec = (
     "kalman",
     &[
         (SCALER, "kalman"),
-        SHARED,
-        (MAX, "12"),
+        SHARED_POOL,
+        (MAX_SETS, "12"),
         ("platform.scale_down_after", "1s"),
     ],
 );
 const BURST_FIXED: ArmSpec = (
     "fixed-12",
-    &[(SCALER, "fixed-12"), SHARED, (MIN, "12"), (MAX, "12")],
+    &[
+        (SCALER, "fixed-12"),
+        SHARED_POOL,
+        (MIN_SETS, "12"),
+        (MAX_SETS, "12"),
+    ],
 );
-const SLOTS_MAX: (&str, &str) = (MAX, "2");
-const SLOTS_TARGET: (&str, &str) = (TARGET, "16");
-const SLOTS_KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman"), (MAX, "1")]);
+const SLOTS_MAX: (&str, &str) = (MAX_SETS, "2");
+const SLOTS_TARGET: (&str, &str) = (HPA_TARGET, "16");
+const SLOTS_KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman"), (MAX_SETS, "1")]);
 
 const HPA_PER_FUNCTION: ArmSpec = (
     "hpa+per-function",
@@ -74,8 +85,9 @@ const HPA_PER_FUNCTION: ArmSpec = (
 );
 const KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman")]);
 const THRESHOLD: ArmSpec = ("threshold", &[(SCALER, "threshold")]);
-const FIXED: ArmSpec = ("fixed-3", &[(SCALER, "fixed-3")]);
+const FIXED_THREE: ArmSpec = ("fixed-3", &[(SCALER, "fixed-3")]);
 const KNATIVE: ArmSpec = ("kpa", &[(SCALER, "kpa")]);
+/// In the replicated arms of the recovery topic, `fault.N.role` chooses the member that each fault hits.
 const DIRECT: ArmSpec = (
     "direct",
     &[
@@ -156,14 +168,14 @@ pub(crate) const TOPICS: &[Topic] = &[
                     "hpa-queue+per-function",
                     &[LIVE_HPA, PER_FUNCTION, PER_FUNCTION_MAX, PER_FUNCTION_THRESHOLD],
                 ),
-                POOL_OF_TWENTY,
+                POOL_FOR_TWENTY_FUNCTIONS,
                 KPA_PER_FUNCTION,
             ],
             description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
                 pods of the second are created and probed by the platform, which is quicker than a Deployment.",
         }),
         modelled: Some(Arms {
-            all: &[HPA_PER_FUNCTION, POOL_OF_TWENTY, KPA_PER_FUNCTION],
+            all: &[HPA_PER_FUNCTION, POOL_FOR_TWENTY_FUNCTIONS, KPA_PER_FUNCTION],
             description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
         }),
         trials: TRIALS,
@@ -183,7 +195,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             one. The pool may grow five times as large.",
         on_cluster: None,
         modelled: Some(Arms {
-            all: &[HPA_PER_FUNCTION, POOL_OF_HUNDRED, KPA_PER_FUNCTION],
+            all: &[HPA_PER_FUNCTION, POOL_FOR_HUNDRED_FUNCTIONS, KPA_PER_FUNCTION],
             description: "This topic runs in virtual time on every target, against models of both autoscalers.",
         }),
         trials: TRIALS,
@@ -367,7 +379,7 @@ pub(crate) const TOPICS: &[Topic] = &[
                 ("hpa+tuned", &[HPA_MODEL, TUNED_TARGET, TUNED_WINDOW]),
                 KALMAN,
                 ("hpa", &[HPA_MODEL]),
-                FIXED,
+                FIXED_THREE,
             ],
             description: "This topic runs in virtual time on every target, against models of a HorizontalPodAutoscaler.",
         }),

@@ -11,9 +11,7 @@ use std::time::{Duration, Instant};
 use tally_base::nanos;
 use tally_config::Plan;
 use tally_history::{InvalidReason, TrialValidity};
-use tally_model::{
-    CertifiedTask, Instant as Moment, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite,
-};
+use tally_model::{CertifiedTask, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite};
 use tally_platform_history::elasticity::{Criteria, LayerTrace, Scores, ServedTask, StepCurve};
 use tally_platform_history::reference::evaluate;
 use tally_platform_target::{DrainDeadline, DrainEnd, PendingWork};
@@ -35,14 +33,14 @@ const TASK_OVERHEAD: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Scenario {
     plan: Arc<Plan>,
-    /// One for each request of the plan itself.
+    /// The outcome of each request in the plan's schedule, by request number.
     expected: Vec<Outcome>,
 }
 
 /// The result of running one policy.
 #[derive(Debug)]
 pub(crate) struct PolicyResult {
-    /// Of all layers that had tasks.
+    /// The combined scores of all layers that had tasks.
     pub scores: Scores,
     /// The number of ready sets in all layers over time, since the start of the plan.
     pub supply: StepCurve,
@@ -63,8 +61,10 @@ pub(crate) struct PolicyResult {
     /// Number of simulation events.
     pub events: u64,
     /// Wall-clock seconds.
+    #[deprecated = "wall_seconds"]
     pub real: f64,
     /// Seconds of virtual time.
+    #[deprecated = "simulated_seconds"]
     pub simulated: f64,
 }
 
@@ -79,7 +79,7 @@ impl Scenario {
     }
 
     /// Whether anything is due in the measure phase.
-    fn is_measured(&self) -> bool {
+    fn has_load_in_measure_phase(&self) -> bool {
         let measure = self.plan.measure_start()..self.plan.measure_end();
         !self.plan.closed.is_empty()
             || self
@@ -126,12 +126,12 @@ impl Scenario {
 
         // After a long enough silence, pending requests count as lost rather than overdue.
         let mut deadline = DrainDeadline::new(samples.last_answer, plan.phases.drain, &platform.timing);
-        let is_idle = deadline.check(world.now(), 0) == Some(DrainEnd::Idle)
+        let are_pending_lost = deadline.check(world.now(), 0) == Some(DrainEnd::Idle)
             && deadline.needed_drain(samples.pending_work).is_none();
 
         let scored = samples.score();
         Ok(PolicyResult {
-            overdue: if is_idle { 0 } else { scored.overdue },
+            overdue: if are_pending_lost { 0 } else { scored.overdue },
             invalid_reason: validity.reason().or_else(|| scored.invalid_reason.clone()),
             events: world.work().events,
             real: started.elapsed().as_secs_f64(),
@@ -200,10 +200,11 @@ impl<'a> ArmSamples<'a> {
         };
         self.last_answer = request.done.unwrap_or(self.last_answer);
 
-        let known = usize::try_from(request.n)
+        // The requests of closed loops are not in the schedule, so they are evaluated now.
+        let precomputed = usize::try_from(request.n)
             .ok()
             .and_then(|n| self.scenario.expected.get(n));
-        let is_correct = match known {
+        let is_correct = match precomputed {
             Some(expected) => *expected == answer.outcome,
             None => evaluate(&request.expression) == answer.outcome,
         };
@@ -246,7 +247,8 @@ impl<'a> ArmSamples<'a> {
             .map(|(layer, demand)| Scores::against(layer, demand, &criteria))
             .collect();
         PolicyResult {
-            invalid_reason: (!self.scenario.is_measured()).then(|| "no request was due".to_owned()),
+            invalid_reason: (!self.scenario.has_load_in_measure_phase())
+                .then(|| "no request was due".to_owned()),
             scores: Scores::combine(&scores),
             supply: StepCurve::sum(layers.iter().map(|layer| &layer.supply)),
             demand: StepCurve::sum(demands.iter()),
@@ -255,6 +257,7 @@ impl<'a> ArmSamples<'a> {
             wrong: self.wrong,
             refused: self.refused,
             failed: self.failed,
+            // `simulate` fills in these three.
             events: 0,
             real: 0.0,
             simulated: 0.0,
@@ -274,6 +277,7 @@ impl<'a> ArmSamples<'a> {
             layers.push(LayerTrace {
                 tasks,
                 supply: self.set_count_curve(layer, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
+                // A set exists from the moment at which the cluster accepts the call to create it.
                 existing: self.set_count_curve(layer, Step::CallAccepted, &[Step::SetDeleted]),
                 desired: self.desired_sets_curve(layer),
                 time: (plan.measure_start(), plan.measure_end()),
@@ -288,11 +292,7 @@ impl<'a> ArmSamples<'a> {
             .observations
             .iter()
             .filter(move |observation| observation.operation == Some(layer));
-        events.map(|observation| (self.at(observation.at), observation))
-    }
-
-    const fn at(&self, moment: Moment) -> u64 {
-        self.trial_start.at(moment)
+        events.map(|observation| (self.trial_start.at(observation.at), observation))
     }
 
     /// The number of sets between their first `begin` and their first event in `ends`, over time.
@@ -307,20 +307,21 @@ impl<'a> ArmSamples<'a> {
                 ended_at.get_or_insert(time);
             }
         }
-        let begun = lifetimes
-            .values()
-            .filter_map(|(begin, end)| Some(((*begin)?, *end)));
-        let mut changes: Vec<(u64, f64)> = begun
-            .flat_map(|(begin, end)| [Some((begin, 1.0)), end.map(|end| (end, -1.0))])
-            .flatten()
-            .collect();
+        let mut changes: Vec<(u64, f64)> = Vec::new();
+        for (began_at, ended_at) in lifetimes.into_values() {
+            let Some(began_at) = began_at else { continue };
+            changes.push((began_at, 1.0));
+            if let Some(ended_at) = ended_at {
+                changes.push((ended_at, -1.0));
+            }
+        }
         changes.sort_by_key(|(time, _)| *time);
         let mut count = 0.0;
-        let sum = |(time, change): (u64, f64)| {
+        let running_total = |(time, change): (u64, f64)| {
             count += change;
             (time, count)
         };
-        changes.into_iter().map(sum).collect()
+        changes.into_iter().map(running_total).collect()
     }
 
     fn desired_sets_curve(&self, layer: Layer) -> StepCurve {

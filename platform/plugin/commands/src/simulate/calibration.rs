@@ -25,7 +25,8 @@ pub(crate) struct MachineCosts {
 }
 
 impl MachineCosts {
-    /// `costs` on this machine.
+    /// Replaces the parts of `costs` that depend on the machine.
+    #[deprecated = "apply_to"]
     pub(crate) fn apply(self, costs: Costs) -> Costs {
         let micros = |micros: u32| Duration::from_micros(micros.into());
         let cpus = self.cpus.clamp(1, 1_024);
@@ -56,7 +57,7 @@ pub(crate) struct Calibration {
 impl Calibration {
     pub(crate) const VERSION: u32 = 1;
 
-    /// None if `runs_dir` has none.
+    /// Reads the calibration in `runs_dir`, if there is one.
     pub(crate) fn load(runs_dir: &Path) -> Result<Option<Self>, String> {
         let path = runs_dir.join(FILE);
         let unusable = |problem: &dyn std::fmt::Display| {
@@ -69,18 +70,18 @@ impl Calibration {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(|error| unusable(&error))?,
         };
-        let found: Self =
+        let calibration: Self =
             serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| unusable(&error))?;
-        if found.schema_version != Self::VERSION {
+        if calibration.schema_version != Self::VERSION {
             return Err(unusable(&format!(
                 "version {} is not supported",
-                found.schema_version
+                calibration.schema_version
             )));
         }
-        if found.predictions.is_empty() {
+        if calibration.predictions.is_empty() {
             return Err(unusable(&"it has no predictions"));
         }
-        Ok(Some(found))
+        Ok(Some(calibration))
     }
 
     /// Returns the path of the file.

@@ -23,9 +23,9 @@ pub(crate) struct Facts {
     pub cpu_seconds: f64,
     /// Simulation events that were delivered to a state machine.
     pub events: u64,
-    /// Of these, to machines of the platform itself.
+    /// How many of these events went to the platform's own state machines.
     pub turns: u64,
-    /// Seconds that pods existed, over all.
+    /// The lifetimes of all pods, summed.
     pub pod_seconds: f64,
     /// Seconds that sets existed, by layer; see [`Facts::by_layer`].
     pub set_seconds: Vec<f64>,
@@ -49,6 +49,7 @@ fn default_pod_start() -> Duration {
 
 impl Facts {
     /// A one-line summary.
+    #[deprecated = "summary_line"]
     pub(crate) fn line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",
@@ -60,11 +61,9 @@ impl Facts {
             self.trace
         )
     }
-}
 
-impl Facts {
-    /// One value for each operator's layer, and for later layers only if one of them had sets; positions are those of
-    /// a sample.
+    /// Sums `seconds` by each layer's position in a `LayerSample`. The arithmetic operators come first, and the
+    /// positions after them are left out if they are all zero.
     pub(crate) fn by_layer(seconds: &ByLayer<f64>) -> Vec<f64> {
         let mut sums = vec![0.0; Layer::NAMED.len()];
         for (layer, seconds) in seconds.iter() {

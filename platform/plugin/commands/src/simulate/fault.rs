@@ -44,10 +44,11 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    pub(super) fn new(spec: FaultSpec, platform: &PlatformConfig, loaded: &BTreeSet<Layer>) -> Self {
-        let cx = Silent(|| 0, || false);
-        let injection = spec.injection(&cx);
-        let resolved = Selection::of(platform, loaded, &injection).and_then(|selection| {
+    pub(super) fn new(spec: FaultSpec, platform: &PlatformConfig, loaded_layers: &BTreeSet<Layer>) -> Self {
+        // Nothing is injected through this context, so its clock stands at 0 and it is never cancelled.
+        let context = Silent(|| 0, || false);
+        let injection = spec.injection(&context);
+        let resolved = Selection::of(platform, loaded_layers, &injection).and_then(|selection| {
             let unsupported = || format!("`{}` cannot be done in virtual time", spec.kind.name());
             let action = Action::of(&spec.kind, selection.members.role).ok_or_else(unsupported)?;
             Ok((selection, action))
@@ -68,12 +69,13 @@ impl Fault {
     }
 
     /// When it must be checked next, in nanoseconds of the trial; none once it is finished.
+    #[deprecated = "next_check_at"]
     pub(super) fn due(&self, now: u64) -> Option<u64> {
         /// Interval for polling whether the fault is over.
         const POLL_INTERVAL_NS: u64 = 5_000_000;
         match self.state {
             State::Waiting => Some(self.spec.start),
-            State::Active => Some(self.end().min(now + POLL_INTERVAL_NS)),
+            State::Active => Some(self.spec.end.min(now + POLL_INTERVAL_NS)),
             State::Recovering => Some(now + POLL_INTERVAL_NS),
             State::Done => None,
         }
@@ -85,6 +87,7 @@ impl Fault {
     }
 
     /// Its record, once it is over.
+    #[deprecated = "record_if_finished"]
     pub(super) const fn finished(&self) -> Option<&FaultRecord> {
         match self.state {
             State::Done => Some(&self.record),
@@ -92,16 +95,12 @@ impl Fault {
         }
     }
 
-    fn end(&self) -> u64 {
-        self.spec.end
+    /// A kill is the only fault that is not undone at its end: the platform itself must replace the process.
+    fn is_kill(&self) -> bool {
+        matches!(self.resolved, Ok((_, Action::Signal(Signal::Kill))))
     }
 
-    /// Whether it must be undone at its end; killed processes are not restarted by it.
-    fn needs_undo(&self) -> bool {
-        !matches!(self.resolved, Ok((_, Action::Signal(Signal::Kill))))
-    }
-
-    /// Advances every fault that has a step due.
+    /// Advances every fault that has a step due. One that may not begin beside the ongoing faults fails.
     pub(super) fn advance_all(faults: &mut [Self], world: &mut World, trial_start: TrialStart) {
         for index in 0..faults.len() {
             let fault = &faults[index];
@@ -120,6 +119,7 @@ impl Fault {
 
     fn advance(&mut self, world: &mut World, trial_start: TrialStart) {
         let now = trial_start.at(world.now());
+        // A fault can pass through several states in one call.
         if matches!(self.state, State::Waiting) && now >= self.spec.start {
             match self.begin(world, now) {
                 Ok(()) => self.state = State::Active,
@@ -127,10 +127,10 @@ impl Fault {
             }
         }
         if matches!(self.state, State::Active) && self.record.effective.is_none() {
-            self.count_messages(world, now);
+            self.mark_effective_if_messages_affected(world, now);
         }
-        if matches!(self.state, State::Active) && now >= self.end() {
-            if self.needs_undo() {
+        if matches!(self.state, State::Active) && now >= self.spec.end {
+            if !self.is_kill() {
                 self.undo(world);
             }
             self.state = State::Recovering;
@@ -139,8 +139,8 @@ impl Fault {
             self.fail("none of its messages was affected".to_owned());
         }
         // A kill has nothing to undo, so it can heal before its duration is over.
-        let killed = matches!(self.state, State::Active) && !self.needs_undo();
-        if (killed || matches!(self.state, State::Recovering))
+        let is_active_kill = matches!(self.state, State::Active) && self.is_kill();
+        if (is_active_kill || matches!(self.state, State::Recovering))
             && let Some(evidence) = self.healing_evidence(world)
         {
             self.record.healed = Some(Effect { at: now, evidence });
@@ -158,7 +158,8 @@ impl Fault {
             .map(|victim| victim.node.to_string())
             .collect();
         self.record.target = names.join(", ");
-        self.control_incarnation = world.control().1;
+        let (_, control_incarnation) = world.control();
+        self.control_incarnation = control_incarnation;
 
         let signal = match action {
             Action::Signal(signal) => signal,
@@ -176,6 +177,7 @@ impl Fault {
                     }
                     .map_err(FaultError::of)?;
                 }
+                // Unlike a signal, this counts as effective only once it has affected messages.
                 return Ok(());
             }
         };
@@ -204,7 +206,7 @@ impl Fault {
     }
 
     /// Marks the fault as effective once it has affected a message of every victim.
-    fn count_messages(&mut self, world: &World, now: u64) {
+    fn mark_effective_if_messages_affected(&mut self, world: &World, now: u64) {
         let Ok((_, Action::Messages(fault))) = &self.resolved else {
             return;
         };
@@ -263,25 +265,26 @@ impl Fault {
         }
     }
 
-    /// Evidence that the fault is healed; none while it is not.
+    /// Evidence that the fault is healed; none while it is not. Every victim must serve again, and after a kill it
+    /// must be a new incarnation.
     fn healing_evidence(&self, world: &World) -> Option<String> {
         if self.victims.iter().any(|victim| victim.node == NodeId::Control) {
-            let (up, control_incarnation) = world.control();
-            let is_restored = up && (self.needs_undo() || control_incarnation > self.control_incarnation);
+            let (is_up, control_incarnation) = world.control();
+            let is_restored = is_up && (!self.is_kill() || control_incarnation > self.control_incarnation);
             return is_restored.then(|| "the control plane serves".to_owned());
         }
-        let serves = |victim: &Victim| {
+        let evidence_for = |victim: &Victim| {
             let set = victim.node.set()?;
             let Some(record) = world.sets().find(|record| record.id == set) else {
                 return Some(format!("{set} is not wanted any more"));
             };
             let member = record.members().find(|member| member.node == victim.node)?;
             let is_serving = record.state == SetState::Ready
-                && (member.incarnation > victim.incarnation || self.needs_undo());
+                && (member.incarnation > victim.incarnation || !self.is_kill());
             is_serving.then(|| format!("{} {} serves", victim.node, member.incarnation))
         };
-        let all: Option<Vec<String>> = self.victims.iter().map(serves).collect();
-        all.map(|all| all.join(", "))
+        let evidence: Option<Vec<String>> = self.victims.iter().map(evidence_for).collect();
+        evidence.map(|evidence| evidence.join(", "))
     }
 
     /// The record, at the end of the trial.

@@ -46,7 +46,7 @@ impl Measured {
     /// The latency of the same trial in virtual time. A request without an answer waits until the end.
     fn simulate(&self, costs: Costs) -> Result<Quantiles, String> {
         let plan = &self.plan;
-        // Real signatures would cost the same virtual time.
+        // Simulated signatures are quicker to compute, and cost the same virtual time as real ones.
         let platform = PlatformConfig {
             suite: Suite::Simulation,
             ..self.platform.clone()
@@ -66,11 +66,12 @@ impl Measured {
             world.advance(Duration::from_millis(5));
         }
         world.abandon_open_requests();
-        let (measure, end) = (plan.measure_start()..plan.measure_end(), world.now());
+        let measure_phase = plan.measure_start()..plan.measure_end();
+        let end = world.now();
         let requests = world
             .take_finished()
             .into_iter()
-            .filter(|request| request.accepted && measure.contains(&start.at(request.intended)));
+            .filter(|request| request.accepted && measure_phase.contains(&start.at(request.intended)));
         Ok(Quantiles::of(&histogram_of(requests.map(|request| {
             tally_base::nanos(request.done.unwrap_or(end).since(request.intended))
         }))))
@@ -79,6 +80,7 @@ impl Measured {
 
 /// Simulates `trials`, in which those of one experiment are adjacent, and compares the medians of each experiment.
 pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Prediction>, String> {
+    // Placeholders, each of which is overwritten.
     let mut results = vec![Err(String::new()); trials.len()];
     let simulate = |index| trials[index as usize].simulate(costs.apply(Costs::default()));
     run_parallel(
@@ -96,26 +98,21 @@ pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Pr
         .collect();
     let median = |values: Vec<f64>| tally_reports::median(&values).unwrap_or(f64::NAN);
     let experiments = pairs.chunk_by(|(one, _), (other, _)| one.experiment == other.experiment);
-    Ok(experiments
-        .flat_map(|pairs| {
-            PERCENTILES.map(|(name, percentile_of)| Prediction {
-                experiment: pairs[0].0.experiment.clone(),
+    let mut predictions = Vec::new();
+    for runs in experiments {
+        let (first_trial, _) = &runs[0];
+        for (name, percentile_of) in PERCENTILES {
+            let measured = runs.iter().map(|(trial, _)| percentile_of(&trial.latency) as f64);
+            let simulated = runs.iter().map(|(_, latency)| percentile_of(latency) as f64);
+            predictions.push(Prediction {
+                experiment: first_trial.experiment.clone(),
                 percentile: name.to_owned(),
-                measured: median(
-                    pairs
-                        .iter()
-                        .map(|(trial, _)| percentile_of(&trial.latency) as f64)
-                        .collect(),
-                ),
-                simulated: median(
-                    pairs
-                        .iter()
-                        .map(|(_, latency)| percentile_of(latency) as f64)
-                        .collect(),
-                ),
-            })
-        })
-        .collect())
+                measured: median(measured.collect()),
+                simulated: median(simulated.collect()),
+            });
+        }
+    }
+    Ok(predictions)
 }
 
 /// The costs whose predictions have the least squared logarithmic error, by coordinate search.
@@ -149,7 +146,7 @@ pub(crate) fn fit(
 
     for step in SEARCH_FACTORS {
         for _ in 0..MAX_PASSES {
-            let before = best;
+            let best_before_pass = best;
             for field in fields {
                 for factor in [step, step.recip()] {
                     let mut candidate = best;
@@ -163,7 +160,7 @@ pub(crate) fn fit(
                     }
                 }
             }
-            if best == before {
+            if best == best_before_pass {
                 break;
             }
         }

@@ -10,12 +10,14 @@ pub(super) struct TrialStart(pub(super) Instant);
 
 impl TrialStart {
     /// Nanoseconds from the start of the trial to `instant`; 0 for an earlier instant.
+    #[deprecated = "nanos_until"]
     pub(super) const fn at(self, instant: Instant) -> u64 {
         instant.as_nanos().saturating_sub(self.0.as_nanos())
     }
 }
 
 /// Converts a request that finished, or that was still open when the trial ended.
+#[deprecated = "to_operation"]
 pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) -> Operation {
     let mut operation = Operation::planned(
         request.n,
@@ -31,7 +33,9 @@ pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) ->
     operation.id = request.id;
     operation.other_ids = request.other_ids;
     operation.attempts = request.attempts;
-    let (outcome, reason) = match (request.missing, request.status) {
+    // `Fail` means that the request certainly had no effect, and `Unknown` that it may have. Status 0 stands for
+    // no response.
+    let (fate, reason) = match (request.missing, request.status) {
         _ if request.answer.is_some() => (RequestOutcome::Ok, None),
         (Some(Missing::Refused), _) => (RequestOutcome::Fail, Some("no attempt reached the platform")),
         (Some(Missing::Unknown), _) | (None, 0) => {
@@ -42,7 +46,7 @@ pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) ->
         (None, 429) => (RequestOutcome::Fail, Some("busy")),
         (None, _) => (RequestOutcome::Fail, Some("refused")),
     };
-    operation.fate = outcome;
+    operation.fate = fate;
     operation.reason = reason.map(str::to_owned);
     if let Some(answer) = request.answer {
         operation.folded = Some(answer.folded.as_nanos());
@@ -56,16 +60,17 @@ pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) ->
 }
 
 /// Converts a repeated observation of an outcome.
-pub(super) fn read(trial_start: TrialStart, sight: Sighting) -> Read {
+#[deprecated = "to_read_record"]
+pub(super) fn read(trial_start: TrialStart, sighting: Sighting) -> Read {
     Read {
-        n: sight.n,
-        at: trial_start.at(sight.at),
-        sight: if sight.delivered {
+        n: sighting.n,
+        at: trial_start.at(sighting.at),
+        sight: if sighting.delivered {
             Sight::Delivery
         } else {
             Sight::Read
         },
-        outcome: sight.outcome,
-        folded: sight.completed_at.map(Instant::as_nanos),
+        outcome: sighting.outcome,
+        folded: sighting.completed_at.map(Instant::as_nanos),
     }
 }

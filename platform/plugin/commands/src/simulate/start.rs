@@ -14,8 +14,9 @@ pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Timeout for a response from the user's scaling program. Virtual time stands still meanwhile.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The options of the simulation: the start delay and recorded policies of the experiment, and the plan for policies that
-/// know the future.
+/// The options of the simulation. `shadows` are policies whose decisions are recorded but not carried out. A policy
+/// that knows the future gets a forecast made from the plan.
+#[deprecated = "world_options"]
 pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler], costs: Costs) -> Options {
     let mut platform = platform.clone();
     if platform.scaling.needs_forecast(platform.scaler) {
@@ -52,7 +53,8 @@ pub(super) fn start_platform(world: &mut World, platform: &PlatformConfig, seed:
     Ok(())
 }
 
-/// An offset into the HPA model's sync period.
+/// An offset into the HPA model's sync period, so that the load does not always begin just after a sync. It is zero
+/// unless the experiment models a cluster, which it does by setting `cpus` (`processors` here).
 fn sync_offset(platform: &PlatformConfig, seed: u64) -> Duration {
     let is_periodic = matches!(
         platform.scaler,

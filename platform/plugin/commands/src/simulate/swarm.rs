@@ -30,20 +30,26 @@ const MIN_SEEDS_PER_EVENT: u64 = 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Swarm {
     /// The first seed.
+    #[deprecated = "first_seed"]
     pub first: u64,
     /// How many, from there on.
+    #[deprecated = "seed_count"]
     pub seeds: u64,
     /// Time limit for the swarm.
+    #[deprecated = "time_limit"]
     pub limit: Option<Duration>,
     /// Threads.
+    #[deprecated = "threads"]
     pub jobs: usize,
     /// Each seed picks one of these protocols.
     pub protocols: Vec<Protocol>,
     /// Whether to shrink a failing seed.
     pub shrink: bool,
     /// Whether to print how often each kind of event happened.
+    #[deprecated = "prints_coverage"]
     pub coverage: bool,
     /// Whether to print every event.
+    #[deprecated = "prints_events"]
     pub trace: bool,
 }
 
@@ -52,11 +58,12 @@ pub(crate) struct Swarm {
 struct Total {
     seeds: u64,
     events: u64,
+    /// The events that went to the platform's own state machines.
     turns: u64,
     simulated: Duration,
-    cpu: Duration,
+    cpu_time: Duration,
     /// The most messages within one second, and the seed in which they were sent.
-    busiest: (u32, u64),
+    peak_rate_and_seed: (u32, u64),
     coverage: Coverage,
     failed: Vec<Report>,
     /// A combined hash of all traces, independent of the order in which seeds finished.
@@ -64,15 +71,18 @@ struct Total {
 }
 
 impl Total {
-    fn add(&mut self, report: Report, cpu: Duration) {
+    fn add(&mut self, report: Report, cpu_time: Duration) {
         self.seeds += 1;
         self.events += report.work.events;
         self.turns += report.work.turns;
         self.simulated += report.simulated;
-        self.cpu += cpu;
-        self.busiest = self.busiest.max((report.peak_packet_rate, report.seed));
+        self.cpu_time += cpu_time;
+        self.peak_rate_and_seed = self
+            .peak_rate_and_seed
+            .max((report.peak_packet_rate, report.seed));
         self.coverage.add(&report.coverage);
         let trace = u128::from_str_radix(&report.trace, 16).unwrap_or(0);
+        // The factor keeps equal traces of two seeds from cancelling out. It is odd, so that no bit is lost.
         self.trace ^= trace.wrapping_mul(u128::from(report.seed) * 2 + 1);
         if report.violation.is_some() {
             self.failed.push(report);
@@ -81,6 +91,7 @@ impl Total {
 }
 
 /// Runs a swarm to its verdict.
+#[deprecated = "run_swarm"]
 pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     progress.step(&format!(
@@ -95,18 +106,18 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         swarm.seeds,
         |index| {
             let case = SwarmCase::new(swarm.first.wrapping_add(index), &swarm.protocols);
-            let before = thread_cpu();
+            let cpu_before = thread_cpu();
             let report = run(&case, tally_platform_history::reference::evaluate, swarm.trace);
-            (report, thread_cpu().saturating_sub(before))
+            (report, thread_cpu().saturating_sub(cpu_before))
         },
-        |_, (report, cpu)| {
+        |_, (report, cpu_time)| {
             // The lines of a failed seed are printed with its violation.
             if report.violation.is_none() {
                 for line in &report.lines {
                     output.line(line);
                 }
             }
-            total.add(report, cpu);
+            total.add(report, cpu_time);
             progress.tick(&format!(
                 "{} of {} seeds, {} violation(s)",
                 total.seeds,
@@ -130,20 +141,20 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
 
 /// Events that are possible with these protocols and happened in too few seeds.
 fn undercovered_events(swarm: &Swarm, coverage: &Coverage) -> Vec<&'static str> {
-    let possible = |event: &Sometimes| swarm.protocols.iter().any(|&protocol| event.applies_to(protocol));
-    let all = Sometimes::ALL.into_iter().filter(possible);
-    let rare = all.filter(|event| coverage.runs(*event) < MIN_SEEDS_PER_EVENT);
+    let is_possible = |event: &Sometimes| swarm.protocols.iter().any(|&protocol| event.applies_to(protocol));
+    let possible_events = Sometimes::ALL.into_iter().filter(is_possible);
+    let rare = possible_events.filter(|event| coverage.runs(*event) < MIN_SEEDS_PER_EVENT);
     rare.map(Sometimes::name).collect()
 }
 
-fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (Exit, Value) {
-    let (peak_packet_rate, busiest_seed) = total.busiest;
-    let cpu = total.cpu.as_secs_f64().max(1e-9);
+fn summarize(swarm: &Swarm, total: &Total, wall_time: Duration, output: &Output) -> (Exit, Value) {
+    let (peak_packet_rate, busiest_seed) = total.peak_rate_and_seed;
+    let cpu_seconds = total.cpu_time.as_secs_f64().max(1e-9);
     for report in &total.failed {
         print_failure(swarm, report, output);
     }
 
-    let missing = undercovered_events(swarm, &total.coverage);
+    let undercovered = undercovered_events(swarm, &total.coverage);
     if swarm.coverage {
         for event in Sometimes::ALL {
             let count = total.coverage.count(event);
@@ -157,10 +168,10 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         total.seeds,
         total.failed.len(),
         total.simulated.as_secs_f64(),
-        real.as_secs_f64(),
-        total.simulated.as_secs_f64() / real.as_secs_f64().max(1e-9),
+        wall_time.as_secs_f64(),
+        total.simulated.as_secs_f64() / wall_time.as_secs_f64().max(1e-9),
         total.events,
-        total.events as f64 / cpu / 1e6,
+        total.events as f64 / cpu_seconds / 1e6,
         peak_packet_rate,
         busiest_seed,
         total.trace
@@ -171,11 +182,11 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
     } else {
         Exit::Unsafe
     };
-    if total.seeds >= COVERAGE_MIN_SEEDS && total.failed.is_empty() && !missing.is_empty() {
+    if total.seeds >= COVERAGE_MIN_SEEDS && total.failed.is_empty() && !undercovered.is_empty() {
         output.error(
             &format!(
                 "happened in fewer than {MIN_SEEDS_PER_EVENT} seeds: {}",
-                missing.join(", ")
+                undercovered.join(", ")
             ),
             Some("a swarm in which these do not happen proves nothing about them; more seeds, or other odds"),
         );
@@ -189,8 +200,8 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         .collect();
     let document = json!({
         "exit_code": exit.code(), "seeds": total.seeds, "failed": failed, "events": total.events, "turns": total.turns,
-        "cpu_seconds": cpu, "simulated_seconds": total.simulated.as_secs_f64(), "trace": format!("{:032x}", total.trace),
-        "rare": missing, "busiest_second": peak_packet_rate, "busiest_seed": busiest_seed,
+        "cpu_seconds": cpu_seconds, "simulated_seconds": total.simulated.as_secs_f64(), "trace": format!("{:032x}", total.trace),
+        "rare": undercovered, "busiest_second": peak_packet_rate, "busiest_seed": busiest_seed,
     });
     (exit, document)
 }
@@ -241,10 +252,13 @@ fn repro_commands(flags: &str, trace: &str) -> String {
 }
 
 /// Runs every scenario of twins.
+#[deprecated = "run_all_twins"]
 pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
-    let all = twins::scenarios(rounds);
-    progress.step(&format!("twins: {all} scenario(s) of {rounds} round(s)"));
+    let scenario_count = twins::scenarios(rounds);
+    progress.step(&format!(
+        "twins: {scenario_count} scenario(s) of {rounds} round(s)"
+    ));
 
     let started = Instant::now();
     let mut finished = 0;
@@ -253,7 +267,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     let mut failed: Vec<(u64, String)> = Vec::new();
     run_parallel(
         jobs,
-        all,
+        scenario_count,
         |number| twins::run_scenario(number, rounds, tally_platform_history::reference::evaluate),
         |number, result| {
             finished += 1;
@@ -268,7 +282,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
                 Err(error) => failed.push((number, error.to_string())),
             }
             progress.tick(&format!(
-                "{finished} of {all} scenarios, {} violation(s)",
+                "{finished} of {scenario_count} scenarios, {} violation(s)",
                 failed.len()
             ));
             ControlFlow::Continue(())

@@ -32,7 +32,7 @@ impl System for Simulated<'_> {
 impl Simulated<'_> {
     fn simulate(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
         let platform = trial.experiment.platform();
-        // With `cpus`, the experiment describes a cluster instead of this machine.
+        // With the key `cpus` (`processors` here), the experiment describes a cluster instead of this machine.
         let calibration = match self.runs_dir {
             Some(directory) if platform.scaling.processors.is_none() => {
                 Calibration::load(directory).map_err(TrialError::Refused)?
@@ -58,20 +58,21 @@ impl Simulated<'_> {
             watch: self.watch,
             costs: calibration
                 .as_ref()
-                .map_or(self.costs, |found| found.costs.apply(self.costs)),
+                .map_or(self.costs, |calibration| calibration.costs.apply(self.costs)),
             calibration: calibration.as_ref(),
             trace: None,
         };
         // `with_progress` takes an `FnMut`, which can move `setup` and `writer` only out of options.
-        let mut simulated = Err(TrialError::Panicked("the simulation"));
+        // The error is a placeholder that remains only if the closure is never called.
+        let mut result = Err(TrialError::Panicked("the simulation"));
         let mut writer = Some(writer);
         let mut setup = Some(setup);
         trial.runner.with_progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
-                simulated = execute(setup, writer, progress);
+                result = execute(setup, writer, progress);
             }
         });
-        let (faults, facts) = simulated?;
+        let (faults, facts) = result?;
         trial.step(&facts.line());
         Ok(TrialResult {
             faults,

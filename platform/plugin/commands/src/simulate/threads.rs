@@ -28,25 +28,27 @@ pub(crate) fn run_parallel<R: Send>(
     work: impl Fn(u64) -> R + Sync,
     mut on_result: impl FnMut(u64, R) -> ControlFlow<()>,
 ) {
-    let next = AtomicU64::new(0);
+    let next_number = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let (sender, results) = sync_channel(threads);
         for _ in 0..threads.max(1) {
-            let (sender, next, work) = (sender.clone(), &next, &work);
+            let (sender, next_number, work) = (sender.clone(), &next_number, &work);
             scope.spawn(move || {
                 activate_mutant();
                 loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
+                    let number = next_number.fetch_add(1, Ordering::Relaxed);
                     if number >= count || sender.send((number, work(number))).is_err() {
                         return;
                     }
                 }
             });
         }
+        // The loop below ends only once every sender is gone.
         drop(sender);
         while let Ok((number, result)) = results.recv() {
             if on_result(number, result).is_break() {
-                next.store(count, Ordering::Relaxed);
+                // Each thread now finds that no numbers are left.
+                next_number.store(count, Ordering::Relaxed);
             }
         }
     });

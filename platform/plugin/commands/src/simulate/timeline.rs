@@ -10,9 +10,9 @@ use tally_simulated::{Schedule, Timeline, TimelineRequest, Users};
 /// The requests of all simulated clients. Open-loop requests keep their numbers from the plan's schedule. After them,
 /// each closed-loop load has a block of `MAX_CLOSED` numbers.
 pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
-    let open = Arc::clone(plan);
+    let shared_plan = Arc::clone(plan);
     let schedule = (0..plan.schedule.len() as u64).filter_map(move |n| {
-        let request = open.schedule.get(n)?;
+        let request = shared_plan.schedule.get(n)?;
         Some(TimelineRequest {
             n,
             due: Duration::from_nanos(request.due),
@@ -29,6 +29,7 @@ pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
         schedule: Box::new(schedule),
         users: users.collect(),
         closed_end: Duration::from_nanos(plan.measure_end()),
+        // The time at which the drain begins, not its length.
         drain: Duration::from_nanos(plan.measure_end()),
         tag: tag.to_owned(),
         timeout: plan.phases.drain.max(Duration::from_secs(5)),
@@ -41,6 +42,7 @@ fn first_request_number(plan: &Plan, index: usize) -> u64 {
 }
 
 /// The index of the `[[load]]` that request number `n` belongs to.
+#[deprecated = "load_index_of"]
 pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
     match plan.schedule.get(n) {
         Some(request) => request.load as u16,
@@ -52,16 +54,18 @@ pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
 }
 
 /// The users' requests in round-robin order: the first of each, the second of each, and so on.
-fn closed_load_schedule(load: &ClosedLoad, first: u64) -> Schedule {
+fn closed_load_schedule(load: &ClosedLoad, first_number: u64) -> Schedule {
     let mut users: Vec<_> = (0..load.users)
         .map(|user| tally_platform_config::user_requests(load, user))
         .collect();
+    // Rounded down, so that every user gets the same number of requests.
     let count = MAX_CLOSED - MAX_CLOSED % u64::from(load.users.max(1));
     let requests = (0..count).filter_map(move |index| {
         let user = (index % users.len() as u64) as usize;
         let request = users[user].next()?;
         Some(TimelineRequest {
-            n: first + index,
+            n: first_number + index,
+            // A user sends after its previous answer, not at a planned time.
             due: Duration::ZERO,
             expression: request.text,
             work_key: request.seed,

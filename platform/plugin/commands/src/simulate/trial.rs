@@ -54,10 +54,12 @@ pub(crate) struct Setup<'a> {
     /// The layers to which the loads may send tasks.
     pub loaded_layers: BTreeSet<Layer>,
     /// Policies whose decisions are recorded but not carried out.
+    #[deprecated = "shadow_policies"]
     pub shadows: &'a [Scaler],
     /// Names the run on the platform.
     pub tag: String,
     /// Returns true once the user has interrupted the run.
+    #[deprecated = "is_interrupted"]
     pub interrupted: &'a dyn Fn() -> bool,
     /// Tells whether the trial has to be stopped.
     pub watch: &'a Watch<'a>,
@@ -66,6 +68,7 @@ pub(crate) struct Setup<'a> {
     /// The calibration that `costs` come from, if any.
     pub calibration: Option<&'a Calibration>,
     /// Receives one line per event, if tracing is on.
+    #[deprecated = "on_event_line"]
     pub trace: Option<&'a dyn Fn(&str)>,
 }
 
@@ -82,6 +85,7 @@ impl std::fmt::Debug for Setup<'_> {
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.
+#[deprecated = "run_trial"]
 pub(crate) fn execute(
     setup: Setup<'_>,
     writer: TrialWriter,
@@ -92,7 +96,8 @@ pub(crate) fn execute(
         ..options(setup.plan, setup.platform, setup.shadows, setup.costs)
     };
     let mut world = World::new(options).map_err(|error| TrialError::Setup(error.to_string()))?;
-    let (started, cpu) = (Instant::now(), thread_cpu());
+    let started = Instant::now();
+    let cpu_time_at_start = thread_cpu();
     start_platform(&mut world, setup.platform, setup.plan.seed).map_err(TrialError::Setup)?;
     let trial_start = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
@@ -109,17 +114,25 @@ pub(crate) fn execute(
         faults,
         impact: Impact::new(setup.promises.clone()),
         observations: Vec::new(),
-        reread: Reservoir::default(),
+        answers_to_reread: Reservoir::default(),
         drain_end: None,
         written_set_records: 0,
         accepted: 0,
         answered: 0,
-        next_check: MIN_CHECK_INTERVAL_NS,
+        next_check_at: MIN_CHECK_INTERVAL_NS,
     };
     runner.run(progress)?;
-    let facts = runner.facts(started, cpu);
+    let facts = runner.facts(started, cpu_time_at_start);
     let faults = runner.finish(&facts)?;
     Ok((faults, facts))
+}
+
+enum Phase {
+    /// The load or a fault has not ended yet.
+    Running,
+    /// Only missing answers are awaited.
+    Draining,
+    Over,
 }
 
 struct SimulatedRunner<'a> {
@@ -128,18 +141,20 @@ struct SimulatedRunner<'a> {
     trial_start: TrialStart,
     writer: TrialWriter,
     faults: Vec<Fault>,
-    /// For the fault log; empty without faults.
+    /// How the faults affected requests, for the fault log; empty without faults.
     impact: Impact,
+    /// The platform's events, kept only if there are faults to explain.
     observations: Vec<Observation>,
     /// The answers that are read again at the end.
-    reread: Reservoir,
+    answers_to_reread: Reservoir,
     /// Why the wait for missing answers ended, if it has.
     drain_end: Option<DrainEnd>,
+    /// The length of the world's set history when the keys were last written.
     written_set_records: usize,
     accepted: u64,
     answered: u64,
     /// When the expectations that can stop the trial are checked next.
-    next_check: u64,
+    next_check_at: u64,
 }
 
 impl SimulatedRunner<'_> {
@@ -149,15 +164,15 @@ impl SimulatedRunner<'_> {
 
     fn run(&mut self, progress: &mut Progress) -> tally_history::Result<()> {
         let plan = self.setup.plan;
-        let period = (plan.end() / MAX_SAMPLES).max(SAMPLE_INTERVAL.as_nanos() as u64);
+        let sample_interval = (plan.end() / MAX_SAMPLES).max(SAMPLE_INTERVAL.as_nanos() as u64);
         let mut next_sample_at = 0;
         let mut deadline = None;
         loop {
             let now = self.now();
             if now >= next_sample_at {
-                self.sample()?;
-                self.collect()?;
-                next_sample_at = now + period;
+                self.record_sample()?;
+                self.record_new_results()?;
+                next_sample_at = now + sample_interval;
                 let (accepted, answered) = (self.accepted, self.answered);
                 progress.tick(&format!(
                     "{:.0} s of virtual time  accepted {accepted}  answered {answered}",
@@ -167,25 +182,35 @@ impl SimulatedRunner<'_> {
 
             self.stop_if_demanded(now)?;
             Fault::advance_all(&mut self.faults, &mut self.world, self.trial_start);
-            if self.is_over(now, &mut deadline) {
+            let is_over = match self.phase(now) {
+                Phase::Running => false,
+                Phase::Draining => {
+                    self.update_drain(&mut deadline);
+                    self.drain_end.is_some()
+                }
+                Phase::Over => true,
+            };
+            if is_over {
                 break;
             }
 
-            let due = self.faults.iter().filter_map(|fault| fault.due(now)).min();
-            let next = match due {
-                Some(due) if now < plan.end() => due.min(next_sample_at),
+            let fault_check_at = self.faults.iter().filter_map(|fault| fault.due(now)).min();
+            // After the end of the plan, a fault that has not healed is checked only with each sample.
+            let wake_at = match fault_check_at {
+                Some(fault_check_at) if now < plan.end() => fault_check_at.min(next_sample_at),
                 _ => next_sample_at,
             };
             self.world
-                .advance(Duration::from_nanos(next.saturating_sub(now).max(1)));
+                .advance(Duration::from_nanos(wake_at.saturating_sub(now).max(1)));
         }
 
-        self.collect()?;
-        self.world.read_again(self.reread.sorted());
+        self.record_new_results()?;
+        // Some answers are read again, so that the checker can tell whether they have changed.
+        self.world.read_again(self.answers_to_reread.sorted());
         self.world.advance(REREAD_TIMEOUT);
         self.world.abandon_open_requests();
         self.record_requests(deadline)?;
-        self.collect()?;
+        self.record_new_results()?;
 
         for stray in self.world.take_strays() {
             self.writer.stray(tally_platform_history::Stray {
@@ -197,31 +222,34 @@ impl SimulatedRunner<'_> {
         Ok(())
     }
 
-    /// Whether the load and the faults have ended, and missing answers have been awaited as on any other target.
-    fn is_over(&mut self, now: u64, deadline: &mut Option<DrainDeadline>) -> bool {
+    fn phase(&self, now: u64) -> Phase {
         let plan = self.setup.plan;
-        let stopped = self.setup.watch.stop_reason().map(|stop| stop.at);
+        let stopped_at = self.setup.watch.stop_reason().map(|stop| stop.at);
         if (self.setup.interrupted)() {
-            return true;
+            return Phase::Over;
         }
 
-        let is_sending = stopped.is_none() && now < plan.measure_end();
-        let has_active_faults = now < plan.end() && self.faults.iter().any(|fault| fault.due(now).is_some());
-        if is_sending || has_active_faults {
-            return false;
+        let is_sending = stopped_at.is_none() && now < plan.measure_end();
+        let has_unfinished_faults =
+            now < plan.end() && self.faults.iter().any(|fault| fault.due(now).is_some());
+        if is_sending || has_unfinished_faults {
+            return Phase::Running;
         }
 
         let has_outstanding = self.world.open_requests() > 0 || self.world.has_more_requests();
-        if !has_outstanding || stopped.is_some_and(|at| now >= at + STOP_GRACE_NS) {
-            return true;
+        if !has_outstanding || stopped_at.is_some_and(|at| now >= at + STOP_GRACE_NS) {
+            return Phase::Over;
         }
+        Phase::Draining
+    }
 
-        self.drain_end = deadline
-            .get_or_insert_with(|| {
-                DrainDeadline::new(self.world.now(), plan.phases.drain, &self.setup.platform.timing)
-            })
-            .check(self.world.now(), self.answered);
-        self.drain_end.is_some()
+    /// Starts or continues the wait for missing answers, as on any other target, and sets `drain_end` once it is over.
+    fn update_drain(&mut self, deadline: &mut Option<DrainDeadline>) {
+        let now = self.world.now();
+        let deadline = deadline.get_or_insert_with(|| {
+            DrainDeadline::new(now, self.setup.plan.phases.drain, &self.setup.platform.timing)
+        });
+        self.drain_end = deadline.check(now, self.answered);
     }
 
     /// Stops the trial if an expectation demands it: no further requests or faults, and current faults end.
@@ -234,9 +262,11 @@ impl SimulatedRunner<'_> {
         let is_first_fault_due = watch
             .first_fault()
             .is_some_and(|first| now >= first && no_fault_started);
-        let is_check_due = watch.may_abort() && now >= self.next_check && now < self.setup.plan.measure_end();
+        let is_check_due =
+            watch.may_abort() && now >= self.next_check_at && now < self.setup.plan.measure_end();
+        // The watch reads the trial's files, so they must be up to date.
         if is_first_fault_due || is_check_due {
-            self.collect()?;
+            self.record_new_results()?;
             self.writer.flush()?;
         }
         if is_first_fault_due {
@@ -246,7 +276,7 @@ impl SimulatedRunner<'_> {
             let ended = self.faults.iter().filter_map(Fault::finished);
             ended.for_each(|record| watch.fault_ended(record));
             watch.check(now)?;
-            self.next_check = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
+            self.next_check_at = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
         }
         if watch.stop_reason().is_some() {
             self.world.stop_requests();
@@ -255,7 +285,7 @@ impl SimulatedRunner<'_> {
         Ok(())
     }
 
-    fn sample(&mut self) -> tally_history::Result<()> {
+    fn record_sample(&mut self) -> tally_history::Result<()> {
         let mut sample = LayerSample {
             at: self.now(),
             pending: self.world.pending(),
@@ -279,14 +309,14 @@ impl SimulatedRunner<'_> {
 
     /// Certificates name an epoch, so every version of every set record is needed to verify them.
     fn trial_keys(&self) -> TrialKeys {
-        let mut known = BTreeSet::new();
+        let mut seen_versions = BTreeSet::new();
         let mut sets = Vec::new();
         for record in self.world.set_history() {
             let keys: String = record
                 .members()
                 .map(|member| member.public_key.as_str())
                 .collect();
-            if known.insert((record.id, record.epoch, keys)) {
+            if seen_versions.insert((record.id, record.epoch, keys)) {
                 sets.push(record.clone());
             }
         }
@@ -300,15 +330,16 @@ impl SimulatedRunner<'_> {
 
     /// Records the requests that have finished, or were abandoned at `deadline`.
     fn record_requests(&mut self, deadline: Option<DrainDeadline>) -> tally_history::Result<()> {
-        let in_progress =
-            |request: &Request| request.accepted && request.answer.is_none() && !request.is_forgotten;
         let requests = self.world.take_finished();
         let mut work = PendingWork::default();
         for request in &requests {
-            if in_progress(request) {
+            if is_pending(request) {
                 work.include(self.setup.platform, &request.expression);
             }
         }
+        // A request that is pending after the drain is not necessarily lost. If answers were still arriving, it is
+        // only overdue. If the platform was silent, but for less time than the pending work may take, the record
+        // says how long a drain would have been needed to tell.
         let needed_drain = match (deadline, self.drain_end) {
             (Some(deadline), Some(DrainEnd::Idle)) => deadline.needed_drain(work),
             _ => None,
@@ -316,21 +347,22 @@ impl SimulatedRunner<'_> {
 
         for request in requests {
             let load = load_of(self.setup.plan, request.n);
-            let is_pending = in_progress(&request);
+            let was_pending = is_pending(&request);
             let mut operation = operation(self.trial_start, load, request);
-            operation.overdue = is_pending && self.drain_end == Some(DrainEnd::StillAnswering);
-            operation.needed_drain = if is_pending { needed_drain } else { None };
-            self.track(&operation);
+            operation.overdue = was_pending && self.drain_end == Some(DrainEnd::StillAnswering);
+            operation.needed_drain = if was_pending { needed_drain } else { None };
+            self.update_statistics(&operation);
             self.writer.operation(operation)?;
         }
         Ok(())
     }
 
     /// Records what has finished since the last call.
-    fn collect(&mut self) -> tally_history::Result<()> {
+    fn record_new_results(&mut self) -> tally_history::Result<()> {
         self.record_requests(None)?;
-        for sight in self.world.take_sightings() {
-            self.writer.read(read(self.trial_start, sight))?;
+        for sighting in self.world.take_sightings() {
+            let record = read(self.trial_start, sighting);
+            self.writer.read(record)?;
         }
         for mut observation in self.world.take_observations() {
             observation.at = tally_model::Instant::from_nanos(self.trial_start.at(observation.at));
@@ -339,32 +371,34 @@ impl SimulatedRunner<'_> {
                 self.observations.push(observation);
             }
         }
-        if let Some(report) = self.setup.trace {
+        if let Some(on_event_line) = self.setup.trace {
             for line in self.world.take_lines() {
-                report(&line);
+                on_event_line(&line);
             }
         }
         self.writer.tick()
     }
 
-    fn track(&mut self, operation: &Operation) {
+    fn update_statistics(&mut self, operation: &Operation) {
         self.accepted += u64::from(operation.accepted);
         self.answered += u64::from(operation.done.is_some());
-        if let (Some(id), Some(_)) = (operation.id, operation.done) {
-            self.reread.offer((operation.n, id));
+        if let Some(id) = operation.id
+            && operation.done.is_some()
+        {
+            self.answers_to_reread.offer((operation.n, id));
         }
         if !self.faults.is_empty() {
             self.impact.add(operation);
         }
     }
 
-    fn facts(&self, started: Instant, cpu: Duration) -> Facts {
+    fn facts(&self, started: Instant, cpu_time_at_start: Duration) -> Facts {
         let (work, usage) = (self.world.work(), self.world.usage());
         Facts {
             trace: self.world.trace_hash(),
             simulated: self.world.now().as_nanos() as f64 / 1e9,
             real: started.elapsed().as_secs_f64(),
-            cpu_seconds: thread_cpu().saturating_sub(cpu).as_secs_f64(),
+            cpu_seconds: thread_cpu().saturating_sub(cpu_time_at_start).as_secs_f64(),
             events: work.events,
             turns: work.turns,
             pod_seconds: usage.pod_seconds,
@@ -396,7 +430,13 @@ impl SimulatedRunner<'_> {
     }
 }
 
+/// Whether the platform accepted the request, has not answered it, and still knew its id at the latest poll.
+fn is_pending(request: &Request) -> bool {
+    request.accepted && request.answer.is_none() && !request.is_forgotten
+}
+
 /// CPU time of this thread.
+#[deprecated = "thread_cpu_time"]
 pub(super) fn thread_cpu() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
