@@ -12,7 +12,7 @@ use tally_platform_target::{Location, own_policy};
 
 pub(crate) const NO_SIMULATED_FUNCTIONS: &str = "the modules of functions do not run in virtual time";
 
-/// The pods with the memory limit for functions that the quota of deploy/base/quotas.yaml admits.
+/// How many function pods fit into the memory quota of deploy/base/quotas.yaml.
 const MAX_FUNCTION_PODS: usize = 62;
 
 /// What has no effect, and what to do about it.
@@ -48,6 +48,7 @@ fn comparison_refusal(experiment: &Experiment) -> Option<Refusal> {
 }
 
 /// The settings and faults of an experiment that have no effect on `target`.
+#[deprecated = "refusals"]
 pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal> {
     let mut unsupported = Vec::new();
     if let Some(service) = experiment.service() {
@@ -75,12 +76,12 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
         ));
     }
     if target != Location::Local {
-        unsupported.extend(local_faults(experiment));
+        unsupported.extend(local_only_fault_refusals(experiment));
     }
 
     match target {
         Location::Local | Location::Sim => {
-            unsupported.extend(cluster_faults(experiment));
+            unsupported.extend(cluster_only_fault_refusals(experiment));
             if let Err(problem) = own_policy::program(experiment.platform()) {
                 let help = "`scaler` names a program from the folder that you are in, such as ./mine.py";
                 unsupported.push((problem, help.to_owned()));
@@ -88,7 +89,7 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
         }
         Location::Kind | Location::Kube => {
             if target == Location::Kind {
-                unsupported.extend(function_pods(experiment.platform()));
+                unsupported.extend(pod_quota_refusal(experiment.platform()));
             }
             if let Some(program) = &experiment.platform().scaling.program {
                 unsupported.push((
@@ -100,19 +101,19 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
     }
 
     if target == Location::Sim {
-        unsupported.extend(http_limits(&experiment.platform().limits));
+        unsupported.extend(http_limit_refusals(&experiment.platform().limits));
         if calls_modules(experiment) {
             let help = "run it with `tally run`, or give each function a service time: `{ mean = \"20ms\" }`";
             unsupported.push((NO_SIMULATED_FUNCTIONS.to_owned(), help.to_owned()));
         }
     } else {
-        unsupported.extend(simulated_machine(&experiment.platform().scaling));
+        unsupported.extend(cpu_count_refusal(&experiment.platform().scaling));
     }
     unsupported
 }
 
-/// Layers of single functions whose first pods would exceed the quota, and so never start.
-fn function_pods(platform: &PlatformConfig) -> Option<Refusal> {
+/// With a pool of workers for each function, refuses more initial pods than the quota admits: they would never start.
+fn pod_quota_refusal(platform: &PlatformConfig) -> Option<Refusal> {
     let functions = platform.function_layers.len();
     let sets = match platform.scaler {
         Scaler::Fixed(sets) => sets,
@@ -128,7 +129,7 @@ fn function_pods(platform: &PlatformConfig) -> Option<Refusal> {
 }
 
 /// Faults that exist only on this machine.
-fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
+fn local_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
     let faults = experiment.faults.iter();
     let faults = faults.filter(|fault| LOCAL_ONLY.contains(&fault.kind.info().needs));
     faults.map(|fault| {
@@ -141,7 +142,7 @@ fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
 }
 
 /// Faults that exist only on a cluster.
-fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
+fn cluster_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
     experiment.faults.iter().filter_map(|fault| {
         let what = match MemberSelector::of(&fault.selector).and_then(|members| members.part) {
             Some(part) => format!("a {part} of its own"),
@@ -158,7 +159,7 @@ fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
 }
 
 /// Settings of the simulated machine, which have no effect on a real one.
-fn simulated_machine(scaling: &Scaling) -> Option<Refusal> {
+fn cpu_count_refusal(scaling: &Scaling) -> Option<Refusal> {
     scaling.processors.map(|count| {
         (
             format!("`cpus = {count}` of [platform] is about virtual time, and this machine has its own"),
@@ -168,12 +169,13 @@ fn simulated_machine(scaling: &Scaling) -> Option<Refusal> {
 }
 
 /// Limits on connections and HTTP requests, which virtual time does not have.
-fn http_limits(limits: &Limits) -> Vec<Refusal> {
+fn http_limit_refusals(limits: &Limits) -> Vec<Refusal> {
     let default = Limits::default();
     let bytes = |bytes: usize| format!("{bytes}B");
     let number = |number: usize| number.to_string();
-    let wait = |wait: Duration| format!("{}ms", wait.as_millis());
+    let millis = |wait: Duration| format!("{}ms", wait.as_millis());
 
+    // Each row has a key, its configured value and its default.
     let all = [
         ("body", bytes(limits.body), bytes(default.body)),
         ("headers", bytes(limits.headers), bytes(default.headers)),
@@ -184,23 +186,25 @@ fn http_limits(limits: &Limits) -> Vec<Refusal> {
         ),
         (
             "head_timeout",
-            wait(limits.head_timeout),
-            wait(default.head_timeout),
+            millis(limits.head_timeout),
+            millis(default.head_timeout),
         ),
         (
             "body_timeout",
-            wait(limits.body_timeout),
-            wait(default.body_timeout),
+            millis(limits.body_timeout),
+            millis(default.body_timeout),
         ),
         (
             "idle_timeout",
-            wait(limits.idle_timeout),
-            wait(default.idle_timeout),
+            millis(limits.idle_timeout),
+            millis(default.idle_timeout),
         ),
-        ("wait", wait(limits.wait), wait(default.wait)),
+        ("wait", millis(limits.wait), millis(default.wait)),
     ];
 
-    let changed = all.into_iter().filter(|(_, own, default)| own != default);
+    let changed = all
+        .into_iter()
+        .filter(|(_, configured, default)| configured != default);
     changed
         .map(|(key, _, default)| {
             (
@@ -297,7 +301,8 @@ mod tests {
             comparison_refusal(&compared).is_some_and(|(refusals, _)| refusals.contains("arms hpa, fixed-2"))
         );
         assert_eq!(comparison_refusal(&experiment_with("")), None);
-        let [(_, help)] = &http_limits(&experiment_with("[platform]\nconnections = 9").platform().limits)[..]
+        let [(_, help)] =
+            &http_limit_refusals(&experiment_with("[platform]\nconnections = 9").platform().limits)[..]
         else {
             panic!("one is changed");
         };
@@ -307,7 +312,7 @@ mod tests {
         let (key, value) = set
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .unwrap();
-        assert!(http_limits(&{
+        assert!(http_limit_refusals(&{
             let text = "version = 1\nname = \"x\"\nphases = { measure = \"9s\" }\n[platform]\nconnections = 9\n[[load]]\nname = \"l\"\n\
                         pattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"flat\" }\n";
             tally_config::parse_with(text, &[(key, value)], tally_platform_config::format()).unwrap().platform().limits

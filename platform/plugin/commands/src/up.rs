@@ -27,6 +27,7 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
             );
             return Exit::BadInput;
         }
+        // There is no state file, or its platform no longer responds.
         Ok(_) => {}
         Err(error) => {
             output.error(&state_file_error(&file, &error), Some(state_file_help(&error)));
@@ -64,11 +65,11 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
         Ok(state) => {
             output.line(&format!("http://{}", state.http));
             output.document(&json!({ "http": state.http, "process": state.process, "data": state.data }));
-            let next = args.file.as_ref().map_or_else(
+            let next_command = args.file.as_ref().map_or_else(
                 || "tally calc '((3+5)*(4/2))'".to_owned(),
                 |file| format!("tally run --attach {}", file.display()),
             );
-            output.note(&format!("next: {next}    stop it with: tally down"));
+            output.note(&format!("next: {next_command}    stop it with: tally down"));
             Exit::Pass
         }
         Err(StartError { exit, problem, help }) => {
@@ -120,7 +121,7 @@ fn check_port_free(http: SocketAddr) -> Result<(), StartError> {
 /// Starts the platform and waits until it responds. If it does not, or if the state file cannot be written, it is stopped;
 /// its files stay, with the requests accepted before.
 fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result<State, StartError> {
-    let failed = |exit: Exit, problem: String| StartError {
+    let start_error = |exit: Exit, problem: String| StartError {
         exit,
         problem,
         help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down` removes its files"
@@ -133,7 +134,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
             problem: error.to_string(),
             help: settings_mismatch_help(*made),
         },
-        _ => failed(Exit::Setup, error.to_string()),
+        _ => start_error(Exit::Setup, error.to_string()),
     })?;
 
     let state = platform.state().clone();
@@ -160,7 +161,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
     if let Err(error) = file.remove() {
         problem = format!("{problem}; {}: {error}", file.path().display());
     }
-    Err(failed(exit, problem))
+    Err(start_error(exit, problem))
 }
 
 /// The remedies if the files belong to a platform with other settings.
@@ -186,7 +187,7 @@ pub(crate) fn is_alive(supervisor: SocketAddr) -> bool {
     Operator::new(supervisor).is_ok_and(|mut operator| operator.status().is_ok())
 }
 
-/// The platform's settings from the experiment, or else those of a shared pool, and from the flags; flags take precedence.
+/// The settings of the experiment file, or without a file those of a shared pool. Flags override either.
 pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConfig, Exit> {
     let flags = [
         ("protocol", args.protocol.clone()),
@@ -195,11 +196,12 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
     ];
 
     if let Some(file) = &args.file {
-        let changes: Vec<(String, String)> = flags
+        let overrides: Vec<(String, String)> = flags
             .into_iter()
             .filter_map(|(key, value)| Some((format!("platform.{key}"), value?)))
             .collect();
-        let platform = load(file, &changes, output)?.1.platform().clone();
+        let (_, experiment) = load(file, &overrides, output)?;
+        let platform = experiment.platform().clone();
         if platform.scaling.needs_forecast(platform.scaler) {
             let help = "choose another `scaler`, or leave `up` out: `tally run` starts a platform that knows the load";
             let problem = format!(
@@ -217,10 +219,12 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
 
     let mut platform = PlatformConfig::shared_pool();
     // Names were checked when the command line was read.
-    let named = args.protocol.as_deref().and_then(Protocol::from_name);
-    platform.protocol = named.unwrap_or(platform.protocol);
-    let named = args.suite.as_deref().and_then(Suite::from_name);
-    platform.suite = named.unwrap_or(platform.suite);
+    if let Some(protocol) = args.protocol.as_deref().and_then(Protocol::from_name) {
+        platform.protocol = protocol;
+    }
+    if let Some(suite) = args.suite.as_deref().and_then(Suite::from_name) {
+        platform.suite = suite;
+    }
 
     let sizes = platform.protocol.sizes();
     platform.replicas = args.replicas.or(sizes.first().copied()).unwrap_or_default();

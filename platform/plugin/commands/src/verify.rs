@@ -14,6 +14,8 @@ use crate::args::{GatewayArgs, Verify};
 use crate::gateway;
 use proof::{Answer, Flaw};
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
     verify(args, output).unwrap_or_else(|exit| exit)
 }
@@ -21,10 +23,13 @@ pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
 fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
     let help = "save the output of `tally calc EXPR --json`, or of `GET /v1/expressions/ID?certificate=true`, as UTF-8";
     let answer: Answer = read_json_file(&args.answer, help, output)?;
-    let (expression, claim) = match (
-        args.expr.as_ref().or(answer.expression.as_ref()),
-        answer.http_request(),
-    ) {
+    let expression_text = args.expr.as_ref().or(answer.expression.as_ref());
+    let platform_gave_up = answer
+        .outcome
+        .value()
+        .is_err_and(|failure| !failure.is_deterministic());
+    // The claim is the statement that is printed if the answer is verified.
+    let (expression, claim) = match (expression_text, answer.http_request()) {
         (Some(text), _) => {
             let expression = tally_expression::parse_with_calls(text).map_err(|error| {
                 output.diagnostics("expression", text, &error.diagnostics);
@@ -34,15 +39,8 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
             (Some(expression), claim)
         }
         (None, Some(request)) => (None, describe_exchange(&request, &answer)),
-        (None, None)
-            if answer
-                .outcome
-                .value()
-                .is_err_and(|failure| !failure.is_deterministic()) =>
-        {
-            // The platform gave up on it, whatever it asked.
-            (None, String::new())
-        }
+        // No replica certifies such a failure, so the verdict is "cannot tell" for any expression.
+        (None, None) if platform_gave_up => (None, String::new()),
         // An HTTP answer without its request, which the check refuses.
         (None, None) if answer.response.is_some() => (None, String::new()),
         (None, None) => {
@@ -99,7 +97,7 @@ fn load_public_keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> 
 fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
     let parsed = std::fs::read_to_string(path)
         .map_err(|error| error.to_string())
-        .and_then(|text| parse(text.trim_start_matches('\u{feff}')));
+        .and_then(|text| parse(text.trim_start_matches(BYTE_ORDER_MARK)));
     parsed.map_err(|error| {
         output.error(&format!("{}: {error}", path.display()), Some(help));
         Exit::BadInput

@@ -13,13 +13,15 @@ use tally_model::{PlatformConfig, Scaler};
 pub(crate) struct Settings {
     #[serde(default)]
     pub(crate) platform: PlatformConfig,
+    /// The scaling policies that `tally sim` compares.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) policies: Vec<Scaler>,
+    /// The path of each function's module, by function name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) functions: BTreeMap<String, PathBuf>,
 }
 
-/// `Format::restore` refuses an experiment whose settings cannot be decoded, so the defaults are never a guess.
+/// The fallback to defaults hides no error: `Format::restore` has already refused settings that cannot be decoded.
 fn settings(experiment: &Experiment) -> &Settings {
     static DEFAULT: LazyLock<Settings> = LazyLock::new(Settings::default);
     experiment.extension().get().unwrap_or_else(|_| &*DEFAULT)

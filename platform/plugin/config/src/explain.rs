@@ -7,9 +7,11 @@ use crate::experiment::PlatformExperiment;
 use crate::expr::{Shape, shape_of};
 use crate::plan::MAX_CLOSED;
 
+const MILLIONTHS_PER_PERCENT: f64 = 10_000.0;
+
 pub(crate) fn explain(experiment: &Experiment) -> Explanation {
     let scaler = experiment.platform().scaler;
-    let never_scales = experiment.expectations.iter().filter(|expectation| {
+    let undecidable_expectations = experiment.expectations.iter().filter(|expectation| {
         matches!(scaler, Scaler::Fixed(_))
             && expectation
                 .metrics()
@@ -24,7 +26,7 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
             .map(|load| describe_shape(&shape_of(&load.extension)))
             .collect(),
         max_closed_requests: MAX_CLOSED,
-        inconclusive_reasons: never_scales
+        inconclusive_reasons: undecidable_expectations
             .map(|expectation| {
                 format!(
                     "`{}` needs a scale-up, and `{scaler}` never scales up",
@@ -111,7 +113,7 @@ fn describe_shape(shape: &Shape) -> String {
         } => {
             format!(
                 "trees of depth {depth} and fanout {fanout}, {} % dependent",
-                f64::from(*dependent) / 10_000.0
+                f64::from(*dependent) / MILLIONTHS_PER_PERCENT
             )
         }
         Shape::Chained { length, .. } => format!("chains of {length} operations"),

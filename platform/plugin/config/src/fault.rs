@@ -193,20 +193,19 @@ impl FaultTarget for Members {
             FaultType::ControlPlane,
         ];
         // The leader is not known before the run, so a named replica counts as a follower.
-        let role = roles
-            .into_iter()
-            .find(|role| Some(role_name(*role)) == keys.role)
-            .or(member.map(|member| match member {
-                NodeId::Worker(_) => FaultType::Worker,
-                NodeId::Replica(..) | NodeId::Control => FaultType::Follower,
-            }));
+        let role_of_member = member.map(|member| match member {
+            NodeId::Worker(_) => FaultType::Worker,
+            NodeId::Replica(..) | NodeId::Control => FaultType::Follower,
+        });
+        let stated_role = roles.into_iter().find(|role| Some(role_name(*role)) == keys.role);
+        let role = stated_role.or(role_of_member);
 
-        let is_allowed = match common.pick {
+        let is_pick_allowed = match common.pick {
             Pick::One | Pick::Minority => true,
             Pick::Majority => role == Some(FaultType::Follower),
             Pick::All => kind.is_some_and(|kind| ALLOWS_PICK_ALL.contains(&kind.name)),
         };
-        if !is_allowed {
+        if !is_pick_allowed {
             table
                 .invalid(
                     "pick",
@@ -219,12 +218,13 @@ impl FaultTarget for Members {
                     "a `majority` is of `role = \"follower\"`; only `kill`, `pause` and `slow` can hit `all`",
                 );
         }
-        check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
+        let role = role?;
+        check_role(role, kind.map(|kind| kind.needs), table, diagnostics);
 
         let layer_of_member = member.and_then(NodeId::set).map(|set| set.layer);
         let operation = keys.operation.and_then(Layer::from_name).or(layer_of_member);
         let Value::Object(plugin) = json!(MemberSelector {
-            role: role?,
+            role,
             operation,
             member,
             part: keys.part
@@ -249,15 +249,19 @@ impl FaultTarget for Members {
             return selector.name().to_owned();
         };
         let (pick, name) = (selector.pick.name(), role_name(role));
-        match (member, role, operation) {
-            (Some(member), ..) => member.to_string(),
-            (_, FaultType::ControlPlane, _) => format!("the {}", part.as_deref().unwrap_or("control plane")),
-            (.., Some(operation)) => format!("{pick} {name} of {operation}"),
-            _ => format!("{pick} {name}"),
+        if let Some(member) = member {
+            member.to_string()
+        } else if role == FaultType::ControlPlane {
+            format!("the {}", part.as_deref().unwrap_or("control plane"))
+        } else if let Some(operation) = operation {
+            format!("{pick} {name} of {operation}")
+        } else {
+            format!("{pick} {name}")
         }
     }
 
     fn overlap(&self, one: &Selector, other: &Selector) -> Option<(String, &'static str)> {
+        /// A filter that is not set matches everything.
         fn may_match<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
             one.zip(other).is_none_or(|(one, other)| one == other)
         }
@@ -331,6 +335,7 @@ fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagno
 }
 
 /// Whether a fault makes a member send wrong results.
+#[deprecated = "has_corrupt_fault"]
 pub(crate) fn corrupts(experiment: &Experiment) -> bool {
     experiment
         .faults
@@ -348,6 +353,7 @@ pub(crate) fn breaks_links(experiment: &Experiment) -> bool {
 
 /// The experiment's drain, lengthened if a shared pool would redeliver an interrupted task only after it.
 pub fn drain_on_shared_pool(experiment: &Experiment) -> Duration {
+    // All operations map to the one shared layer, so any of them finds it.
     let layer = PlatformConfig::shared_pool().layer_of(Operation::Add);
     let timeout = experiment.platform().timing_of(layer).task_timeout;
     let interrupting = experiment.faults.iter().filter(|fault| {
@@ -389,11 +395,9 @@ pub(crate) fn validate(
             (platform.timing.task_timeout, "task_timeout")
         }
     };
-    let time_left = experiment
-        .phases
-        .measure
-        .checked_sub(fault.at.saturating_add(fault.length));
-    let time_left = time_left.map(|time_left| time_left.saturating_add(experiment.phases.drain));
+    let fault_end = fault.at.saturating_add(fault.length);
+    let measure_left = experiment.phases.measure.checked_sub(fault_end);
+    let time_left = measure_left.map(|left| left.saturating_add(experiment.phases.drain));
     if let Some(time_left) = time_left
         && time_left < redelivery_timeout
         && !fault.kind.only_delays()

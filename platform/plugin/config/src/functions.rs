@@ -17,9 +17,9 @@ pub const ECHO: &str = "echo";
 /// An expression of a load that calls a function.
 #[derive(Debug)]
 pub struct CallingExpression {
-    /// As it is sent.
+    /// The text that is sent.
     pub text: String,
-    /// The same, parsed.
+    /// The parsed text.
     pub expression: Expression,
     /// The answer that the file states.
     pub answer: Option<Outcome>,
@@ -83,6 +83,7 @@ fn is_declared(experiment: &Experiment, name: &str) -> bool {
 }
 
 fn calling_expressions_of(load: &Load) -> Vec<CallingExpression> {
+    // Generated expressions never call functions.
     let Shape::Fixed { list } = shape_of(&load.extension) else {
         return Vec::new();
     };

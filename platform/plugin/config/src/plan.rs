@@ -12,6 +12,7 @@ use crate::experiment::PlatformExperiment;
 use crate::expr::{ExpressionStream, FixedExpression, shape_of};
 
 /// The most requests of one closed-loop load, for all its users together. A trial that uses them up is inconclusive.
+#[deprecated = "MAX_CLOSED_LOOP_REQUESTS"]
 pub const MAX_CLOSED: u64 = 100_000;
 
 /// The request's seed selects the service times of its tasks.
@@ -27,15 +28,15 @@ fn payload(expression: FixedExpression, seed: u64) -> Payload {
 pub(crate) fn requests(experiment: &Experiment, load: &Load) -> impl FnMut(u64) -> Payload + use<> {
     let stream = |purpose| Stream::new(experiment.seed, &load.name, purpose);
     let mut expressions = ExpressionStream::new(shape_of(&load.extension), stream("expressions"));
-    let mut work = stream("work");
+    let mut work_seeds = stream("work");
     let drift = experiment.platform().scaling.drift;
     // `drift` changes the service times from a given time on. The seed of a request says whether it is affected.
     let drift_start = drift.map(|drift| nanos(experiment.phases.warmup.saturating_add(drift.at)));
     move |due| {
-        let key = work.word();
+        let seed = work_seeds.word();
         payload(
             expressions.draw(),
-            drift_start.map_or(key, |from| Drift::mark(key, due >= from)),
+            drift_start.map_or(seed, |from| Drift::mark(seed, due >= from)),
         )
     }
 }
@@ -43,9 +44,9 @@ pub(crate) fn requests(experiment: &Experiment, load: &Load) -> impl FnMut(u64) 
 /// The endless requests of one user of a closed-loop load; always the same for the same plan.
 pub fn user_requests(load: &ClosedLoad, user: u32) -> impl Iterator<Item = Payload> + use<> {
     let stream = |purpose| Stream::new(load.seed, &load.name, &format!("{purpose} of user {user}"));
-    let mut work = stream("work");
+    let mut work_seeds = stream("work");
     ExpressionStream::new(shape_of(&load.extension), stream("expressions"))
-        .map(move |expression| payload(expression, work.word()))
+        .map(move |expression| payload(expression, work_seeds.word()))
 }
 
 /// The length of a forecast's buckets.
@@ -63,15 +64,16 @@ pub trait PlatformPlan {
 
 impl PlatformPlan for Plan {
     fn forecast(&self, platform: &PlatformConfig) -> Forecast {
-        let bucket = FORECAST_BUCKET.as_nanos() as u64;
-        let length = usize::try_from(self.measure_end().div_ceil(bucket)).unwrap_or(0);
-        let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; length]);
+        let bucket_ns = FORECAST_BUCKET.as_nanos() as u64;
+        let bucket_count = usize::try_from(self.measure_end().div_ceil(bucket_ns)).unwrap_or(0);
+        let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; bucket_count]);
         for request in self.schedule.iter() {
             let Ok(expression) = tally_expression::parse_with_calls(request.payload) else {
                 continue;
             };
-            let bucket_index = usize::try_from(request.due / bucket).unwrap_or(usize::MAX);
+            let bucket_index = usize::try_from(request.due / bucket_ns).unwrap_or(usize::MAX);
             for (layer, tasks) in tasks_of(&expression.dag(), platform) {
+                // Function calls have no row in the forecast, and times after the measure phase no bucket.
                 if let Some(count) = arrivals
                     .get_mut(layer.index())
                     .and_then(|counts| counts.get_mut(bucket_index))
@@ -99,6 +101,7 @@ fn tasks_of(dag: &Dag, platform: &PlatformConfig) -> Vec<(Operation, f64)> {
     }
 
     // An unsplit expression goes to the layer of its root, so all of its work is counted in tasks of that operation.
+    // The root is the last task.
     let Some(root) = operations.clone().next_back() else {
         return Vec::new();
     };

@@ -45,24 +45,25 @@ impl Plugin for Platform {
     }
 
     fn keys(&self) -> Vec<Addition> {
-        let add = |table, before, name, kind, help| Addition {
+        let optional_key = |table, before, name, kind, help| Addition {
             table,
             before,
             keys: vec![optional(name, kind, help)],
         };
-        let platform = "Settings of Tally's built-in platform, which is tested if there is no `[target]`.";
-        let live = "Values that change for every arm of a comparison with a live HorizontalPodAutoscaler: `phases.measure = \"75s\"`.";
-        let expressions = "The expressions that are sent to Tally's built-in platform; required there.";
+        let platform_help =
+            "Settings of Tally's built-in platform, which is tested if there is no `[target]`.";
+        let live_help = "Values that change for every arm of a comparison with a live HorizontalPodAutoscaler: `phases.measure = \"75s\"`.";
+        let expr_help = "The expressions that are sent to Tally's built-in platform; required there.";
         vec![
-            add(
+            optional_key(
                 "the file",
                 Some("target"),
                 "platform",
                 Kind::Table(settings::PLATFORM),
-                platform,
+                platform_help,
             ),
-            add("the file", None, LIVE, Kind::Changes, live),
-            add("[[load]]", Some("request"), "expr", expr::KIND, expressions),
+            optional_key("the file", None, LIVE, Kind::Changes, live_help),
+            optional_key("[[load]]", Some("request"), "expr", expr::KIND, expr_help),
             Addition {
                 table: "[[fault]]",
                 before: Some("program"),
@@ -113,13 +114,13 @@ impl Plugin for Platform {
     }
 
     fn derive_settings(&self, experiment: &mut Experiment) {
-        let (seed, corruptible, breakable) = (
-            experiment.seed,
-            fault::corrupts(experiment),
-            fault::breaks_links(experiment),
-        );
+        let seed = experiment.seed;
+        let corruptible = fault::corrupts(experiment);
+        let breakable = fault::breaks_links(experiment);
         experiment.edit_platform(|platform| {
-            (platform.seed, platform.corruptible, platform.breakable) = (seed, corruptible, breakable);
+            platform.seed = seed;
+            platform.corruptible = corruptible;
+            platform.breakable = breakable;
         });
     }
 
@@ -145,8 +146,10 @@ impl Plugin for Platform {
         if experiment.service().is_some() {
             return Ok(());
         }
-        let mut loads = experiment.loads.iter();
-        Ok(loads.try_for_each(|load| load.extension.get::<Expressions>().map(drop))?)
+        for load in &experiment.loads {
+            load.extension.get::<Expressions>()?;
+        }
+        Ok(())
     }
 
     fn payloads(&self, experiment: &Experiment, load: &Load) -> Box<dyn FnMut(u64) -> Payload> {
@@ -176,7 +179,7 @@ impl Plugin for Platform {
 
     fn codes(&self) -> Vec<Word> {
         use code::{CHARACTER, NUMBER, OVERFLOW, REPORT_FORM, SYNTAX, TOO_DEEP, TOO_LARGE, ZERO_DIVISOR};
-        let of_expressions = [
+        let expression_codes = [
             SYNTAX,
             TOO_LARGE,
             ZERO_DIVISOR,
@@ -187,10 +190,10 @@ impl Plugin for Platform {
             REPORT_FORM,
             code::UNKNOWN_FUNCTION,
         ];
-        let of_expressions = of_expressions
+        let expression_codes = expression_codes
             .into_iter()
             .filter_map(|code| Some((code, code::code_help(code)?)));
-        of_expressions.chain(CODES).collect()
+        expression_codes.chain(CODES).collect()
     }
 
     fn templates(&self) -> &'static [(&'static str, &'static str)] {

@@ -47,7 +47,7 @@ macro_rules! settings {
 }
 
 /// A duration from `min` milliseconds to an hour.
-const fn wait(min: u64) -> Kind {
+const fn duration_from_ms(min: u64) -> Kind {
     Kind::duration(min, HOUR)
 }
 
@@ -93,7 +93,7 @@ settings! {
         /// Policies that `tally sim` compares on the same arrivals instead of running `scaler`, or `all`.
         policies: Option<Policies>;
         /// The latency objective of model-based policies: the p95 of the time from a task being ready to its answer.
-        objective: Duration = wait(1), default "500ms" => [scaling.objective];
+        objective: Duration = duration_from_ms(1), default "500ms" => [scaling.objective];
         /// How often the scheduler reports the statistics of each layer.
         scale_interval: Duration = Kind::duration(100, 60_000), default "1s" => [scaling.interval];
         /// Extra start-up time for each process of a set, as if a node had to be provisioned first. Default: none, and 60ms in
@@ -121,31 +121,31 @@ settings! {
         /// `{ resize = { mean = "80ms" } }`.
         functions: Vec<Declared> = Kind::Values;
         /// The visibility timeout of a received message.
-        visibility: Duration = wait(100), default "30s" => [timing.visibility];
+        visibility: Duration = duration_from_ms(100), default "30s" => [timing.visibility];
         /// The interval between health probes of a member.
-        probe_interval: Duration = wait(10), default "200ms" => [timing.probe_interval];
+        probe_interval: Duration = duration_from_ms(10), default "200ms" => [timing.probe_interval];
         /// The timeout of one health probe.
-        probe_timeout: Duration = wait(10), default "500ms" => [timing.probe_timeout];
+        probe_timeout: Duration = duration_from_ms(10), default "500ms" => [timing.probe_timeout];
         /// How many consecutive failed probes mark a member as faulty.
         probe_misses: u32 = Kind::integer(1, 100), default 2 => [timing.probe_misses];
         /// How long a worker waits for its replicas.
-        quorum_timeout: Duration = wait(10), default "2s" => [timing.quorum_timeout];
+        quorum_timeout: Duration = duration_from_ms(10), default "2s" => [timing.quorum_timeout];
         /// How long a dispatched task may take.
-        task_timeout: Duration = wait(10), default "5s" => [timing.task_timeout];
+        task_timeout: Duration = duration_from_ms(10), default "5s" => [timing.task_timeout];
         /// How often the scaling policy is evaluated.
-        scale_tick: Duration = wait(10), default "100ms" => [timing.scale_tick];
+        scale_tick: Duration = duration_from_ms(10), default "100ms" => [timing.scale_tick];
         /// How long a layer must be idle before a set is removed.
-        scale_down_after: Duration = wait(0), default "10s" => [timing.scale_down_after];
+        scale_down_after: Duration = duration_from_ms(0), default "10s" => [timing.scale_down_after];
         /// How long a set may take to drain.
-        drain_timeout: Duration = wait(0), default "30s" => [timing.drain_timeout];
+        drain_timeout: Duration = duration_from_ms(0), default "30s" => [timing.drain_timeout];
         /// `dispatch = "report"`: the polling interval.
-        report_poll: Duration = wait(1), default "100ms" => [timing.report_poll];
+        report_poll: Duration = duration_from_ms(1), default "100ms" => [timing.report_poll];
         /// `dispatch = "report"`: how long the scheduler sleeps after a fault.
-        report_sleep: Duration = wait(0), default "10s" => [timing.report_sleep];
+        report_sleep: Duration = duration_from_ms(0), default "10s" => [timing.report_sleep];
         /// How long answers can still be read.
         retention: Duration = Kind::duration(1_000, DAY), default "1h" => [timing.retention];
         /// A member that is not ready within this time is replaced.
-        start_timeout: Duration = wait(100), default "20s" => [timing.start_timeout];
+        start_timeout: Duration = duration_from_ms(100), default "20s" => [timing.start_timeout];
         /// The maximum number of accepted requests that have no outcome yet.
         pending: usize = Kind::integer(1, 1_000_000), default 20000 => [limits.pending];
         /// The maximum total size of those requests.
@@ -157,13 +157,13 @@ settings! {
         /// The maximum number of open client connections.
         connections: usize = Kind::integer(1, 65_536), default 4096 => [limits.connections];
         /// The timeout for reading a request's headers.
-        head_timeout: Duration = wait(10), default "10s" => [limits.head_timeout];
+        head_timeout: Duration = duration_from_ms(10), default "10s" => [limits.head_timeout];
         /// The timeout for reading a request body.
-        body_timeout: Duration = wait(10), default "15s" => [limits.body_timeout];
+        body_timeout: Duration = duration_from_ms(10), default "15s" => [limits.body_timeout];
         /// How long a connection may be idle.
-        idle_timeout: Duration = wait(10), default "30s" => [limits.idle_timeout];
+        idle_timeout: Duration = duration_from_ms(10), default "30s" => [limits.idle_timeout];
         /// The maximum value of `?wait=`.
-        wait: Duration = wait(0), default "30s" => [limits.wait];
+        wait: Duration = duration_from_ms(0), default "30s" => [limits.wait];
         /// How many times a message is received before it becomes a dead letter.
         receives: u32 = Kind::integer(1, 1_000), default 5 => [limits.receives];
         /// The maximum number of tasks in flight at one set.
@@ -189,11 +189,11 @@ settings! {
         /// The target value: tasks per set, or percent of a CPU. Default: `threshold`, or 80.
         target: Option<f64> = Kind::number(0.001, 100_000.0) => [target];
         /// The sync period.
-        period: Duration = wait(100), default "15s" => [period];
+        period: Duration = duration_from_ms(100), default "15s" => [period];
         /// The stabilization window for scaling up. Setting it gives the autoscaler a `behavior`. Default: none.
-        up_window: Option<Duration> = wait(0) => [up_window];
+        up_window: Option<Duration> = duration_from_ms(0) => [up_window];
         /// The stabilization window for scaling down. Setting it gives the autoscaler a `behavior`. Default: 5m.
-        down_window: Option<Duration> = wait(0) => [down_window];
+        down_window: Option<Duration> = duration_from_ms(0) => [down_window];
         /// How far the metric may be above the target without scaling, as a fraction.
         up_tolerance: f64 = Kind::number(0.0, 1.0), default 0.1 => [up_tolerance];
         /// How far the metric may be below the target without scaling, as a fraction.
@@ -219,7 +219,8 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
         .replicas
         .or(config.protocol.sizes().first().copied())
         .unwrap_or(config.replicas);
-    (config.scaler, config.scaling.program) = (keys.scaler.scaler, keys.scaler.program);
+    config.scaler = keys.scaler.scaler;
+    config.scaling.program = keys.scaler.program;
     config.scaling.shadows = keys.shadows.map(|shadows| shadows.0).unwrap_or_default();
     config.scaling.drift = keys.drift.map(|DriftKeys { at, factor }| Drift { at, factor });
     config.work = keys
@@ -268,7 +269,9 @@ fn apply_report_preset(config: &mut PlatformConfig, table: &Reader) {
 
     if config.protocol == Protocol::Collect {
         config.leader.get_or_insert(LeaderChange::AdminReplace);
-        config.leader_lock |= !table.has("leader_lock");
+        if !table.has("leader_lock") {
+            config.leader_lock = true;
+        }
     }
 }
 
@@ -304,15 +307,16 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             .label(label)
             .help(help);
     };
-    let lacks = |what: &str| format!("`protocol = \"{protocol}\"` has no {what}");
+    let lacks_message = |what: &str| format!("`protocol = \"{protocol}\"` has no {what}");
 
     if protocol == Protocol::None {
-        // With `--set` or as an arm, a file can run without replicas although it has keys about them.
-        if table.has("replicas") && (is_overridden("replicas") || !is_overridden("protocol")) {
+        // `--set` or an arm of a comparison may switch replicas off; the file's own `replicas` is no mistake then.
+        let only_protocol_is_overridden = is_overridden("protocol") && !is_overridden("replicas");
+        if table.has("replicas") && !only_protocol_is_overridden {
             refuse(
                 "replicas",
                 "F0210",
-                lacks("replicas"),
+                lacks_message("replicas"),
                 "without effect",
                 "leave `replicas` out, or choose another protocol",
             );
@@ -323,22 +327,22 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
         refuse(
             "replicas",
             "F0205",
-            lacks(&format!("sets of {replicas} replicas")),
+            lacks_message(&format!("sets of {replicas} replicas")),
             "unsupported size",
             &help,
         );
     }
 
-    let changes = protocol.leader_changes();
-    if let Some(leader) = config.leader.filter(|leader| !changes.contains(leader)) {
-        let help = match changes {
+    let supported_changes = protocol.leader_changes();
+    if let Some(leader) = config.leader.filter(|leader| !supported_changes.contains(leader)) {
+        let help = match supported_changes {
             [] => "it has no leader: remove `leader`".to_owned(),
-            _ => format!("it has {}", quoted(changes, " and ")),
+            _ => format!("it has {}", quoted(supported_changes, " and ")),
         };
         refuse(
             "leader",
             "F0210",
-            lacks(&format!("`leader = \"{leader}\"`")),
+            lacks_message(&format!("`leader = \"{leader}\"`")),
             "another protocol's",
             &help,
         );
@@ -348,7 +352,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
         refuse(
             "leader_lock",
             "F0210",
-            lacks("`leader_lock`"),
+            lacks_message("`leader_lock`"),
             "without effect",
             "remove it, or write `protocol = \"collect\"`",
         );
@@ -384,14 +388,16 @@ fn check_choices(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diag
             "report",
         ),
     ];
-    for (keys, choice, chosen, needed) in rules {
-        // With `--set` or as an arm, a file can run with another choice than its keys are about. An invalid choice has been
-        // reported already.
-        let is_exempt = table
-            .node(choice)
-            .is_some_and(|node| node.place.set.is_some() || node.text() != Some(chosen));
+    for (keys, choice_key, chosen, needed) in rules {
+        // If `--set` or an arm of a comparison overrides the choice, the file's dependent keys are no mistake. An invalid
+        // choice has been reported already.
+        let is_exempt = table.node(choice_key).is_some_and(|node| {
+            let is_overridden = node.place.set.is_some();
+            let is_invalid = node.text() != Some(chosen);
+            is_overridden || is_invalid
+        });
         if chosen != needed && !is_exempt {
-            let needed = format!("`{choice} = \"{needed}\"`");
+            let needed = format!("`{choice_key} = \"{needed}\"`");
             table.no_effect(
                 keys,
                 &format!("without {needed}"),

@@ -186,7 +186,8 @@ impl Checker for PlatformChecker {
         trial: &Trial<'_>,
         report: &mut CheckReport,
     ) -> Result<Option<CheckResult>> {
-        // The trial is the platform's if it has platform requests, or has neither requests nor the contract of a service.
+        // The platform answers asynchronously. A trial is the platform's if it has platform requests, or has neither
+        // requests nor the contract of a service.
         report.is_asynchronous |=
             !self.entries.is_empty() || (report.requests == 0 && trial.reader.contract()?.is_none());
         self.entries.sort_unstable();
@@ -195,7 +196,8 @@ impl Checker for PlatformChecker {
         self.retention = keys.as_ref().map(|keys| keys.config.timing.retention);
         self.audit_certificates(trial, keys.as_ref(), report);
         let (entries, reads) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.reads));
-        report.requests += self.cross_check(&entries, &reads, &trial.reader.events()?.0);
+        let (events, _) = trial.reader.events()?;
+        report.requests += self.cross_check(&entries, &reads, &events);
         self.strays
             .cross_check(&mut self.unexpected, &mut self.conflicting);
         if self.oracle.has_calls() {
@@ -240,12 +242,13 @@ impl PlatformChecker {
     /// Samples the certificates first, to know which expressions the audit needs.
     pub(crate) fn open(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         let path = trial.reader.certificates_path();
-        let sample = path
-            .exists()
-            .then(|| sample::read(&path, trial.options))
-            .transpose()?;
+        let sample = if path.exists() {
+            sample::read(&path, trial.options)?
+        } else {
+            Sample::default()
+        };
         Ok(Box::new(Self {
-            sample: sample.unwrap_or_default(),
+            sample,
             oracle: trial.reader.oracle()?,
             expected: trial.options.expected.clone(),
             ..Self::default()
@@ -264,7 +267,7 @@ impl PlatformChecker {
             audit::report_missing_tasks(&self.entries, &sample.answers, &mut audited);
         }
         let lacks_keys = !sample.answers.is_empty() && keys.and_then(verifier).is_none();
-        for (key, applies, message) in [
+        for (key, has_gap, message) in [
             (
                 "torn_certificates",
                 sample.is_torn,
@@ -276,8 +279,10 @@ impl PlatformChecker {
                 "there are no keys to check certificates with",
             ),
         ] {
-            report.gaps.extra.set(key, &applies);
-            report.gaps.others.extend(applies.then(|| message.to_owned()));
+            report.gaps.extra.set(key, &has_gap);
+            if has_gap {
+                report.gaps.others.push(message.to_owned());
+            }
         }
         let flaws = audited.flaws.into_iter();
         let audit = Audit {
@@ -329,6 +334,7 @@ impl PlatformChecker {
             self.recovered
                 .note_id(op.n, op.id, || format!("answered after {} attempts", op.attempts));
         }
+        // The platform gave up on the request, so there is no result to compare.
         if let Outcome::Error(failure) = outcome
             && !failure.is_deterministic()
         {
@@ -338,6 +344,7 @@ impl PlatformChecker {
 
         let correct = self.oracle.evaluate(&op.expression);
         if *outcome != correct && self.oracle.lacks(&op.expression) {
+            // Without the correct answer, the audit would report flaws that are not there.
             self.sample.lines.remove(&op.n);
             self.malformed
                 .note_id(op.n, op.id, || "calls.json lacks its correct answer".into());
@@ -389,6 +396,7 @@ impl PlatformChecker {
             self.malformed
                 .note_id(op.n, op.id, || "recorded as answered, without an outcome".into());
         } else if op.fate == RequestOutcome::Fail {
+            // A request that was never sent has this fate too, but nobody refused it.
             self.refused += u64::from(op.sent.is_some());
         } else {
             self.unknown += 1;

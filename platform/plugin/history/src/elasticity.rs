@@ -51,16 +51,16 @@ pub fn elasticity(supply: &StepCurve, demand: &StepCurve, from: u64, to: u64, wi
     times.sort_unstable();
     for pair in times.windows(2) {
         let share = (pair[1] - pair[0]) as f64 / total * 100.0;
-        let (s, d) = (supply.at(pair[0]), demand.at(pair[0]).max(1.0));
-        sums.under_accuracy += share * (d - s).max(0.0) / d;
-        sums.over_accuracy += share * (s - d).max(0.0) / d;
-        sums.under_time += if d > s { share } else { 0.0 };
-        sums.over_time += if s > d { share } else { 0.0 };
+        let (supplied, demanded) = (supply.at(pair[0]), demand.at(pair[0]).max(1.0));
+        sums.under_accuracy += share * (demanded - supplied).max(0.0) / demanded;
+        sums.over_accuracy += share * (supplied - demanded).max(0.0) / demanded;
+        sums.under_time += if demanded > supplied { share } else { 0.0 };
+        sums.over_time += if supplied > demanded { share } else { 0.0 };
     }
     let windows = (to - from) / window;
     let sign = |curve: &StepCurve, start: u64| {
         let change = curve.at(start + window) - curve.at(start);
-        i8::from(change > 0.0) - i8::from(change < 0.0)
+        direction_of(change)
     };
     let diverging = (0..windows)
         .map(|index| from + index * window)
@@ -70,19 +70,24 @@ pub fn elasticity(supply: &StepCurve, demand: &StepCurve, from: u64, to: u64, wi
     sums
 }
 
+/// 1 for a rise, -1 for a fall, 0 for no change.
+fn direction_of(change: f64) -> i8 {
+    i8::from(change > 0.0) - i8::from(change < 0.0)
+}
+
 /// How often a curve changed direction between `from` and `to`: a rise after a fall or a fall after a rise.
 pub fn flaps(curve: &StepCurve, from: u64, to: u64) -> u32 {
-    let mut last = curve.at(from);
+    let mut previous_value = curve.at(from);
     let mut direction = 0_i8;
     let mut reversals = 0;
     for at in curve.times().filter(|at| (from..to).contains(at)) {
-        let now = curve.at(at);
-        let step = i8::from(now > last) - i8::from(now < last);
+        let value = curve.at(at);
+        let step = direction_of(value - previous_value);
         reversals += u32::from(step != 0 && direction != 0 && step != direction);
         if step != 0 {
             direction = step;
         }
-        last = now;
+        previous_value = value;
     }
     reversals
 }
@@ -97,19 +102,23 @@ pub struct Regret {
     pub cost: f64,
 }
 
-/// Regret of (V, K) against the bound's.
-pub fn regret((v, k): (f64, f64), (bound_v, bound_k): (f64, f64)) -> Regret {
+/// Compares a policy's violations and cost with those of the policy that knows the future.
+pub fn regret((violations, cost): (f64, f64), (bound_violations, bound_cost): (f64, f64)) -> Regret {
     Regret {
-        violations: (v - bound_v).max(0.0),
-        cost: if bound_k > 0.0 { k / bound_k } else { f64::NAN },
+        violations: (violations - bound_violations).max(0.0),
+        cost: if bound_cost > 0.0 {
+            cost / bound_cost
+        } else {
+            f64::NAN
+        },
     }
 }
 
 /// Share of the gap on V between a baseline and the bound that a policy closes: 1 is the bound, 0 the baseline, below 0 is
 /// worse; none if there is no gap.
-pub fn gap_closed(v: f64, baseline: f64, bound: f64) -> Option<f64> {
+pub fn gap_closed(violations: f64, baseline: f64, bound: f64) -> Option<f64> {
     let gap = baseline - bound;
-    (gap > 0.0).then(|| (baseline - v) / gap)
+    (gap > 0.0).then(|| (baseline - violations) / gap)
 }
 
 #[cfg(test)]

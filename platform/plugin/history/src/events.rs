@@ -13,14 +13,15 @@ pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
     // (set, epoch) -> view -> when the first replica entered it, in nanoseconds.
     let mut entered: BTreeMap<(SetId, &str), BTreeMap<u64, u64>> = BTreeMap::new();
     for event in events.iter().filter(|event| event.step == Step::ViewEntered) {
+        // In these events, `value` is the view and `note` is the epoch.
         if let (Some(set), Some(view), Some(epoch)) = (event.set, event.value, event.note.as_deref()) {
             let at = event.at.as_nanos();
-            let first = entered
+            let earliest = entered
                 .entry((set, epoch))
                 .or_default()
                 .entry(view as u64)
                 .or_insert(at);
-            *first = at.min(*first);
+            *earliest = at.min(*earliest);
         }
     }
     let mut changes: Vec<u64> = entered

@@ -50,6 +50,7 @@ impl PlatformWriter for TrialWriter {
                 tasks,
             };
             self.frames(CERTIFICATES)?.line(&line)?;
+            // The expression was only lent to the line, to avoid a copy.
             operation.expression = line.expression;
         }
         self.plugin_line(&HistoryLine::Op(operation))

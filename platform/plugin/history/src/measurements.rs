@@ -64,14 +64,11 @@ impl Plugin for PlatformHistory {
 
     fn measure(&self, trial: &TrialReader, threads: usize) -> Result<Box<dyn Measurements>> {
         let (layers, waits) = tasks::read(&trial.certificates_path(), threads)?;
-        let events = trial.events()?.0;
+        let (events, _) = trial.events()?;
         let config = trial.keys()?.map(|keys| keys.config);
         // The samples of a service have the platform's fields only as placeholders.
-        let samples = if trial.contract()?.is_some() {
-            Vec::new()
-        } else {
-            trial.series()?.0
-        };
+        let is_service = trial.contract()?.is_some();
+        let samples = if is_service { Vec::new() } else { trial.series()?.0 };
         Ok(Box::new(PlatformMeasurements {
             layers,
             waits,
@@ -88,6 +85,7 @@ impl Plugin for PlatformHistory {
 struct PlatformMeasurements {
     layers: Vec<LayerTimes>,
     waits: Vec<Waits>,
+    /// The time of each view change, in nanoseconds since the trial began.
     view_changes: Vec<u64>,
     scale_ups: Vec<ScaleUp>,
     samples: Vec<LayerSample>,
@@ -95,7 +93,8 @@ struct PlatformMeasurements {
     config: Option<PlatformConfig>,
 }
 
-const WAITS: [(Metric, fn(&Waits) -> u64); 3] = [
+/// Each metric of waiting, and how to read its nanoseconds from a request's waits.
+const WAIT_METRICS: [(Metric, fn(&Waits) -> u64); 3] = [
     (QUEUE_WAIT, |waits| waits.queue_wait),
     (DAG_WAIT, |waits| waits.dag_wait),
     (CRITICAL_PATH, |waits| waits.critical_path),
@@ -103,7 +102,7 @@ const WAITS: [(Metric, fn(&Waits) -> u64); 3] = [
 
 impl Measurements for PlatformMeasurements {
     fn extend_window(&self, window: &mut WindowSummary, rows: &[&[Row]]) {
-        for (metric, _) in WAITS {
+        for (metric, _) in WAIT_METRICS {
             let times = self.request_times(metric, &window.spans).unwrap_or_default();
             window
                 .extra
@@ -128,21 +127,23 @@ impl Measurements for PlatformMeasurements {
     }
 
     fn request_times(&self, metric: Metric, spans: &[Window]) -> Option<Vec<u64>> {
-        let (_, time) = WAITS.into_iter().find(|(own, _)| *own == metric)?;
+        let (_, time_of) = WAIT_METRICS
+            .into_iter()
+            .find(|(candidate, _)| *candidate == metric)?;
         let inside = self
             .waits
             .iter()
             .filter(|waits| Window::any_contains(spans, waits.intended));
-        Some(inside.map(time).collect())
+        Some(inside.map(time_of).collect())
     }
 
     fn number(&self, function: Function, metric: Metric, spans: &[Window], end: u64) -> Option<f64> {
-        let members = self.config.as_ref().map(PlatformConfig::members_per_set);
+        let members_per_set = self.config.as_ref().map(PlatformConfig::members_per_set);
         let scaling = PlatformScaling::new(
             self.samples.clone(),
             self.scale_ups.clone(),
             &self.events,
-            members,
+            members_per_set,
             end,
         );
         scaling.number(function, metric, spans)
@@ -150,11 +151,11 @@ impl Measurements for PlatformMeasurements {
 
     fn warnings(&self) -> Vec<(String, String)> {
         // A built-in policy holds its decision routinely, for example until its first reading.
-        if self
+        let has_custom_autoscaler = self
             .config
             .as_ref()
-            .is_none_or(|config| config.scaling.program.is_none())
-        {
+            .is_some_and(|config| config.scaling.program.is_some());
+        if !has_custom_autoscaler {
             return Vec::new();
         }
         let remedy = "the previous decision stayed in effect; docs/guides/custom-autoscaler.md describes the expected output";

@@ -21,7 +21,7 @@ metrics! {
         "How long a request's tasks waited in their layers' queues for a worker, summed along the chain of tasks that produced the answer.";
     DAG_WAIT = "dag_wait", after "queue_wait", DuringTrial, Source::PluginTimes, &[],
         "The time from a request's first ready task to its last certified answer, including the waits for other tasks, queues and workers.";
-    CRITICAL_PATH = "critical_path", after "dag_wait", DuringTrial, Source::PluginTimes, TASK_NAMES,
+    CRITICAL_PATH = "critical_path", after "dag_wait", DuringTrial, Source::PluginTimes, CRITICAL_PATH_HINTS,
         "The longest chain of service times (from dispatch to certified answer) through a request's tasks. No scheduler could be faster.";
     TIME_TO_DETECT = "time_to_detect", after "send_lag", DuringTrial, Source::Faults(|fault| fault.time_to_detect), &[],
         "The time from a fault taking effect until the platform reports it. Without a function, the slowest fault in the window. On the platform, `time_to_recover` ends when the victim or its replacement responds again.";
@@ -42,7 +42,7 @@ metrics! {
 const USE_CRITICAL_PATH: &str = "`critical_path` is the time of computing and voting together";
 const USE_RATIO: &str = "`p95(dag_wait / critical_path)` compares a request with its longest chain of tasks";
 /// Names that users may try for a metric, each with a hint on what to write instead.
-const TASK_NAMES: &[(&str, &str)] = &[
+const CRITICAL_PATH_HINTS: &[(&str, &str)] = &[
     ("compute", USE_CRITICAL_PATH),
     ("vote", USE_CRITICAL_PATH),
     ("speedup_vs_serial", USE_RATIO),

@@ -30,12 +30,13 @@ impl Oracle {
         dag: Dag,
         mut run: impl FnMut(&Job) -> Result<Outcome, E>,
     ) -> Result<(), E> {
-        let unknown = || Outcome::Error(Failure::Internal);
+        // A task whose operand failed never runs, and keeps these placeholders.
+        let placeholder = || Outcome::Error(Failure::Internal);
         let never_run = dag.tasks.iter().map(|task| ReferenceTask {
             operation: task.operation,
-            left: unknown(),
-            right: unknown(),
-            outcome: unknown(),
+            left: placeholder(),
+            right: placeholder(),
+            outcome: placeholder(),
         });
         let mut tasks: Vec<_> = never_run.collect();
 
@@ -54,13 +55,14 @@ impl Oracle {
             };
             let task = &mut tasks[usize::from(next.index)];
             task.outcome = run(&job)?;
-            (task.left, task.right) = (Outcome::Value(job.left), Outcome::Value(job.right));
+            task.left = Outcome::Value(job.left);
+            task.right = Outcome::Value(job.right);
 
             frontier.complete(next.index, task.outcome.clone());
             ready.extend(frontier.ready());
         }
 
-        let outcome = frontier.answer().unwrap_or_else(unknown);
+        let outcome = frontier.answer().unwrap_or_else(placeholder);
         self.expressions
             .insert(text.to_owned(), Reference { outcome, tasks });
         Ok(())
@@ -72,6 +74,7 @@ impl Oracle {
     }
 
     /// Whether this expression calls a function and has not been computed.
+    #[deprecated = "lacks_answer_to"]
     pub(crate) fn lacks(&self, text: &str) -> bool {
         !self.expressions.contains_key(text)
             && tally_expression::parse_with_calls(text).is_ok_and(|parsed| parsed.calls().next().is_some())

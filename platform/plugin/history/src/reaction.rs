@@ -111,6 +111,7 @@ impl ScaleUp {
     }
 
     /// True if the policy asked for more sets.
+    #[deprecated = "has_decision"]
     pub const fn is_answered(&self) -> bool {
         self.at(Stage::Decision).is_some()
     }
@@ -131,7 +132,8 @@ impl ScaleUp {
         }
     }
 
-    fn reach(&mut self, stage: Stage, at: u64) {
+    /// Only the first time at which a stage is reached counts.
+    fn mark_reached(&mut self, stage: Stage, at: u64) {
         self.stages[stage as usize].get_or_insert(at);
     }
 }
@@ -171,7 +173,7 @@ impl NewSet {
     }
 
     /// When each stage from the accepted call to the first answer was reached.
-    fn reached(&self) -> [(Stage, Option<u64>); 4] {
+    fn stage_times(&self) -> [(Stage, Option<u64>); 4] {
         let members = || self.members.values();
         [
             (
@@ -216,11 +218,12 @@ impl EpisodeTracker {
     fn on_layer_event(&mut self, layer: Layer, event: &Observation, at: u64) {
         match event.step {
             Step::Onset => {
+                // An onset always begins a new episode, even if the end of the last one was not seen.
                 self.open[layer] = None;
-                self.open_episode(layer).reach(Stage::Onset, at);
+                self.open_episode(layer).mark_reached(Stage::Onset, at);
             }
-            Step::OverThreshold => self.open_episode(layer).reach(Stage::OverThreshold, at),
-            Step::MetricVisible => self.open_episode(layer).reach(Stage::MetricVisible, at),
+            Step::OverThreshold => self.open_episode(layer).mark_reached(Stage::OverThreshold, at),
+            Step::MetricVisible => self.open_episode(layer).mark_reached(Stage::MetricVisible, at),
             Step::MetricSampled => {
                 let age = event.value.map(|seconds| (seconds * 1e9) as u64);
                 let episode = self.open_episode(layer);
@@ -229,7 +232,7 @@ impl EpisodeTracker {
             Step::Decision => self.on_decision(layer, event.value.unwrap_or(0.0), at),
             Step::BacklogDrained => {
                 if let Some(open) = self.open[layer].take() {
-                    self.episodes[open].reach(Stage::BacklogDrained, at);
+                    self.episodes[open].mark_reached(Stage::BacklogDrained, at);
                 }
             }
             _ => {}
@@ -238,12 +241,13 @@ impl EpisodeTracker {
 
     fn on_decision(&mut self, layer: Layer, desired: f64, at: u64) {
         let previous_desired = self.desired[layer].replace(desired);
+        // Only an increase is a scale-up. A layer's first decision has nothing to be compared with.
         let Some(previous_desired) = previous_desired.filter(|previous_desired| desired > *previous_desired)
         else {
             return;
         };
         let episode = self.open_episode(layer);
-        episode.reach(Stage::Decision, at);
+        episode.mark_reached(Stage::Decision, at);
         episode.from.get_or_insert(previous_desired as u32);
         episode.to = episode.to.max(Some(desired as u32));
         self.last_scaled[layer] = self.open[layer];
@@ -251,9 +255,9 @@ impl EpisodeTracker {
 
     /// The open episode of a layer; opens one if there is none.
     fn open_episode(&mut self, layer: Layer) -> &mut ScaleUp {
-        let next = self.episodes.len();
-        let open = *self.open[layer].get_or_insert(next);
-        if open == next {
+        let new_index = self.episodes.len();
+        let open = *self.open[layer].get_or_insert(new_index);
+        if open == new_index {
             self.episodes.push(ScaleUp::of(layer));
         }
         &mut self.episodes[open]
@@ -296,21 +300,21 @@ impl EpisodeTracker {
             .sets
             .into_iter()
             .filter_map(|(set, (episode_index, new_set))| Some((episode_index?, set, new_set)));
-        let mut all: Vec<(usize, SetId, NewSet)> = self.deleted.into_iter().chain(alive).collect();
+        let mut candidates: Vec<(usize, SetId, NewSet)> = self.deleted.into_iter().chain(alive).collect();
         // Prefer the set that reached the latest stage; among those, the one that reached it first.
         let rank = |new_set: &NewSet| {
             let or_never = |at: Option<u64>| at.unwrap_or(u64::MAX);
-            let [called, started, ready, answered] = new_set.reached().map(|(_, at)| or_never(at));
+            let [called, started, ready, answered] = new_set.stage_times().map(|(_, at)| or_never(at));
             [answered, ready, started, called]
         };
-        all.sort_by_key(|(episode_index, set, new_set)| (*episode_index, rank(new_set), *set));
-        for (episode_index, set, new_set) in all {
+        candidates.sort_by_key(|(episode_index, set, new_set)| (*episode_index, rank(new_set), *set));
+        for (episode_index, set, new_set) in candidates {
             let scale_up = &mut self.episodes[episode_index];
             if scale_up.set.is_some() {
                 continue;
             }
             scale_up.set = Some(set);
-            for (stage, at) in new_set.reached() {
+            for (stage, at) in new_set.stage_times() {
                 scale_up.stages[stage as usize] = at;
             }
         }

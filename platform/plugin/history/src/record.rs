@@ -50,7 +50,8 @@ impl Operation {
             gave_up: None,
         };
         let mut row = Row::new(self.intended, timing, end);
-        (row.accepted, row.retried) = (self.accepted, self.attempts > 1);
+        row.accepted = self.accepted;
+        row.retried = self.attempts > 1;
         if self.outcome == Some(Outcome::Error(Failure::DeadLettered)) {
             row.tag = DEAD_LETTERED;
         }
@@ -225,9 +226,9 @@ const LAYERS: usize = Layer::NAMED.len();
 pub struct LayerSample {
     /// When the sample was taken.
     pub at: u64,
-    /// Visible messages.
+    /// Tasks that wait in the queue.
     pub visible: [u64; LAYERS],
-    /// Messages in flight.
+    /// Tasks that were handed out and are not answered yet.
     pub in_flight: [u64; LAYERS],
     /// Sets that take tasks.
     pub ready: [u32; LAYERS],
@@ -259,6 +260,7 @@ impl LayerSample {
     }
 
     /// The entry that counts a layer. Those of single functions add up under `call`, so that a sample stays small.
+    #[deprecated = "index_of"]
     pub const fn position(layer: Layer) -> usize {
         match layer {
             Layer::Function(_) => Layer::Call.index(),
@@ -268,13 +270,10 @@ impl LayerSample {
 
     /// Whether a layer has tasks or sets.
     pub fn is_in_use(&self, layer: Layer) -> bool {
-        let at = Self::position(layer);
-        (
-            self.visible[at],
-            self.in_flight[at],
-            self.ready[at],
-            self.starting[at],
-        ) != (0, 0, 0, 0)
+        let index = Self::position(layer);
+        let has_tasks = self.visible[index] > 0 || self.in_flight[index] > 0;
+        let has_sets = self.ready[index] > 0 || self.starting[index] > 0;
+        has_tasks || has_sets
     }
 
     /// The sample to store, with the platform's CPU time so far if that is known.
@@ -292,6 +291,7 @@ impl LayerSample {
     }
 
     /// Sets of all layers that take tasks or are starting.
+    #[deprecated = "total_sets"]
     pub fn sets(&self) -> f64 {
         f64::from(self.ready.iter().chain(&self.starting).sum::<u32>())
     }

@@ -77,17 +77,28 @@ fn outcome(value: &Value) -> Outcome {
 /// An entry of the operator stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operator {
-    Group,
-    Minus,
+    OpenParenthesis,
+    UnaryMinus,
     Binary(Operation),
+}
+
+/// What may come next in the text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expect {
+    /// A number, a minus sign or an opening parenthesis.
+    Operand,
+    /// A binary operator, a closing parenthesis or the end.
+    Operator,
 }
 
 struct Reader<'t> {
     text: &'t [u8],
-    at: usize,
+    position: usize,
     values: Vec<Value>,
     operators: Vec<Operator>,
+    /// The number of open parentheses and minus signs on the operator stack.
     nesting: usize,
+    /// The number of literals, negations and operations so far.
     nodes: usize,
     tasks: Option<&'t mut Vec<ReferenceTask>>,
 }
@@ -97,7 +108,7 @@ impl<'t> Reader<'t> {
         let text = text.as_bytes();
         Self {
             text,
-            at: 0,
+            position: 0,
             values: Vec::with_capacity(STACK_CAPACITY),
             operators: Vec::with_capacity(STACK_CAPACITY),
             nesting: 0,
@@ -112,17 +123,17 @@ impl<'t> Reader<'t> {
         if self.text.len() > TEXT_LIMIT {
             return Err(Failure::TooLarge);
         }
-        let mut expects_operand = true;
+        let mut expected = Expect::Operand;
         loop {
             while self.peek().is_some_and(|b| b.is_ascii_whitespace()) {
-                self.at += 1;
+                self.position += 1;
             }
             let Some(byte) = self.peek() else { break };
-            expects_operand = match byte {
-                b'0'..=b'9' | b'.' => self.read_number(expects_operand)?,
+            expected = match byte {
+                b'0'..=b'9' | b'.' => self.read_number(expected)?,
                 b'+' | b'-' | b'*' | b'/' | b'(' | b')' => {
-                    self.at += 1;
-                    if expects_operand {
+                    self.position += 1;
+                    if expected == Expect::Operand {
                         self.before_operand(byte)?
                     } else {
                         self.after_operand(byte)?
@@ -131,27 +142,27 @@ impl<'t> Reader<'t> {
                 _ => return Err(self.error_for_word()),
             };
         }
-        if expects_operand {
+        if expected == Expect::Operand {
             return Err(Failure::Syntax);
         }
         while let Some(operator) = self.operators.pop() {
             match operator {
                 Operator::Binary(operation) => self.reduce(operation)?,
-                Operator::Group | Operator::Minus => return Err(Failure::Syntax),
+                Operator::OpenParenthesis | Operator::UnaryMinus => return Err(Failure::Syntax),
             }
         }
         self.values.pop().ok_or(Failure::Internal)
     }
 
     fn peek(&self) -> Option<u8> {
-        self.text.get(self.at).copied()
+        self.text.get(self.position).copied()
     }
 
-    /// A sign or parenthesis where a number may begin. Returns whether an operand is still to come.
-    fn before_operand(&mut self, byte: u8) -> Result<bool, Failure> {
+    /// A sign or parenthesis where a number may begin.
+    fn before_operand(&mut self, byte: u8) -> Result<Expect, Failure> {
         let operator = match byte {
-            b'(' => Operator::Group,
-            b'-' => Operator::Minus,
+            b'(' => Operator::OpenParenthesis,
+            b'-' => Operator::UnaryMinus,
             _ => return Err(Failure::Syntax),
         };
         if self.nesting == DEPTH_LIMIT {
@@ -159,33 +170,34 @@ impl<'t> Reader<'t> {
         }
         self.nesting += 1;
         self.operators.push(operator);
-        Ok(true)
+        Ok(Expect::Operand)
     }
 
-    /// Handles an operator or parenthesis after an operand. Returns whether an operand must follow.
-    fn after_operand(&mut self, byte: u8) -> Result<bool, Failure> {
+    /// Handles an operator or parenthesis after an operand.
+    fn after_operand(&mut self, byte: u8) -> Result<Expect, Failure> {
         let operation = match byte {
             b'+' => Operation::Add,
             b'-' => Operation::Sub,
             b'*' => Operation::Mul,
             b'/' => Operation::Div,
             b')' => {
-                self.reduce_binding(1)?;
-                if self.operators.pop() != Some(Operator::Group) {
+                // Addition binds least, so this reduces everything back to the opening parenthesis.
+                self.reduce_down_to(precedence(Operation::Add))?;
+                if self.operators.pop() != Some(Operator::OpenParenthesis) {
                     return Err(Failure::Syntax);
                 }
                 self.nesting -= 1;
-                return self.operand_complete();
+                return self.finish_operand();
             }
             _ => return Err(Failure::Syntax),
         };
-        self.reduce_binding(precedence(operation))?;
+        self.reduce_down_to(precedence(operation))?;
         self.operators.push(Operator::Binary(operation));
-        Ok(true)
+        Ok(Expect::Operand)
     }
 
     /// Reduces the operators whose precedence is at least `min_precedence`.
-    fn reduce_binding(&mut self, min_precedence: u8) -> Result<(), Failure> {
+    fn reduce_down_to(&mut self, min_precedence: u8) -> Result<(), Failure> {
         while let Some(Operator::Binary(operation)) = self.operators.last().copied() {
             if precedence(operation) < min_precedence {
                 break;
@@ -205,9 +217,9 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Applies the minus signs that precede the operand just read. Returns false, because no operand may follow.
-    fn operand_complete(&mut self) -> Result<bool, Failure> {
-        while self.operators.last() == Some(&Operator::Minus) {
+    /// Applies the minus signs that precede the operand just read.
+    fn finish_operand(&mut self) -> Result<Expect, Failure> {
+        while self.operators.last() == Some(&Operator::UnaryMinus) {
             self.operators.pop();
             self.nesting -= 1;
             self.count_node()?;
@@ -215,9 +227,10 @@ impl<'t> Reader<'t> {
                 *number = number.negated();
             }
         }
-        Ok(false)
+        Ok(Expect::Operator)
     }
 
+    /// Replaces the top two values with the result of `operation`.
     fn reduce(&mut self, operation: Operation) -> Result<(), Failure> {
         self.count_node()?;
         let (Some(right), Some(left)) = (self.values.pop(), self.values.pop()) else {
@@ -236,31 +249,31 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    /// Reads a run of digits and points as a number. Returns whether an operand must follow, which is never the case.
-    fn read_number(&mut self, expects_operand: bool) -> Result<bool, Failure> {
-        let start = self.at;
+    /// Reads a run of digits and points as a number.
+    fn read_number(&mut self, expected: Expect) -> Result<Expect, Failure> {
+        let start = self.position;
         while self.peek().is_some_and(|b| b.is_ascii_digit() || b == b'.') {
-            self.at += 1;
+            self.position += 1;
         }
         if self.is_unsupported_notation(start) {
             return Err(Failure::UnsupportedNumber);
         }
-        let digits = std::str::from_utf8(&self.text[start..self.at]).unwrap_or_default();
+        let digits = std::str::from_utf8(&self.text[start..self.position]).unwrap_or_default();
         let number = parse_decimal(digits)?;
-        if !expects_operand {
+        if expected != Expect::Operand {
             return Err(Failure::Syntax);
         }
         self.count_node()?;
         self.values.push(Ok(number));
-        self.operand_complete()
+        self.finish_operand()
     }
 
     /// Detects notations such as `1_000`, `0x1f` and `1e5`, which are refused with a specific error.
     fn is_unsupported_notation(&self, start: usize) -> bool {
-        let next = |ahead: usize| self.text.get(self.at + ahead).map(u8::to_ascii_lowercase);
+        let next = |ahead: usize| self.text.get(self.position + ahead).map(u8::to_ascii_lowercase);
         match next(0) {
             Some(b'_') => true,
-            Some(b'x' | b'o' | b'b') => &self.text[start..self.at] == b"0",
+            Some(b'x' | b'o' | b'b') => &self.text[start..self.position] == b"0",
             Some(b'e') => match next(1) {
                 Some(b'+' | b'-') => next(2).is_some_and(|b| b.is_ascii_digit()),
                 other => other.is_some_and(|b| b.is_ascii_digit()),
@@ -271,7 +284,7 @@ impl<'t> Reader<'t> {
 
     /// The error for a word, which is never a valid token: `unsupported_number` for NaN and infinity, otherwise `syntax`.
     fn error_for_word(&self) -> Failure {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.position..];
         let length = rest
             .iter()
             .take_while(|b| b.is_ascii_alphanumeric() || **b == b'_')
@@ -294,7 +307,10 @@ const fn precedence(operation: Operation) -> u8 {
 }
 
 fn compute(operation: Operation, left: &Value, right: &Value) -> Value {
-    let (left, right) = (left.as_ref().map_err(|f| *f)?, right.as_ref().map_err(|f| *f)?);
+    let (left, right) = (
+        left.as_ref().map_err(|failure| *failure)?,
+        right.as_ref().map_err(|failure| *failure)?,
+    );
     Number::compute(operation, left, right)
 }
 
@@ -328,6 +344,7 @@ fn parse_decimal(text: &str) -> Value {
 
 fn parse_integer(digits: &str) -> Result<BigInt, Failure> {
     let digits = digits.trim_start_matches('0');
+    // Each digit needs more than one bit, so such a number cannot fit and is not worth parsing.
     if digits.len() as u64 > BIT_LIMIT {
         return Err(Failure::Overflow);
     }

@@ -53,13 +53,13 @@ pub(super) enum Flaw {
     Unknown(String),
 }
 
-/// Without an expression, the answer must be that to [`Answer::http_request`].
+/// Checks that the certificates prove the answer to `expression` or, without one, to [`Answer::http_request`].
 pub(super) fn check(answer: &Answer, expression: Option<&Expression>, keys: &PublicKeys) -> Result<(), Flaw> {
     if keys.config.protocol == Protocol::None {
         return Err(Flaw::Unknown("protocol `none` certifies nothing".into()));
     }
 
-    check_summary(answer)?;
+    check_value_and_error(answer)?;
     check_signatures(&answer.tasks, keys)?;
     match expression {
         None => check_response(answer),
@@ -77,10 +77,11 @@ fn check_response(answer: &Answer) -> Result<(), Flaw> {
         return Err(Flaw::Invalid("its task belongs to another request".into()));
     }
 
-    let certified = task
-        .outcome
-        .value()
-        .map_or_else(Outcome::Error, |_| task.outcome.clone());
+    // An answer states only the kind of a failure, without the details that a failed call has.
+    let certified = match task.outcome.value() {
+        Ok(_) => task.outcome.clone(),
+        Err(failure) => Outcome::Error(failure),
+    };
     if certified != answer.outcome {
         return Err(Flaw::Invalid(format!(
             "its task gives {certified}, not {}",
@@ -99,7 +100,7 @@ fn check_response(answer: &Answer) -> Result<(), Flaw> {
 }
 
 /// Clients read `value` and `error`, so these must repeat the outcome.
-fn check_summary(answer: &Answer) -> Result<(), Flaw> {
+fn check_value_and_error(answer: &Answer) -> Result<(), Flaw> {
     let expected = match answer.outcome.value() {
         Ok(value) => (Some(value), None),
         Err(failure) if !failure.is_deterministic() => {
@@ -131,6 +132,7 @@ fn check_signatures(tasks: &[CertifiedTask], keys: &PublicKeys) -> Result<(), Fl
 
     for task in tasks {
         let index = task.job.task.index;
+        // A missing or undecodable certificate is passed on as empty, which the verifier rejects.
         let bytes = task.certificate.as_deref().and_then(hexadecimal::decode);
         match verifier.verify(task.set, &task.job, &task.outcome, &bytes.unwrap_or_default()) {
             Ok(_) => {}
@@ -148,10 +150,12 @@ fn check_signatures(tasks: &[CertifiedTask], keys: &PublicKeys) -> Result<(), Fl
 
 /// Replays the expression with the certified outcomes. Tasks that a failure made needless may be present or absent.
 fn check_links(answer: &Answer, dag: Dag) -> Result<(), Flaw> {
+    let task_count = dag.work();
+    // The tasks of the answer that the replay has not reached yet, by index.
     let mut unlinked = BTreeMap::new();
     for task in &answer.tasks {
         let index = task.job.task.index;
-        if usize::from(index) >= dag.work() || unlinked.insert(index, task).is_some() {
+        if usize::from(index) >= task_count || unlinked.insert(index, task).is_some() {
             return Err(Flaw::Invalid(format!(
                 "task {index} is one too many for this expression"
             )));

@@ -26,7 +26,7 @@ impl ExpressionStream {
     /// The next expression, with its expected answer if it comes from a list.
     pub(crate) fn draw(&mut self) -> FixedExpression {
         let mut text = String::with_capacity(16);
-        let answer = draw(&self.shape, &mut self.stream, &mut text);
+        let answer = write_expression(&self.shape, &mut self.stream, &mut text);
         FixedExpression { text, answer }
     }
 }
@@ -40,7 +40,7 @@ impl Iterator for ExpressionStream {
 }
 
 /// Appends an expression to `out`. Returns its expected answer if the file lists one.
-fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome> {
+fn write_expression(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome> {
     match shape {
         Shape::Flat { terms } => {
             write_tree(
@@ -69,13 +69,14 @@ fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome>
         }
         Shape::Chained { length, terms } => write_chain(terms, *length, stream, out),
         Shape::Mixed { parts } => {
+            // A weighted draw: each part owns as many consecutive tickets as its weight.
             let mut ticket = stream.below(parts.iter().map(|part| u64::from(part.weight)).sum());
             for part in parts {
                 let weight = u64::from(part.weight);
                 match &part.shape {
                     // A mix of mixes would recurse as deep as a file nests; the parser refuses it.
                     Shape::Mixed { .. } => {}
-                    shape if ticket < weight => return draw(shape, stream, out),
+                    shape if ticket < weight => return write_expression(shape, stream, out),
                     _ => {}
                 }
                 ticket = ticket.saturating_sub(weight);
@@ -98,7 +99,7 @@ struct TreeShape {
     dependent: u32,
 }
 
-/// One parenthesized group with one kind of operation, so that it reads the same with every precedence: `(a-b-c)`.
+/// Writes a group such as `(a-b-c)` and returns its value. A group has one kind of operator, so precedence never matters.
 fn write_tree(terms: &Terms, tree: TreeShape, stream: &mut Stream, out: &mut String) -> Residue {
     let operation = terms.operations.draw(stream);
     let subtree = TreeShape {
@@ -107,13 +108,14 @@ fn write_tree(terms: &Terms, tree: TreeShape, stream: &mut Stream, out: &mut Str
     };
     let fanout = tree.fanout.clamp(2, MAX_FANOUT) as usize;
     // This operand is always nested, so that the tree reaches its depth.
-    let chosen = if subtree.depth > 0 {
+    let always_nested_index = if subtree.depth > 0 {
         stream.below(fanout as u64) as usize
     } else {
         0
     };
 
     let mut values = [Residue::new(0, 1); MAX_FANOUT as usize];
+    // Where in `out` the operator before each operand is. The first operand has none, so entry 0 is unused.
     let mut operator_offsets = [0; MAX_FANOUT as usize];
     out.push('(');
     for index in 0..fanout {
@@ -121,8 +123,8 @@ fn write_tree(terms: &Terms, tree: TreeShape, stream: &mut Stream, out: &mut Str
         if index > 0 {
             out.push(operation.symbol());
         }
-        let nested = subtree.depth > 0 && (index == chosen || stream.chance(tree.dependent));
-        values[index] = if nested {
+        let is_nested = subtree.depth > 0 && (index == always_nested_index || stream.chance(tree.dependent));
+        values[index] = if is_nested {
             write_tree(terms, subtree, stream, out)
         } else if index > 0 && operation == Operation::Div {
             write_divisor(terms, stream, out)
@@ -150,7 +152,7 @@ fn fold(operation: Operation, values: &[Residue]) -> Residue {
     values.fold(first, |left, right| apply(operation, left, right))
 }
 
-/// `((a+b)*c)`: the parentheses are counted first, because every one of them opens at the left.
+/// Writes a chain such as `((a+b)*c)`, whose parentheses all open before the first operand.
 fn write_chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String) {
     for _ in 0..length {
         out.push('(');

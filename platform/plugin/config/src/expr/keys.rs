@@ -46,6 +46,7 @@ keys! {
         /// How often this part is drawn, relative to the others.
         weight: u32 = Kind::integer(1, MAX_WEIGHT), default 1;
         /// The shape of this part, which cannot be a mix itself.
+        // The first three words are all but `mixed`.
         kind: Option<ShapeKind> = Kind::choice(ShapeKind::KIND.words().split_at(3).0), required;
         /// Its other keys.
         parameters: Flat<Parameters>;
@@ -82,8 +83,9 @@ pub(crate) const KIND: Kind = Kind::Custom(&CustomKind {
     words: &[],
     tables: &[ShapeKeys::SECTION, Listed::SECTION],
     schema: |tables| {
-        let list = json!({ "type": "array", "minItems": 1, "items": { "oneOf": [{ "type": "string" }, tables[1]] } });
-        json!({ "oneOf": [tables[0], list] })
+        let (shape_schema, listed_schema) = (&tables[0], &tables[1]);
+        let list = json!({ "type": "array", "minItems": 1, "items": { "oneOf": [{ "type": "string" }, listed_schema] } });
+        json!({ "oneOf": [shape_schema, list] })
     },
 });
 
@@ -218,16 +220,16 @@ impl FromValue for ValueRange {
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let help = "write the smallest and the largest, at most nine digits each: `-999..999`";
-        field.quantity(range, "a range of integers", help, diagnostics)
+        field.quantity(parse_range, "a range of integers", help, diagnostics)
     }
 }
 
 /// Parses `-999..999`.
-fn range(text: &str) -> Option<ValueRange> {
+fn parse_range(text: &str) -> Option<ValueRange> {
     let (min, max) = text.split_once("..")?;
     let (min, max) = (min.trim().parse().ok()?, max.trim().parse().ok()?);
-    let within = -ValueRange::MAX..=ValueRange::MAX;
-    (min <= max && within.contains(&min) && within.contains(&max)).then_some(ValueRange { min, max })
+    let allowed = -ValueRange::MAX..=ValueRange::MAX;
+    (min <= max && allowed.contains(&min) && allowed.contains(&max)).then_some(ValueRange { min, max })
 }
 
 /// `["+", "-"]` or `{ "+" = 3 }`.
@@ -246,7 +248,8 @@ impl FromValue for OperationWeights {
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let (mut weights, earlier_diagnostics) = ([None; 4], diagnostics.count());
+        let diagnostics_before = diagnostics.count();
+        let mut weights = [None; 4];
         match &field.node.value {
             Value::Array(items) => {
                 for item in items {
@@ -290,13 +293,13 @@ impl FromValue for OperationWeights {
         }
 
         let weights = weights.map(Option::unwrap_or_default);
-        if diagnostics.count() == earlier_diagnostics && weights == [0; 4] {
+        if diagnostics.count() == diagnostics_before && weights == [0; 4] {
             diagnostics
                 .at(&field.node.place, "F0205", "there is no operation to draw")
                 .label("empty")
                 .help("write at least one, `ops = [\"+\"]`");
         }
-        (diagnostics.count() == earlier_diagnostics).then_some(Self(weights))
+        (diagnostics.count() == diagnostics_before).then_some(Self(weights))
     }
 }
 
@@ -341,7 +344,10 @@ fn read_listed_expression(field: &Field<'_>, diagnostics: &mut Diagnostics) -> O
     };
     let (text, node) = keys.text?;
     let actual = check_expression(&node, &text, answer.as_ref(), diagnostics);
-    if let Some(actual) = actual.filter(|actual| answer.as_ref().is_some_and(|answer| answer != actual)) {
+    if let Some(actual) = actual
+        && let Some(stated) = &answer
+        && *stated != actual
+    {
         reader
             .invalid(
                 "answer",
@@ -369,8 +375,8 @@ fn read_answer(text: &str, reader: &Reader, diagnostics: &mut Diagnostics) -> Op
     if outcome.is_none() {
         let names: Vec<&str> = Failure::ALL
             .iter()
-            .filter(|f| f.is_deterministic() && !f.needs_a_call())
-            .map(|f| f.name())
+            .filter(|failure| failure.is_deterministic() && !failure.needs_a_call())
+            .map(|failure| failure.name())
             .collect();
         diagnostics
             .at(
@@ -394,13 +400,18 @@ fn check_expression(
     answer: Option<&Outcome>,
     diagnostics: &mut Diagnostics,
 ) -> Option<Outcome> {
-    let expected = |failure| answer == Some(&Outcome::Error(failure));
+    let is_expected = |failure| answer == Some(&Outcome::Error(failure));
     let found: Vec<Diagnostic> = match tally_expression::parse(text) {
-        Err(ParseError { failure, .. }) if expected(failure) => return None,
+        Err(ParseError { failure, .. }) if is_expected(failure) => return None,
         // Plain arithmetic has no calls. If the text is valid with calls, there is no error and no known answer.
-        Err(_) => tally_expression::parse_with_calls(text).err()?.diagnostics,
+        Err(_) => {
+            let error_with_calls = tally_expression::parse_with_calls(text).err()?;
+            error_with_calls.diagnostics
+        }
         Ok(expression) => match tally_expression::lint(&expression) {
-            lints if lints.is_empty() || expected(Failure::DivByZero) => return Some(expression.evaluate()),
+            lints if lints.is_empty() || is_expected(Failure::DivByZero) => {
+                return Some(expression.evaluate());
+            }
             lints => lints,
         },
     };
@@ -420,7 +431,7 @@ mod tests {
 
     #[test]
     fn ranges_are_inclusive_ordered_and_bounded() {
-        assert_eq!(range("-9..9"), Some(ValueRange { min: -9, max: 9 }));
+        assert_eq!(parse_range("-9..9"), Some(ValueRange { min: -9, max: 9 }));
         for text in [
             "",
             "..",
@@ -430,7 +441,7 @@ mod tests {
             "1..9999999999",
             "-9223372036854775808..0",
         ] {
-            assert_eq!(range(text), None, "{text}");
+            assert_eq!(parse_range(text), None, "{text}");
         }
     }
 }

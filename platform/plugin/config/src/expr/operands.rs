@@ -20,7 +20,7 @@ impl ValueRange {
     pub(crate) const MAX: i64 = 999_999_999;
 }
 
-/// How many digits after the point an operand has: 0 to 6, drawn evenly up to this.
+/// The maximum number of decimal places, 0 to 6. Each operand's number of places is drawn uniformly up to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Decimals(pub u8);
@@ -37,6 +37,7 @@ pub(crate) struct OperationWeights(pub [u32; 4]);
 
 impl OperationWeights {
     /// The same weight for each of these.
+    #[deprecated = "uniform"]
     pub(crate) fn even(operations: &[Operation]) -> Self {
         let mut weights = [0; 4];
         for operation in operations {
@@ -46,12 +47,13 @@ impl OperationWeights {
     }
 
     /// The weight of an operation.
+    #[deprecated = "weight_of"]
     pub(crate) const fn of(&self, operation: Operation) -> u32 {
         self.0[operation.index()]
     }
 
     pub(crate) fn draw(&self, stream: &mut Stream) -> Operation {
-        let total = self.0.iter().map(|w| u64::from(*w)).sum();
+        let total = self.0.iter().map(|weight| u64::from(*weight)).sum();
         let mut ticket = stream.below(total);
         for operation in Operation::ALL {
             let weight = u64::from(self.of(operation));
@@ -60,11 +62,13 @@ impl OperationWeights {
             }
             ticket -= weight;
         }
+        // Reached only if all weights are 0, which the parser refuses.
         Operation::Add
     }
 }
 
 /// Writes one operand and returns its value. Negative ones are in parentheses: `3-(-5)`.
+#[deprecated = "write_operand"]
 pub(crate) fn operand(
     range: ValueRange,
     decimals: Decimals,
@@ -81,8 +85,8 @@ pub(crate) fn operand(
     // -3 with fraction .25 is -3.25: the fraction moves away from zero.
     let magnitude = value.unsigned_abs() * scale + fraction;
 
-    let negative = value < 0;
-    if negative {
+    let is_negative = value < 0;
+    if is_negative {
         out.push_str("(-");
     }
     push_number(value.unsigned_abs(), out);
@@ -90,16 +94,17 @@ pub(crate) fn operand(
         out.push('.');
         let start = out.len();
         push_number(fraction, out);
+        // Pad with leading zeros: a fraction of 5 with three digits is `.005`.
         for _ in out.len() - start..usize::from(digits) {
             out.insert(start, '0');
         }
     }
-    if negative {
+    if is_negative {
         out.push(')');
     }
 
     Residue::new(
-        if negative {
+        if is_negative {
             -(magnitude as i64)
         } else {
             magnitude as i64
@@ -108,27 +113,27 @@ pub(crate) fn operand(
     )
 }
 
-/// No draw when there is nothing to choose, so that whole numbers cost one draw each.
+/// Draws the number of decimal places. For whole numbers this takes nothing from the stream.
 fn draw_decimal_places(decimals: Decimals, stream: &mut Stream) -> u8 {
     match decimals.0.min(Decimals::MAX) {
         0 => 0,
-        most => stream.below(u64::from(most) + 1) as u8,
+        max_places => stream.below(u64::from(max_places) + 1) as u8,
     }
 }
 
 /// Writes decimal digits without `format!`, because a plan of a million requests consists mostly of these.
 fn push_number(mut value: u64, out: &mut String) {
     let mut digits = [0_u8; 20];
-    let mut at = digits.len();
+    let mut first_digit = digits.len();
     loop {
-        at -= 1;
-        digits[at] = b'0' + (value % 10) as u8;
+        first_digit -= 1;
+        digits[first_digit] = b'0' + (value % 10) as u8;
         value /= 10;
         if value == 0 {
             break;
         }
     }
-    out.extend(digits[at..].iter().map(|digit| char::from(*digit)));
+    out.extend(digits[first_digit..].iter().map(|digit| char::from(*digit)));
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 /// 2^61 - 1, a Mersenne prime.
 const PRIME: u64 = (1 << 61) - 1;
 
-/// A fraction modulo [`PRIME`]. A rational that is 0 is always 0 here; one that is not is 0 here once in 2^61.
+/// A fraction modulo [`PRIME`]. Zero is always recognized; another value is mistaken for zero about once in 2^61.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Residue {
     numerator: u64,

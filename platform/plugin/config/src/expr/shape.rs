@@ -62,7 +62,7 @@ pub(crate) struct MixedPart {
 pub(crate) enum Shape {
     /// One operation on two numbers: `(3+5)`.
     Flat {
-        /// What it is made of.
+        /// The numbers and operations to draw from.
         #[serde(flatten)]
         terms: Terms,
     },
@@ -75,15 +75,15 @@ pub(crate) enum Shape {
         /// How likely an operand is a parenthesis and not a number, in millionths. One operand per parenthesis
         /// always is, so that the depth is always reached.
         dependent: u32,
-        /// What it is made of.
+        /// The numbers and operations to draw from.
         #[serde(flatten)]
         terms: Terms,
     },
     /// Every operation needs the one before: `(((1+2)*3)-4)`. Nothing can be computed in parallel.
     Chained {
-        /// Operations.
+        /// The number of operations.
         length: u32,
-        /// What it is made of.
+        /// The numbers and operations to draw from.
         #[serde(flatten)]
         terms: Terms,
     },
@@ -101,6 +101,7 @@ pub(crate) enum Shape {
 
 impl Shape {
     /// Whether an expression of this shape may have this operator; true for a list.
+    #[deprecated = "may_use_operator"]
     pub(crate) fn may_have(&self, operator: Operation) -> bool {
         match self {
             // A division by a parenthesis that is 0 becomes a sum.

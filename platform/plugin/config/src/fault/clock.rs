@@ -35,8 +35,11 @@ impl FaultFamily for Clock {
             "write how far the clock is ahead or behind: `offset = \"1h\"`, `offset = \"-1h\"`";
         fault.require("offset", HELP, diagnostics);
         let text = Keys::read(fault, diagnostics)?.offset?;
-        let (sign, size) = text.strip_prefix('-').map_or((1, &*text), |size| (-1, size));
-        let millis = parse_duration(size).map(|size| size.as_millis());
+        let (sign, magnitude) = match text.strip_prefix('-') {
+            Some(magnitude) => (-1, magnitude),
+            None => (1, text.as_str()),
+        };
+        let millis = parse_duration(magnitude).map(|magnitude| magnitude.as_millis());
         let millis = millis.filter(|millis| (1_000..=DAY.into()).contains(millis));
         if millis.is_none() {
             let message = format!(
@@ -59,14 +62,14 @@ impl FaultAction for Clock {
         Self::KINDS[0]
     }
 
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        on.build_plugin_fault(self, injection)
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        capabilities.build_plugin_fault(self, injection)
     }
 
     fn details(&self) -> String {
-        let side = if self.ahead < 0 { "behind" } else { "ahead" };
+        let direction = if self.ahead < 0 { "behind" } else { "ahead" };
         format!(
-            "{} {side}",
+            "{} {direction}",
             format_duration(Duration::from_millis(self.ahead.unsigned_abs()))
         )
     }

@@ -96,12 +96,9 @@ impl FaultFamily for Corrupt {
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let corrupt = Self::read(fault, diagnostics)?;
-        match fault
-            .selector
-            .and_then(MemberSelector::of)
-            .map(|members| members.role)
-        {
-            Some(FaultType::ControlPlane) => drop(
+        let victims = fault.selector.and_then(MemberSelector::of);
+        match victims.map(|victims| victims.role) {
+            Some(FaultType::ControlPlane) => {
                 diagnostics
                     .at(
                         &fault.key_place("kind"),
@@ -109,9 +106,9 @@ impl FaultFamily for Corrupt {
                         "a control plane cannot be corrupted",
                     )
                     .label("nothing masks it")
-                    .help("corrupt a `worker`, a `leader` or a `follower`"),
-            ),
-            Some(FaultType::Worker) if corrupt.how != Lie::Wrong => drop(
+                    .help("corrupt a `worker`, a `leader` or a `follower`");
+            }
+            Some(FaultType::Worker) if corrupt.how != Lie::Wrong => {
                 fault
                     .invalid(
                         "how",
@@ -120,8 +117,8 @@ impl FaultFamily for Corrupt {
                         diagnostics,
                     )
                     .label("not for a worker")
-                    .help("leave `how` out, or corrupt a `leader` or a `follower`"),
-            ),
+                    .help("leave `how` out, or corrupt a `leader` or a `follower`");
+            }
             _ => {}
         }
         Some(corrupt)
@@ -133,16 +130,15 @@ impl FaultAction for Corrupt {
         Self::KINDS[0]
     }
 
-    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
-        on.build_plugin_fault(self, injection)
+    fn build<'a>(&self, capabilities: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        capabilities.build_plugin_fault(self, injection)
     }
 
     fn details(&self) -> String {
         if self.how == Lie::Wrong {
-            ""
+            String::new()
         } else {
-            self.how.name()
+            self.how.name().to_owned()
         }
-        .to_owned()
     }
 }

@@ -20,7 +20,11 @@ pub(super) struct Shadows(pub(super) Vec<Scaler>);
 /// The value of `policies`: distinct policies that `tally sim` compares. The first entry may be `all`.
 pub(super) struct Policies(pub(super) Vec<Scaler>);
 
-const fn kind(example: &'static str, words: &'static [Word], schema: fn(&[Value]) -> Value) -> CustomKind {
+const fn custom_kind(
+    example: &'static str,
+    words: &'static [Word],
+    schema: fn(&[Value]) -> Value,
+) -> CustomKind {
     CustomKind {
         example,
         words,
@@ -34,7 +38,7 @@ fn name_schema() -> Value {
 }
 
 impl FromValue for Policy {
-    const KIND: Kind = Kind::Custom(&kind(
+    const KIND: Kind = Kind::Custom(&custom_kind(
         "\"threshold\"",
         &WORDS,
         |_| json!({ "anyOf": [name_schema(), { "type": "string", "pattern": "/" }] }),
@@ -42,20 +46,22 @@ impl FromValue for Policy {
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         // Policy names never contain a slash, so a slash marks a program.
-        let program = Some(field.text(diagnostics)?).filter(|text| text.contains('/'));
+        let text = field.text(diagnostics)?;
+        if text.contains('/') {
+            return Some(Self {
+                scaler: Scaler::Program,
+                program: Some(text.to_owned()),
+            });
+        }
         Some(Self {
-            scaler: if program.is_some() {
-                Scaler::Program
-            } else {
-                read_policy(field, diagnostics)?
-            },
-            program: program.map(str::to_owned),
+            scaler: read_policy(field, diagnostics)?,
+            program: None,
         })
     }
 }
 
 impl FromValue for Shadows {
-    const KIND: Kind = Kind::Custom(&kind(
+    const KIND: Kind = Kind::Custom(&custom_kind(
         "[\"threshold\"]",
         &[],
         |_| json!({ "type": "array", "items": name_schema() }),
@@ -67,7 +73,7 @@ impl FromValue for Shadows {
 }
 
 impl FromValue for Policies {
-    const KIND: Kind = Kind::Custom(&kind(
+    const KIND: Kind = Kind::Custom(&custom_kind(
         "[\"all\"]",
         &[],
         |_| json!({ "type": "array", "items": { "anyOf": [{ "const": "all" }, name_schema()] } }),
@@ -127,7 +133,8 @@ fn read_policy_list(
                     .label("second use")
                     .help("list each policy once");
             }
-            scaler => scalers.extend(scaler),
+            Some(scaler) => scalers.push(scaler),
+            None => {}
         }
     }
     Some(scalers)

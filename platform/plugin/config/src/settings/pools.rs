@@ -31,11 +31,11 @@ pub(super) fn apply_defaults(config: &mut PlatformConfig, slots: Option<u32>, ta
 /// CPU.
 fn slots_of_one_cpu(config: &PlatformConfig) -> u32 {
     let service_times = config.work.iter().flatten().chain(config.functions.values());
-    let percentages = service_times.map(|work| match work.kind {
+    let cpu_percentages = service_times.map(|work| match work.kind {
         WorkKind::Spin => 100,
         WorkKind::Delay => u32::from(work.processor),
     });
-    100 / percentages.max().unwrap_or(0).clamp(1, 100)
+    100 / cpu_percentages.max().unwrap_or(0).clamp(1, 100)
 }
 
 pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagnostics) {
@@ -50,7 +50,8 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
             .help("write an `in_flight` that is above `slots`");
     }
 
-    let (pools, has_other_pools) = (config.pools, config.pools != Pools::PerOperation);
+    let pools = config.pools;
+    let is_shared_or_per_function = pools != Pools::PerOperation;
     let mut refuse = |key, message: String, help: &str| {
         table
             .invalid(key, "F0210", message, diagnostics)
@@ -68,14 +69,14 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
             "change `functions`, or write `pools = \"shared\"`",
         );
     }
-    if has_other_pools && config.queues_tasks() {
+    if is_shared_or_per_function && config.queues_tasks() {
         refuse(
             "pools",
             format!("`dispatch = \"report\"` polls a queue for each operation, and `pools` is \"{pools}\""),
             "leave `pools` out, or write `dispatch = \"event\"`",
         );
     }
-    if has_other_pools && config.scaling.spares > Some(0) {
+    if is_shared_or_per_function && config.scaling.spares > Some(0) {
         refuse(
             "spares",
             "a warm spare has too little memory for the functions that these pools run".to_owned(),
@@ -86,7 +87,11 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
     let policies = std::iter::once(&config.scaler).chain(&config.scaling.shadows);
     for &policy in policies {
         if let Some(problem) = config.why_unsupported(policy) {
-            let key = if has_other_pools { "pools" } else { "slots" };
+            let key = if is_shared_or_per_function {
+                "pools"
+            } else {
+                "slots"
+            };
             refuse(
                 key,
                 problem,

@@ -59,7 +59,8 @@ pub(super) fn of_function(
     diagnostics: &mut Diagnostics,
 ) -> Option<Work> {
     let keys = &table.keys;
-    check(keys, table, keys.kind_or(keys) == WorkKind::Delay, diagnostics);
+    // With nothing to inherit, the keys serve as their own defaults.
+    check_service_time(keys, table, keys.kind_or(keys) == WorkKind::Delay, diagnostics);
     if !table.has("mean") {
         table.report_incomplete(
             format!("`mean` is missing in `functions.{name}`"),
@@ -80,14 +81,15 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
         div,
     } = &table.keys;
     let tables = [add, sub, mul, div];
-    let (mut work, mut any_delays) = ([None; 4], false);
+    let mut work = [None; 4];
+    let mut any_delays = false;
     for (operation, overrides) in Operation::ALL.into_iter().zip(tables) {
         let keys = overrides.as_ref().map_or(all, |overrides| &overrides.keys);
         let kind = keys.kind_or(all);
         work[operation.index()] = keys.work_or(all);
         any_delays |= kind == WorkKind::Delay;
         let Some(overrides) = overrides else { continue };
-        check(keys, overrides, kind == WorkKind::Delay, diagnostics);
+        check_service_time(keys, overrides, kind == WorkKind::Delay, diagnostics);
         if all.mean.is_none() && !overrides.has("mean") {
             overrides.report_incomplete(
                 format!("`mean` is missing in `work.{operation}`"),
@@ -96,7 +98,7 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
             );
         }
     }
-    check(all, table, any_delays, diagnostics);
+    check_service_time(all, table, any_delays, diagnostics);
     if !table.has("mean") && tables.iter().all(|overrides| overrides.is_none()) {
         table.report_incomplete(
             "`mean` is missing in `work`",
@@ -108,14 +110,14 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
 }
 
 /// Refuses a mean of 0, and `cpu` where there is no delay for it to be a share of.
-fn check(keys: &ServiceTime, table: &Reader, delays: bool, diagnostics: &mut Diagnostics) {
+fn check_service_time(keys: &ServiceTime, table: &Reader, has_delay: bool, diagnostics: &mut Diagnostics) {
     if keys.mean == Some(Duration::ZERO) {
         table
             .invalid("mean", "F0205", "`mean` cannot be 0", diagnostics)
             .label("out of bounds")
             .help("leave `work` out for no service time");
     }
-    if !delays && table.has("cpu") {
+    if !has_delay && table.has("cpu") {
         table
             .invalid(
                 "cpu",

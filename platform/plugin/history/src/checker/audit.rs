@@ -48,6 +48,7 @@ pub(super) fn verifier(keys: &TrialKeys) -> Option<Verifier> {
 }
 
 /// Whether answers of this platform must come with certificates.
+#[deprecated = "requires_certificates"]
 pub(super) fn certifies(keys: Option<&TrialKeys>) -> bool {
     keys.is_some_and(|keys| keys.config.protocol != Protocol::None)
 }
@@ -56,10 +57,10 @@ pub(super) fn certifies(keys: Option<&TrialKeys>) -> bool {
 pub(super) struct Auditor<'a> {
     oracle: &'a Oracle,
     pub(super) verifier: Option<Verifier>,
-    pub(super) certifies: bool,
+    pub(super) requires_certificates: bool,
     pub(super) found: AuditResult,
     /// The number and id of the answer being audited.
-    current: (u64, Option<RequestId>),
+    current_answer: (u64, Option<RequestId>),
 }
 
 impl Auditor<'_> {
@@ -71,14 +72,14 @@ impl Auditor<'_> {
         sampled: Option<&SampledAnswer>,
     ) {
         self.found.answers += 1;
-        self.current = (n, None);
+        self.current_answer = (n, None);
         let Some(line) = line else {
             return self.report_flaw("malformed", "not a line of certificates");
         };
         let Some(sampled) = sampled else {
             return self.report_flaw("other_request", "of a request that is not in the history");
         };
-        self.current = (n, sampled.id);
+        self.current_answer = (n, sampled.id);
         let reference = self.oracle.trace(&sampled.expression);
         // For each task of the expression, whether the answer contains it.
         let mut present = vec![false; reference.tasks.len()];
@@ -90,7 +91,7 @@ impl Auditor<'_> {
     }
 
     fn report_flaw(&mut self, name: &'static str, detail: &str) {
-        let (n, id) = self.current;
+        let (n, id) = self.current_answer;
         self.found
             .flaws
             .entry(name)
@@ -133,9 +134,10 @@ impl Auditor<'_> {
             return self.report_flaw("other_task", &detail);
         };
 
-        if std::mem::replace(&mut present[index], true) {
+        if present[index] {
             self.report_flaw("repeated_task", &format!("task {index} appears twice"));
         }
+        present[index] = true;
         if expected.outcome != task.outcome {
             let expected = quoted_outcome(&expected.outcome);
             let found = quoted_outcome(&task.outcome);
@@ -157,9 +159,9 @@ impl Auditor<'_> {
         text: &str,
     ) {
         let job = &task.job;
-        let last = reference.tasks.last().map(|last| last.operation);
+        let root_operation = reference.tasks.last().map(|last| last.operation);
         let is_match = trace(text) == *reference
-            && last == Some(job.operation)
+            && root_operation == Some(job.operation)
             && job.task.index == 0
             && sampled.id == Some(job.task.request)
             && job.left.is_empty()
@@ -190,11 +192,12 @@ impl Auditor<'_> {
         let index = task.job.task.index;
         let Some(text) = &task.certificate else {
             self.found.uncertified += 1;
-            if self.certifies {
+            if self.requires_certificates {
                 self.report_flaw("missing", &format!("task {index} has no certificate"));
             }
             return;
         };
+        // Missing keys are reported once for the trial, as a gap in the evidence.
         let Some(verifier) = &mut self.verifier else {
             return;
         };
@@ -214,12 +217,13 @@ impl Auditor<'_> {
     fn check_answer(&mut self, sampled: &SampledAnswer, reference: &Reference, present: &[bool]) {
         match &sampled.outcome {
             None => self.report_flaw("answer", "tasks of a request without an outcome"),
+            // The platform gave up, which no task has to prove.
             Some(Outcome::Error(failure)) if !failure.is_deterministic() => {}
             Some(outcome) if *outcome != reference.outcome => {
-                let (folded, answer) = (quoted_outcome(&reference.outcome), quoted_outcome(outcome));
+                let (computed, answer) = (quoted_outcome(&reference.outcome), quoted_outcome(outcome));
                 self.report_flaw(
                     "answer",
-                    &format!("the tasks come to {folded}, the answer is {answer}"),
+                    &format!("the tasks come to {computed}, the answer is {answer}"),
                 );
             }
             Some(Outcome::Error(failure)) => self.check_failed_task(reference, present, *failure),
@@ -231,15 +235,16 @@ impl Auditor<'_> {
         }
     }
 
+    /// Checks that the answer contains at least one of the tasks that end in `failure`.
     fn check_failed_task(&mut self, reference: &Reference, present: &[bool], failure: Failure) {
-        let ran = |task: &ReferenceTask| {
+        let has_both_operands = |task: &ReferenceTask| {
             matches!((&task.left, &task.right), (Outcome::Value(_), Outcome::Value(_)))
         };
         let mut failed_tasks = reference
             .tasks
             .iter()
             .zip(present)
-            .filter(|(task, _)| ran(task) && task.outcome.value() == Err(failure))
+            .filter(|(task, _)| has_both_operands(task) && task.outcome.value() == Err(failure))
             .peekable();
 
         // A syntax error, or a result that is no number, is the failure of no task.
@@ -284,9 +289,9 @@ pub(super) fn audit(
         let mut auditor = Auditor {
             oracle,
             verifier: keys.and_then(verifier),
-            certifies: certifies(keys),
+            requires_certificates: certifies(keys),
             found: AuditResult::default(),
-            current: (0, None),
+            current_answer: (0, None),
         };
         for (n, line) in part {
             let line = serde_json::from_slice::<CertificateLine>(line).ok();

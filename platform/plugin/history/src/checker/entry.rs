@@ -15,10 +15,16 @@ impl Id {
     }
 
     /// The low 64 bits, which are compared first in the search for shared ids.
+    #[deprecated = "low_bits"]
     pub(crate) fn low(self) -> u64 {
         self.request_id().0 as u64
     }
 }
+
+/// The last byte of a digest that holds a hash.
+const HASHED_TAG: u8 = 255;
+/// The last byte of a digest that holds the code of a failure.
+const FAILURE_TAG: u8 = 254;
 
 /// A digest of an outcome; different outcomes practically never have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,15 +37,15 @@ impl OutcomeDigest {
         match outcome {
             Outcome::Value(text) if text.len() < 16 => {
                 digest[..text.len()].copy_from_slice(text.as_bytes());
-                // The last byte distinguishes short values from other outcomes, for which it is 255 or 254.
+                // The last byte stays 0, which differs from both tags.
             }
             Outcome::Value(_) | Outcome::Text(_) | Outcome::FailedCall(..) => {
                 digest.copy_from_slice(&blake3::hash(outcome.text().as_bytes()).as_bytes()[..16]);
-                digest[15] = 255;
+                digest[15] = HASHED_TAG;
             }
             Outcome::Error(failure) => {
                 digest[0] = *failure as u8;
-                digest[15] = 254;
+                digest[15] = FAILURE_TAG;
             }
         }
         Self(digest)
@@ -52,14 +58,17 @@ pub(crate) struct Entry {
     /// The number of the request in the plan.
     pub(crate) n: u64,
     /// The id that the platform gave the request.
+    #[deprecated = "id_bytes"]
     pub(crate) key: Option<Id>,
     pub(crate) outcome: Option<OutcomeDigest>,
     /// When the platform computed the answer, by its own clock.
+    #[deprecated = "stored_at"]
     pub(crate) folded: Option<u64>,
     pub(crate) fate: RequestOutcome,
     /// When the request was due, in nanoseconds since the trial began. Its answer is not older than this.
     pub(crate) intended: u64,
     /// Whether the request was sent at all.
+    #[deprecated = "was_sent"]
     pub(crate) sent: bool,
     /// The answer is a value, so that all of its tasks must be there.
     pub(crate) is_value: bool,
@@ -90,6 +99,7 @@ impl Entry {
 
 /// Whether a valid expression has an operation or a call. A number with signs and parentheses has neither.
 fn has_tasks(expression: &str) -> bool {
+    // `-(5)` leaves `5)`, which has no task; `(1+2)` leaves `1+2)`, and `f(1)` keeps the `(` of its call.
     let from_first_operand = expression.trim_start_matches(|c: char| !c.is_ascii_alphanumeric());
     from_first_operand.contains(['+', '-', '*', '/', '('])
 }
@@ -102,6 +112,7 @@ pub(crate) struct LaterRead {
     pub(crate) at: u64,
     pub(crate) sight: Sight,
     pub(crate) outcome: Option<OutcomeDigest>,
+    #[deprecated = "stored_at"]
     pub(crate) folded: Option<u64>,
 }
 

@@ -1,6 +1,6 @@
 //! Problems that show only when lines are compared: repeated ids, second outcomes, later reads that disagree.
 //!
-//! An `Entry` summarizes a request's line in the history, and `n` is the request's number in the plan. `folded` is the
+//! An `Entry` summarizes a request's line in the history, and `n` is the request's number in the plan. `stored_at` is the
 //! time at which the platform stored an outcome, so two different times mean that it stored two.
 
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use tally_model::{Observation, RequestId, Step};
 
 use super::entry::{Entry, Id, LaterRead};
+use super::stray::UNKNOWN_REQUEST;
 use super::{NoteWithId as _, PlatformChecker};
 use crate::record::{RequestOutcome, Sight};
 
@@ -40,7 +41,7 @@ impl PlatformChecker {
         requests
     }
 
-    /// Checks a plan entry that has several lines: each must be explained.
+    /// A request should have one line. Reports each further one, according to how it differs from the line before.
     fn check_repeated_lines(&mut self, lines: &[Entry]) {
         for pair in lines.windows(2) {
             let (a, b) = (pair[0], pair[1]);
@@ -94,7 +95,7 @@ impl PlatformChecker {
 
     /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
     fn check_reads(&mut self, entry: &Entry, reads: &[LaterRead]) {
-        let (mut first_outcome, mut first_folded) = (entry.outcome, entry.folded);
+        let (mut first_outcome, mut first_stored_at) = (entry.outcome, entry.folded);
         for read in reads {
             let time_label = || format!("at {} ms", read.at / 1_000_000);
             let Some(outcome) = read.outcome else {
@@ -125,12 +126,12 @@ impl PlatformChecker {
                         format!("{}: the answer has changed", time_label())
                     });
                 }
-            } else if known_to_differ(first_folded, read.folded) {
+            } else if known_to_differ(first_stored_at, read.folded) {
                 let detail = || format!("{}: the same outcome in a second outcome record", time_label());
                 self.duplicated.note_id(entry.n, entry.id(), detail);
             }
             first_outcome = first_outcome.or(Some(outcome));
-            first_folded = first_folded.or(read.folded);
+            first_stored_at = first_stored_at.or(read.folded);
         }
     }
 
@@ -143,16 +144,16 @@ impl PlatformChecker {
         if reported.is_empty() {
             return;
         }
-        let by_id: BTreeMap<RequestId, u64> = entries
+        let number_by_id: BTreeMap<RequestId, u64> = entries
             .iter()
             .filter_map(|entry| Some((entry.id()?, entry.n)))
             .collect();
         for event in reported {
             let n = event
                 .request
-                .and_then(|id| by_id.get(&id))
+                .and_then(|id| number_by_id.get(&id))
                 .copied()
-                .unwrap_or(u64::MAX);
+                .unwrap_or(UNKNOWN_REQUEST);
             let note = event.note.clone().unwrap_or_default();
             self.conflicting.note_id(n, event.request, || {
                 format!("the platform reported a conflicting outcome {note}")

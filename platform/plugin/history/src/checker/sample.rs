@@ -16,17 +16,22 @@ use crate::record::CertificateLine;
 pub(crate) struct Sample {
     /// Numbers of all answers that have a line, sorted.
     pub(crate) answers: Vec<u64>,
-    /// The sampled lines by request number. They stay text until the audit, which is several times smaller than parsed.
+    /// The sampled lines by request number. They stay text until the audit, because parsed lines are several times larger.
     pub(crate) lines: BTreeMap<u64, Vec<u8>>,
     /// Whether the file ends in a torn frame.
     pub(crate) is_torn: bool,
 }
 
+struct KeptLine {
+    text: Vec<u8>,
+    tasks: u64,
+}
+
 /// One thread's partial result.
 struct Part {
     answers: Vec<u64>,
-    /// (hash, request number) -> (line, number of tasks in the line).
-    kept: BTreeMap<(u64, u64), (Vec<u8>, u64)>,
+    /// The sampled lines, by (hash, request number).
+    kept: BTreeMap<(u64, u64), KeptLine>,
     /// The number of tasks in `kept`.
     tasks: u64,
     wanted_tasks: u64,
@@ -36,7 +41,7 @@ impl Part {
     /// Drops the largest hashes as long as what remains still has enough tasks.
     fn trim(&mut self) {
         while let Some(last) = self.kept.last_entry() {
-            let tasks = last.get().1;
+            let tasks = last.get().tasks;
             if self.tasks - tasks < self.wanted_tasks {
                 break;
             }
@@ -45,14 +50,21 @@ impl Part {
         }
     }
 
+    /// Keeps the line, unless lines with smaller hashes already have enough tasks.
     fn offer(&mut self, key: (u64, u64), line: &[u8]) {
-        let full = self.tasks >= self.wanted_tasks;
-        if full && self.kept.last_key_value().is_some_and(|(last, _)| key > *last) {
+        let is_full = self.tasks >= self.wanted_tasks;
+        if is_full && self.kept.last_key_value().is_some_and(|(last, _)| key > *last) {
             return;
         }
         // Every task has this field once.
         let tasks = count_occurrences(line, b"\"dispatched\":");
-        self.kept.insert(key, (line.to_vec(), tasks));
+        self.kept.insert(
+            key,
+            KeptLine {
+                text: line.to_vec(),
+                tasks,
+            },
+        );
         self.tasks += tasks;
         self.trim();
     }
@@ -64,33 +76,33 @@ pub(crate) fn read(path: &Path, options: &Options) -> Result<Sample, HistoryErro
         AuditLimit::All => u64::MAX,
         AuditLimit::Sample(wanted_tasks) => wanted_tasks.max(1),
     };
-    let part = || Part {
+    let empty_part = || Part {
         answers: Vec::new(),
         kept: BTreeMap::new(),
         tasks: 0,
         wanted_tasks,
     };
-    let (parts, tail) = fold_frames(path, options.threads, part, |part, line, frame| {
+    let (parts, tail) = fold_frames(path, options.threads, empty_part, |part, line, frame| {
         let n = request_number(line, frame, path)?;
         part.answers.push(n);
         part.offer((sample_hash(options.seed, n), n), line);
         Ok(())
     })?;
-    let mut all = part();
+    let mut merged = empty_part();
     for part in parts {
-        all.answers.extend(part.answers);
-        all.tasks += part.tasks;
-        all.kept.extend(part.kept);
+        merged.answers.extend(part.answers);
+        merged.tasks += part.tasks;
+        merged.kept.extend(part.kept);
     }
-    all.trim();
-    all.answers.sort_unstable();
-    let lines = all
+    merged.trim();
+    merged.answers.sort_unstable();
+    let lines = merged
         .kept
         .into_iter()
-        .map(|((_, n), (line, _))| (n, line))
+        .map(|((_, n), line)| (n, line.text))
         .collect();
     Ok(Sample {
-        answers: all.answers,
+        answers: merged.answers,
         lines,
         is_torn: tail != Tail::Clean,
     })

@@ -13,7 +13,7 @@ use super::entry::OutcomeDigest;
 use crate::record::Stray;
 
 /// Stands for the number of a request that is not known.
-const UNKNOWN_REQUEST: u64 = u64::MAX;
+pub(super) const UNKNOWN_REQUEST: u64 = u64::MAX;
 
 #[derive(Debug)]
 struct Answer {
@@ -28,12 +28,13 @@ struct Answer {
 #[derive(Debug, Default)]
 pub(crate) struct Strays {
     answers: BTreeMap<RequestId, Vec<Answer>>,
-    /// The outcomes that such requests can have, and how many requests have each.
-    unknown: BTreeMap<OutcomeDigest, u64>,
+    /// For each correct answer, how many requests of unknown outcome could still explain a stray with it.
+    unmatched_requests: BTreeMap<OutcomeDigest, u64>,
 }
 
 impl Strays {
     /// An answer under an id that no request is known to have.
+    #[deprecated = "record_answer"]
     pub(crate) fn answer(&mut self, stray: &Stray) {
         let is_platform_failure =
             matches!(&stray.outcome, Outcome::Error(failure) if !failure.is_deterministic());
@@ -46,8 +47,12 @@ impl Strays {
     }
 
     /// A request of unknown outcome, by its correct answer.
+    #[deprecated = "record_unknown_request"]
     pub(crate) fn unknown(&mut self, correct: &Outcome) {
-        *self.unknown.entry(OutcomeDigest::of(correct)).or_default() += 1;
+        *self
+            .unmatched_requests
+            .entry(OutcomeDigest::of(correct))
+            .or_default() += 1;
     }
 
     /// Reports answers that no such request explains, and ids with two different outcomes.
@@ -62,7 +67,7 @@ impl Strays {
                 });
             }
             match self
-                .unknown
+                .unmatched_requests
                 .get_mut(&first.digest)
                 .filter(|remaining| **remaining > 0)
             {
@@ -72,7 +77,7 @@ impl Strays {
             }
         }
         // Each request of unknown outcome that is still unmatched can explain one failure of the platform.
-        let remaining: u64 = self.unknown.values().sum();
+        let remaining: u64 = self.unmatched_requests.values().sum();
         for (id, text) in platform_failures
             .into_iter()
             .skip(usize::try_from(remaining).unwrap_or(usize::MAX))

@@ -7,8 +7,8 @@ pub struct StepCurve(Vec<(u64, f64)>);
 impl StepCurve {
     /// The value at a time, a change at that time included.
     pub fn at(&self, time: u64) -> f64 {
-        let after = self.0.partition_point(|(at, _)| *at <= time);
-        after.checked_sub(1).map_or(0.0, |index| self.0[index].1)
+        let steps_so_far = self.0.partition_point(|(at, _)| *at <= time);
+        steps_so_far.checked_sub(1).map_or(0.0, |index| self.0[index].1)
     }
 
     /// When it changes.
@@ -46,10 +46,10 @@ impl FromIterator<(u64, f64)> for StepCurve {
         let mut steps: Vec<(u64, f64)> = steps.into_iter().collect();
         steps.sort_by_key(|(at, _)| *at);
         let mut kept: Vec<(u64, f64)> = Vec::with_capacity(steps.len());
-        for step in steps {
+        for (at, value) in steps {
             match kept.last_mut() {
-                Some(last) if last.0 == step.0 => *last = step,
-                _ => kept.push(step),
+                Some((last_at, last_value)) if *last_at == at => *last_value = value,
+                _ => kept.push((at, value)),
             }
         }
         Self(kept)

@@ -12,20 +12,22 @@ use super::StepCurve;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServedTask {
     /// When it was ready.
+    #[deprecated = "ready_at"]
     pub ready: u64,
     /// How long a set worked on it.
     pub service_time: u64,
     /// From ready to answered.
+    #[deprecated = "response_time"]
     pub response: u64,
 }
 
 /// Share of the tasks of a window that may be late, in percent.
 const MAX_LATE_PERCENT: usize = 5;
 
-/// V: the percentage of windows with tasks in which more than 5 % of the tasks took longer than `objective`. A task belongs to
+/// The percentage of windows with tasks in which more than 5 % of the tasks took longer than `objective`. A task belongs to
 /// the window in which it was ready.
 pub fn violations(tasks: &[ServedTask], window: u64, objective: u64) -> f64 {
-    let late = late_windows(
+    let late = judge_windows(
         tasks.iter().map(|task| (task.ready, task.response)),
         window,
         objective,
@@ -34,7 +36,7 @@ pub fn violations(tasks: &[ServedTask], window: u64, objective: u64) -> f64 {
     100.0 * violated as f64 / late.len().max(1) as f64
 }
 
-/// d(t): the fewest sets, from 1 to `max_sets`, with which at most 5 % of each window's tasks would have taken longer than
+/// The demand: the fewest sets, from 1 to `max_sets`, with which at most 5 % of each window's tasks would have taken longer than
 /// `objective`. Found by serving the very same tasks, first come first served, with every fixed number of sets.
 ///
 /// The result is capped at `max_sets`, even where that is not enough. `overhead` is the time that a task takes
@@ -50,7 +52,8 @@ pub fn needed_sets(
     let mut needed: Vec<(u64, f64)> = Vec::new();
     for sets in 1..=max_sets {
         let served = simulate_queue(tasks, sets, overhead);
-        let late = late_windows(served.into_iter(), window, objective);
+        let late = judge_windows(served.into_iter(), window, objective);
+        // Every round has the same windows, so the first one lists them, each starting at the cap.
         if needed.is_empty() {
             needed = late
                 .iter()
@@ -79,7 +82,7 @@ fn simulate_queue(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u
 }
 
 /// The start of each window with tasks, and whether too many of its tasks were late. A task is (ready time, response time).
-fn late_windows(tasks: impl Iterator<Item = (u64, u64)>, window: u64, objective: u64) -> Vec<(u64, bool)> {
+fn judge_windows(tasks: impl Iterator<Item = (u64, u64)>, window: u64, objective: u64) -> Vec<(u64, bool)> {
     let mut windows: std::collections::BTreeMap<u64, (usize, usize)> = std::collections::BTreeMap::new();
     for (ready, response) in tasks {
         let (all, late) = windows.entry(ready / window.max(1)).or_default();

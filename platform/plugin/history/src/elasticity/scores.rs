@@ -18,6 +18,7 @@ pub struct LayerTrace {
     /// The desired number of sets.
     pub desired: StepCurve,
     /// The interval that is scored.
+    #[deprecated = "scored_interval"]
     pub time: (u64, u64),
 }
 
@@ -53,7 +54,7 @@ impl LayerTrace {
     /// The fewest sets that would have met the criteria, over time; see [`needed_sets`]. It serves all tasks once per
     /// number of sets, so it is the costly part of scoring.
     pub fn demand(&self, criteria: &Criteria) -> StepCurve {
-        // Tasks that are late with any number of sets are not the policy's fault, so demand counts all tasks there were.
+        // Tasks outside the scored interval count too, because they occupy sets.
         let Criteria {
             objective,
             window,
@@ -71,10 +72,11 @@ impl Scores {
     }
 
     /// Scores a layer whose demand is known.
+    #[deprecated = "with_demand"]
     pub fn against(layer: &LayerTrace, demand: &StepCurve, criteria: &Criteria) -> Self {
         let (from, to) = layer.time;
-        let inside = |task: &&ServedTask| (from..to).contains(&task.ready);
-        let tasks: Vec<ServedTask> = layer.tasks.iter().filter(inside).copied().collect();
+        let is_scored = |task: &&ServedTask| (from..to).contains(&task.ready);
+        let tasks: Vec<ServedTask> = layer.tasks.iter().filter(is_scored).copied().collect();
         let Criteria {
             objective, window, ..
         } = *criteria;
