@@ -11,7 +11,7 @@ use crate::{chart, phrase, row, unit};
 /// The result of a capacity search. Rates are requests or iterations per second.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Capacity {
-    /// The word of the exit code.
+    /// The verdict that the exit code stands for.
     pub verdict: String,
     /// 0 if the capacity was found, 1 if no rate holds, 3 if only a lower bound is known.
     pub exit_code: u8,
@@ -61,11 +61,22 @@ pub struct RateRun {
 }
 
 impl RateRun {
-    /// p50, p95 and p99.
+    /// p50, p95 and p99 in nanoseconds; none for a percentile with too few requests.
     fn percentiles(&self) -> [Option<f64>; 3] {
         let latency = self.latency.unwrap_or_default();
         [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)]
             .map(|(share, nanos)| has_enough_samples(latency.count, share).then_some(nanos as f64))
+    }
+
+    fn table_row(&self) -> Vec<Text> {
+        let show =
+            |nanos: Option<f64>| nanos.map_or_else(|| "-".to_owned(), |nanos| unit::nanos(nanos as u64));
+        let [p50, p95, p99] = self.percentiles().map(show);
+        let rate = Text::default().then_link(format!("{}/s", unit::count(self.rate)), self.page.clone());
+        let succeeded = unit::share(self.succeeded, self.sent);
+        let (tone, _) = phrase::held(self.held);
+        let result = Text::badge(tone, self.word()).note(&self.reason);
+        row![rate, succeeded, p50, p95, p99, result]
     }
 
     /// `held`, `confirmed`, `failed` or `cannot tell`.
@@ -82,15 +93,15 @@ impl RateRun {
 impl Capacity {
     /// `capacity: 400 to 420 requests/s`.
     pub fn headline(&self) -> String {
-        let what = if self.of_iterations {
+        let counted = if self.of_iterations {
             "iterations"
         } else {
             "requests"
         };
         match (self.holds_at.map(unit::count), self.fails_at.map(unit::count)) {
-            (Some(low), Some(high)) => format!("capacity: {low} to {high} {what}/s"),
-            (Some(low), None) => format!("capacity: at least {low} {what}/s"),
-            (None, Some(high)) => format!("capacity: below {high} {what}/s"),
+            (Some(low), Some(high)) => format!("capacity: {low} to {high} {counted}/s"),
+            (Some(low), None) => format!("capacity: at least {low} {counted}/s"),
+            (None, Some(high)) => format!("capacity: below {high} {counted}/s"),
             (None, None) => "capacity: unknown".to_owned(),
         }
     }
@@ -114,21 +125,17 @@ impl Capacity {
         ]);
         let mut runs: Vec<&RateRun> = self.runs.iter().collect();
         runs.sort_by_key(|run| run.rate);
-        let last_valid = runs
+        let last_valid_per_rate = runs
             .chunk_by(|a, b| a.rate == b.rate)
-            .filter_map(|same| same.iter().rfind(|run| run.latency.is_some()));
-        let dots: Vec<_> = last_valid
+            .filter_map(|same_rate| same_rate.iter().rfind(|run| run.latency.is_some()));
+        let dots: Vec<_> = last_valid_per_rate
             .map(|run| (run.rate as f64, run.percentiles()))
             .collect();
         if !dots.is_empty() {
             doc.chart(|| chart::rate_curve(&dots, self.fails_at.map(|rate| rate as f64)));
         }
         doc.section(Brief, "runs, by rate", |doc| {
-            let rows = runs.iter().map(|run| {
-                let [p50, p95, p99] = run.percentiles().map(|nanos| nanos.map_or_else(|| "-".to_owned(), |nanos| unit::nanos(nanos as u64)));
-                let rate = Text::default().then_link(format!("{}/s", unit::count(run.rate)), run.page.clone());
-                row![rate, unit::share(run.succeeded, run.sent), p50, p95, p99, Text::badge(phrase::held(run.held).0, run.word()).note(&run.reason)]
-            });
+            let rows = runs.iter().map(|run| run.table_row());
             doc.table(Table::new(["rate", "succeeded", "p50", "p95", "p99", "result"], rows).layout(Layout::Details));
             doc.note("A rate holds if all expectations hold and no backlog builds up. The search doubles the rate and then bisects. \
                  It repeats both ends of the range, the lower one for twice as long.");

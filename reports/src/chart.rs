@@ -52,6 +52,7 @@ use crate::run_report::TrialReport;
 use crate::table::Table;
 
 /// The most rows in the data table of a chart.
+#[deprecated = "MAX_DATA_ROWS"]
 pub const ROWS: usize = 120;
 /// The most faults drawn behind a chart; more would hide it.
 const MAX_BANDS: usize = 24;
@@ -102,6 +103,7 @@ impl Chart {
     }
 
     /// Adds its data as a table, with a note on what a row covers.
+    #[deprecated = "with_data"]
     pub fn data(mut self, table: Table, note: Option<String>) -> Self {
         (self.data, self.data_note) = (Some(table), note.unwrap_or_default());
         self
@@ -122,6 +124,7 @@ pub struct Panel {
 }
 
 impl Panel {
+    /// Calls `draw` twice: `heights` are the pixels for a wide and for a narrow window.
     fn new(
         label: &str,
         heights: [u32; 2],
@@ -133,7 +136,9 @@ impl Panel {
         })
     }
 
-    /// Adds the clock time and `periods` to what the pointer shows. Too many periods are all left out, since some would mislead.
+    /// Adds the clock time and `periods` to what the pointer shows. If there are too many periods, none is added,
+    /// since a partial list would mislead.
+    #[deprecated = "with_pointer_notes"]
     fn annotated(mut self, started: Option<u64>, periods: Vec<Period>) -> Self {
         if let Some(readout) = self
             .drawings
@@ -157,7 +162,7 @@ pub(crate) struct Drawing {
     body: String,
     /// The left and the right edge of the plot.
     edges: [i32; 2],
-    /// Only the narrow drawing of a panel has it, for both.
+    /// The values under the mouse pointer. They are stored once per panel, with its narrow drawing.
     readout: Option<Readout>,
 }
 
@@ -173,7 +178,7 @@ impl LegendEntry {
     /// The entry for a line.
     pub fn line(style: Style, text: &str) -> Self {
         Self {
-            class: style.class("s"),
+            class: style.stroke_class(),
             ..Self::filled(style, "line", text)
         }
     }
@@ -181,7 +186,7 @@ impl LegendEntry {
     /// The entry for an `area`, a `dot` or a `triangle`.
     pub fn filled(style: Style, shape: &'static str, text: &str) -> Self {
         Self {
-            class: style.class("f"),
+            class: style.fill_class(),
             shape,
             text: text.to_owned(),
         }
@@ -194,7 +199,8 @@ pub struct Timeline {
     /// Its length in seconds, at least 1.
     pub end: f64,
     /// Warm-up and drain, in seconds.
-    outside: Vec<(f64, f64)>,
+    unmeasured_spans: Vec<(f64, f64)>,
+    /// The periods of the faults.
     bands: Vec<Band>,
     /// The clock time of its start, in nanoseconds since the Unix epoch.
     started: Option<u64>,
@@ -203,16 +209,20 @@ pub struct Timeline {
 impl Timeline {
     /// The timeline of a trial, up to its last request or sample.
     pub fn of(trial: &TrialReport) -> Self {
-        let sampled = trial.samples.last().map_or(0.0, |sample| sample.at as f64 / 1e9);
+        let last_sample_at = trial.samples.last().map_or(0.0, |sample| sample.at as f64 / 1e9);
         Self {
             started: trial.started,
-            ..Self::until(Some(trial), sampled.max(trial.summary.seconds.len() as f64))
+            ..Self::until(
+                Some(trial),
+                last_sample_at.max(trial.summary.seconds.len() as f64),
+            )
         }
     }
 
+    /// A timeline of `end` seconds, at most a day, with the phases and faults of `trial` as its background.
     fn until(trial: Option<&TrialReport>, end: f64) -> Self {
         let end = end.clamp(1.0, 86_400.0);
-        let outside = trial
+        let unmeasured = trial
             .and_then(TrialReport::measure_phase)
             .into_iter()
             .flat_map(|span| {
@@ -223,7 +233,8 @@ impl Timeline {
         Self {
             started: None,
             end,
-            outside: outside.filter(|(from, to)| to - from > 0.001).collect(),
+            // A trial without a warm-up or a drain leaves an empty span.
+            unmeasured_spans: unmeasured.filter(|(from, to)| to - from > 0.001).collect(),
             bands: faults
                 .enumerate()
                 .map(|(index, fault)| Band::of(index, fault, end))
@@ -246,7 +257,7 @@ impl Timeline {
         let panel = Panel::new(label, heights, |size| {
             let x = Axis::time(self.end, size.time_ticks());
             Plot {
-                outside: &self.outside,
+                outside: &self.unmeasured_spans,
                 bands: &self.bands,
                 marks,
                 ..Plot::new(size, &x, y, lines)
@@ -262,8 +273,9 @@ impl Timeline {
         entries.chain(self.unmeasured()).collect()
     }
 
+    #[deprecated = "unmeasured_legend_entry"]
     fn unmeasured(&self) -> Option<LegendEntry> {
-        (!self.outside.is_empty())
+        (!self.unmeasured_spans.is_empty())
             .then(|| LegendEntry::filled(Style::Outside, "area", "not measured (warm-up, drain)"))
     }
 }

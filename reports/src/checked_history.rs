@@ -49,18 +49,26 @@ impl CheckedHistory {
                 .iter()
                 .map(|doubt| format!("{}; {}", doubt.cause, doubt.remedy)),
         );
-        for violation in self.violations.iter().take(doc.limit(3, doc.charted(24))) {
+        let max_violations = doc.limit(3, doc.charted(24));
+        for violation in self.violations.iter().take(max_violations) {
             doc.section(Detail::Summary, &violation.kind, |doc| {
                 doc.paragraph(&violation.detail);
-                if !doc.chart(|| chart::violation(violation, &self.faults, self.clock)) {
-                    doc.lines(violation.evidence.iter().filter_map(|step| self.line(step)));
+                let has_chart = doc.chart(|| chart::violation(violation, &self.faults, self.clock));
+                if !has_chart {
+                    doc.lines(
+                        violation
+                            .evidence
+                            .iter()
+                            .filter_map(|step| self.describe_step(step)),
+                    );
                 }
             });
         }
     }
 
-    fn line(&self, step: &Step) -> Option<String> {
-        let (model, from) = (step.model.as_ref()?, self.clock.show(step.sent?));
+    fn describe_step(&self, step: &Step) -> Option<String> {
+        let model = step.model.as_ref()?;
+        let from = self.clock.show(step.sent?);
         let to = step
             .done
             .map_or_else(|| "the end".to_owned(), |done| self.clock.show(done));

@@ -57,25 +57,26 @@ impl Comparison {
     /// Names every field that must be equal on all arms and is not.
     pub fn of(arms: &[Arm], interleaved: bool, plugins: Plugins<'_>) -> Result<Self, NotComparable> {
         let subject = sections_of_arms(arms, plugins).subject();
-        let (settings, (entries, notes)) = match (
+        // Both checks run even if one fails, so that the error names every problem.
+        let (settings, (trials_by_arm, notes)) = match (
             fairness::settings(arms, plugins),
             trials_with_shared_plans(arms, subject),
         ) {
-            (Ok(settings), Ok(common)) => (settings, common),
-            (settings, common) => {
+            (Ok(settings), Ok(shared_trials)) => (settings, shared_trials),
+            (settings, shared_trials) => {
                 let problems = settings.err().into_iter().flat_map(|error| error.problems);
-                let problems = problems.chain(common.err()).collect();
+                let problems = problems.chain(shared_trials.err()).collect();
                 return Err(NotComparable { problems });
             }
         };
 
         let pair_key = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
         let pair_keys = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(pair_key).collect() };
-        let has_same_keys = entries
+        let has_same_keys = trials_by_arm
             .iter()
-            .all(|trials| pair_keys(trials) == pair_keys(&entries[0]));
+            .all(|trials| pair_keys(trials) == pair_keys(&trials_by_arm[0]));
         // If a plan ran several times, only the order of the runs can pair its runs across arms.
-        let has_repeated_plan = entries.iter().any(|trials| {
+        let has_repeated_plan = trials_by_arm.iter().any(|trials| {
             let plans: BTreeSet<&str> = trials.iter().map(ComparedTrial::plan).collect();
             plans.len() < trials.len()
         });
@@ -83,7 +84,7 @@ impl Comparison {
 
         let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
         let runs = || arms.iter().flat_map(|arm| &arm.runs);
-        let changed = runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
+        let change_notes = runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
         let result = |(arm, trials): (&Arm, &Vec<_>)| arm_result(arm, trials, subject);
         let mut comparison = Self {
             schema_version: SCHEMA_VERSION,
@@ -99,17 +100,17 @@ impl Comparison {
             } else {
                 Pairing::Unpaired
             },
-            arms: arms.iter().zip(&entries).map(result).collect(),
-            expectations: expectations(arms, &entries),
+            arms: arms.iter().zip(&trials_by_arm).map(result).collect(),
+            expectations: expectations(arms, &trials_by_arm),
             gates: Vec::new(),
-            numbers: compare_metrics(&entries, paired, subject),
+            numbers: compare_metrics(&trials_by_arm, paired, subject),
             settings,
             environment: fairness::environment(arms),
-            notes: changed.chain(notes).collect(),
+            notes: change_notes.chain(notes).collect(),
             extra: Extra::default(),
         };
 
-        let valid = only_valid(arms, entries);
+        let valid = only_valid(arms, trials_by_arm);
         for plugin in plugins {
             plugin.complete_comparison(&mut comparison, &valid);
         }
@@ -132,19 +133,20 @@ pub(crate) fn sections_of_arms<'a>(arms: &[Arm], plugins: Plugins<'a>) -> &'a dy
 /// The trials of every arm whose timings are compared.
 pub fn valid_trials<'a>(arms: &'a [Arm], plugins: Plugins<'_>) -> Vec<ArmTrials<'a>> {
     let common = trials_with_shared_plans(arms, sections_of_arms(arms, plugins).subject());
-    only_valid(arms, common.unwrap_or_default().0)
+    let (trials_by_arm, _notes) = common.unwrap_or_default();
+    only_valid(arms, trials_by_arm)
 }
 
-fn only_valid<'a>(arms: &'a [Arm], entries: TrialsByArm<'a>) -> Vec<ArmTrials<'a>> {
+fn only_valid<'a>(arms: &'a [Arm], trials_by_arm: TrialsByArm<'a>) -> Vec<ArmTrials<'a>> {
     let valid = |(arm, mut trials): (&'a Arm, Vec<ComparedTrial<'a>>)| {
         trials.retain(ComparedTrial::is_valid);
         ArmTrials { arm, trials }
     };
-    arms.iter().zip(entries).map(valid).collect()
+    arms.iter().zip(trials_by_arm).map(valid).collect()
 }
 
-fn compare_metrics(entries: &TrialsByArm<'_>, paired: bool, subject: &Subject) -> Vec<MetricResult> {
-    let trials = || entries.iter().flatten().map(|entry| entry.trial);
+fn compare_metrics(trials_by_arm: &TrialsByArm<'_>, paired: bool, subject: &Subject) -> Vec<MetricResult> {
+    let trials = || trials_by_arm.iter().flatten().map(|entry| entry.trial);
     let mut metrics: Vec<&ComparedMetric> = METRICS.iter().chain(subject.metrics).collect();
     if trials().all(|trial| trial.workload.is_some()) {
         metrics.extend(&WORKLOAD_METRICS);
@@ -163,38 +165,39 @@ fn compare_metrics(entries: &TrialsByArm<'_>, paired: bool, subject: &Subject) -
         let value = |entry: &ComparedTrial<'_>| {
             (metric.of)(entry.trial).filter(|value| entry.is_valid() && value.is_finite())
         };
-        entries
+        trials_by_arm
             .iter()
             .map(|trials| trials.iter().map(value).collect())
             .collect()
     };
-    let all: Vec<Values> = metrics.iter().map(values).collect();
-    let families = metric::families(&all);
+    let values_by_metric: Vec<Values> = metrics.iter().map(values).collect();
+    // The more metrics are compared, the likelier one differs by chance, so each result takes their number into account.
+    let families = metric::families(&values_by_metric);
     let result = |(metric, values)| MetricResult::of(metric, values, paired, &families);
-    metrics.into_iter().zip(all).map(result).collect()
+    metrics.into_iter().zip(values_by_metric).map(result).collect()
 }
 
-/// For each arm, the trials whose plan and number all other arms have too, in the same order; and notes on those left out.
+/// For each arm, the trials whose seed and plan all other arms have too, in the same order; and notes on those left out.
 fn trials_with_shared_plans<'a>(
     arms: &'a [Arm],
     subject: &Subject,
 ) -> Result<(TrialsByArm<'a>, Vec<String>), String> {
-    let all: TrialsByArm<'a> = arms.iter().map(|arm| arm.trials(subject.name)).collect();
-    let plans = |entries: &Vec<ComparedTrial<'_>>| -> BTreeSet<(u64, String)> {
-        entries
+    let trials_by_arm: TrialsByArm<'a> = arms.iter().map(|arm| arm.trials(subject.name)).collect();
+    let plans = |trials: &Vec<ComparedTrial<'_>>| -> BTreeSet<(u64, String)> {
+        trials
             .iter()
             .map(|entry| (entry.seed(), entry.plan().to_owned()))
             .collect()
     };
 
-    let mut shared = all.first().map(plans).unwrap_or_default();
-    for entries in all.iter().skip(1) {
-        shared = shared.intersection(&plans(entries)).cloned().collect();
+    let mut shared_plans = trials_by_arm.first().map(plans).unwrap_or_default();
+    for trials in trials_by_arm.iter().skip(1) {
+        shared_plans = shared_plans.intersection(&plans(trials)).cloned().collect();
     }
 
-    if shared.is_empty() {
-        let shown = arms.iter().zip(&all).map(|(arm, entries)| {
-            let plans: BTreeSet<&str> = entries.iter().map(|entry| short(entry.plan())).collect();
+    if shared_plans.is_empty() {
+        let shown = arms.iter().zip(&trials_by_arm).map(|(arm, trials)| {
+            let plans: BTreeSet<&str> = trials.iter().map(|entry| short(entry.plan())).collect();
             let plans: Vec<&str> = plans.into_iter().take(4).collect();
             let plans = if plans.is_empty() {
                 "none".to_owned()
@@ -211,8 +214,8 @@ fn trials_with_shared_plans<'a>(
 
     let mut kept = Vec::new();
     let mut notes = Vec::new();
-    for (arm, entries) in arms.iter().zip(all) {
-        let distinct_trials = entries.len();
+    for (arm, trials) in arms.iter().zip(trials_by_arm) {
+        let distinct_trials = trials.len();
         let repeated_trials = arm.trial_count() - distinct_trials;
         if repeated_trials > 0 {
             notes.push(format!(
@@ -222,19 +225,19 @@ fn trials_with_shared_plans<'a>(
             ));
         }
 
-        let mut entries: Vec<ComparedTrial<'_>> = entries
+        let mut trials: Vec<ComparedTrial<'_>> = trials
             .into_iter()
-            .filter(|entry| shared.contains(&(entry.seed(), entry.plan().to_owned())))
+            .filter(|entry| shared_plans.contains(&(entry.seed(), entry.plan().to_owned())))
             .collect();
-        if entries.len() < distinct_trials {
+        if trials.len() < distinct_trials {
             notes.push(format!(
                 "{} of {distinct_trials} trials of {} are left out: not every arm has their plan.",
-                distinct_trials - entries.len(),
+                distinct_trials - trials.len(),
                 arm.label
             ));
         }
-        entries.sort_by(|a, b| (a.draw(), a.nth).cmp(&(b.draw(), b.nth)));
-        kept.push(entries);
+        trials.sort_by(|a, b| (a.draw(), a.nth).cmp(&(b.draw(), b.nth)));
+        kept.push(trials);
     }
 
     mark_unequal_starts(&mut kept);
@@ -242,21 +245,24 @@ fn trials_with_shared_plans<'a>(
 }
 
 /// The first characters of a fingerprint.
+#[deprecated = "short_fingerprint"]
 pub(crate) fn short(plan: &str) -> &str {
     plan.get(..12).unwrap_or(plan)
 }
 
 /// Invalidates each trial that began with another number of ready pods than its partner in the baseline.
 fn mark_unequal_starts(arms: &mut [Vec<ComparedTrial<'_>>]) {
-    let Some((first, others)) = arms.split_first_mut() else {
+    let Some((baseline, others)) = arms.split_first_mut() else {
         return;
     };
     for entry in others.iter_mut().flatten() {
-        let partner = first
+        let partner = baseline
             .iter()
             .find(|partner| (partner.draw(), partner.nth) == (entry.draw(), entry.nth));
-        if let (Some(own), Some(other)) = (entry.first_pods(), partner.and_then(ComparedTrial::first_pods)) {
-            entry.unequal_start = (own != other).then_some([own, other]);
+        if let (Some(pods), Some(baseline_pods)) =
+            (entry.first_pods(), partner.and_then(ComparedTrial::first_pods))
+        {
+            entry.unequal_start = (pods != baseline_pods).then_some([pods, baseline_pods]);
         }
     }
 }
@@ -264,7 +270,8 @@ fn mark_unequal_starts(arms: &mut [Vec<ComparedTrial<'_>>]) {
 fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> ArmResult {
     let checked = || trials.iter().filter_map(|entry| entry.trial.correctness.as_ref());
     // Where a loss shows only in a read-back, a trial without reads cannot claim that nothing was lost.
-    let checked_for_loss = || checked().filter(|found| !subject.needs_read_back || found.reads > 0);
+    let checked_for_loss =
+        || checked().filter(|correctness| !subject.needs_read_back || correctness.reads > 0);
     let line = |entry: &ComparedTrial<'_>| TrialLine {
         run: entry.run.id.clone(),
         page: entry.run.page.clone(),
@@ -279,31 +286,31 @@ fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> Arm
         trials: trials.iter().map(line).collect(),
         unsafe_answers: (checked_for_loss().count() == trials.len())
             .then(|| checked_for_loss().map(Correctness::lost_or_corrupted).sum()),
-        accepted: checked().map(|found| found.accepted).sum(),
+        accepted: checked().map(|correctness| correctness.accepted).sum(),
         extra: Extra::default(),
     }
 }
 
 /// Every expectation of any run that is compared, in the order in which they first appear.
-fn expectations(arms: &[Arm], entries: &TrialsByArm<'_>) -> Vec<ExpectationResults> {
-    let mut all: Vec<ExpectationResults> = Vec::new();
-    for (index, (arm, trials)) in arms.iter().zip(entries).enumerate() {
+fn expectations(arms: &[Arm], trials_by_arm: &TrialsByArm<'_>) -> Vec<ExpectationResults> {
+    let mut results_so_far: Vec<ExpectationResults> = Vec::new();
+    for (arm_index, (arm, trials)) in arms.iter().zip(trials_by_arm).enumerate() {
         // A run with several trials evaluated them together.
         let is_compared = |run: &&ComparedRun| trials.iter().any(|entry| std::ptr::eq(entry.run, *run));
         for run in arm.runs.iter().filter(is_compared) {
             for line in &run.report.expectations {
-                let known = all
+                let known = results_so_far
                     .iter()
                     .position(|results| results.text == line.text && results.when == line.when);
-                let at = known.unwrap_or(all.len());
+                let position = known.unwrap_or(results_so_far.len());
                 if known.is_none() {
-                    all.push(ExpectationResults {
+                    results_so_far.push(ExpectationResults {
                         text: line.text.clone(),
                         when: line.when.clone(),
                         arms: vec![Vec::new(); arms.len()],
                     });
                 }
-                all[at].arms[index].push(ExpectationOutcome {
+                results_so_far[position].arms[arm_index].push(ExpectationOutcome {
                     run: run.id.clone(),
                     held: line.held,
                     shown: line.shown.clone(),
@@ -311,5 +318,5 @@ fn expectations(arms: &[Arm], entries: &TrialsByArm<'_>) -> Vec<ExpectationResul
             }
         }
     }
-    all
+    results_so_far
 }

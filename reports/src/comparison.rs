@@ -69,7 +69,7 @@ pub struct GateResult {
     pub fail_if: String,
     /// The label of the arm.
     pub arm: String,
-    /// False if the interval shows the difference; none without an interval.
+    /// False if the whole interval lies beyond the limit; none without an interval, or if a trial has no value.
     pub passed: Option<bool>,
     /// The difference from the baseline, in the unit of the gate's limit: 0.1 is 10 %.
     pub estimate: Option<f64>,
@@ -107,7 +107,7 @@ pub struct TrialLine {
     pub page: Option<String>,
     /// Its seed.
     pub seed: u64,
-    /// Its plan.
+    /// The fingerprint of its schedule of requests.
     pub plan: String,
     /// The verdict of its run.
     pub verdict: String,
@@ -175,7 +175,9 @@ impl Comparison {
 
     /// The row of [`Self::differences_table`] for one metric of an arm; none if neither it nor the baseline has a value.
     pub fn difference_row(metric: &MetricResult, arm: usize) -> Option<Vec<Text>> {
-        metric.median(0).or(metric.median(arm))?;
+        if metric.median(0).is_none() && metric.median(arm).is_none() {
+            return None;
+        }
         let difference = metric.differences.get(arm).and_then(Option::as_ref);
         Some(row![
             &metric.name,
@@ -194,35 +196,39 @@ impl Comparison {
     }
 
     /// `held`, `held in all 10 trials`, `failed in 3 of 10 trials`; none if the arm does not have the expectation.
+    #[deprecated = "describe_outcome"]
     pub(crate) fn outcome(&self, expected: &ExpectationResults, arm: usize) -> Option<String> {
-        let (outcomes, held) = (expected.arms.get(arm)?, expected.held(arm));
-        let word = phrase::held(held).1;
+        let outcomes = expected.arms.get(arm)?;
+        let held = expected.held(arm);
+        let (_, word) = phrase::held(held);
         // A stored run with several trials evaluated them together.
         let is_per_trial = self.arms.get(arm)?.trials.len() == outcomes.len();
-        let what = if is_per_trial { "trials" } else { "runs" };
-        match (
-            outcomes.len(),
-            outcomes.iter().filter(|outcome| outcome.held == held).count(),
-        ) {
-            (0, _) => None,
-            (1, _) => Some(word.to_owned()),
-            (all, times) if times == all => Some(format!("{word} in all {all} {what}")),
-            (all, times) => Some(format!("{word} in {times} of {all} {what}")),
+        let noun = if is_per_trial { "trials" } else { "runs" };
+        let agreeing = outcomes.iter().filter(|outcome| outcome.held == held).count();
+        match outcomes.len() {
+            0 => None,
+            1 => Some(word.to_owned()),
+            total if agreeing == total => Some(format!("{word} in all {total} {noun}")),
+            total => Some(format!("{word} in {agreeing} of {total} {noun}")),
         }
     }
 
     /// The distinct values that decided the result, each linked to the page of the first trial that had it.
+    #[deprecated = "deciding_values"]
     pub(crate) fn measured(&self, expected: &ExpectationResults, arm: usize) -> Text {
         let held = expected.held(arm);
-        let mut groups: Vec<(&ExpectationOutcome, usize)> = Vec::new();
+        let mut distinct: Vec<(&ExpectationOutcome, usize)> = Vec::new();
         for outcome in expected.arms[arm].iter().filter(|outcome| outcome.held == held) {
-            match groups.iter_mut().find(|(known, _)| known.shown == outcome.shown) {
+            match distinct
+                .iter_mut()
+                .find(|(known, _)| known.shown == outcome.shown)
+            {
                 Some((_, times)) => *times += 1,
-                None => groups.push((outcome, 1)),
+                None => distinct.push((outcome, 1)),
             }
         }
         let mut text = Text::default();
-        for (index, (outcome, times)) in groups.iter().take(MAX_SHOWN_VALUES).enumerate() {
+        for (index, (outcome, times)) in distinct.iter().take(MAX_SHOWN_VALUES).enumerate() {
             let trial = self.arms[arm]
                 .trials
                 .iter()
@@ -231,14 +237,14 @@ impl Comparison {
             text = text
                 .then(if index > 0 { "; " } else { "" })
                 .then_link(&outcome.shown, page);
-            if groups.len() > 1 && *times > 1 {
+            if distinct.len() > 1 && *times > 1 {
                 text = text.then(format!(" ({times} times)"));
             }
         }
-        if groups.len() > 2 {
-            text.summary = format!("{} values", groups.len());
+        if distinct.len() > 2 {
+            text.summary = format!("{} values", distinct.len());
         }
-        match groups.len().saturating_sub(MAX_SHOWN_VALUES) {
+        match distinct.len().saturating_sub(MAX_SHOWN_VALUES) {
             0 => text,
             more => text.then(format!("; and {more} more")),
         }

@@ -8,6 +8,7 @@ use crate::table::{Badge, Table, Text, Tone};
 use crate::unit;
 
 /// The most rows of a [short table](Document::short_table).
+#[deprecated = "SHORT_TABLE_ROWS"]
 pub(crate) const SHORT_TABLE: usize = 8;
 
 /// How much a format shows. Each level includes the ones before it.
@@ -53,6 +54,7 @@ pub(crate) struct Group {
     pub(crate) heading: String,
     /// The number of sections around it.
     pub(crate) depth: usize,
+    /// Whether a page shows it expanded at first.
     pub(crate) open: bool,
     pub(crate) blocks: Vec<Block>,
 }
@@ -63,7 +65,9 @@ pub struct Document {
     detail: Detail,
     /// How often the number of charts is halved, so that a page stays within its size limit.
     halvings: u32,
+    /// The number of sections around the next block.
     depth: usize,
+    /// The id of the latest group or chart.
     last_id: usize,
     blocks: Vec<Block>,
     /// Why a chart could not be drawn.
@@ -99,6 +103,7 @@ impl Document {
     }
 
     /// How many trials, arms or cases get charts: `most`, or fewer if the page would be too large.
+    #[deprecated = "chart_limit"]
     pub fn charted(&self, most: usize) -> usize {
         (most >> self.halvings).max(1)
     }
@@ -106,14 +111,14 @@ impl Document {
     /// A section that appears from `detail` upwards. Write its heading in lower case.
     pub fn section(&mut self, detail: Detail, heading: impl Into<String>, write: impl FnOnce(&mut Self)) {
         if self.shows(detail) {
-            let group = self.group(heading.into(), true, 1, write);
+            let group = self.collect_group(heading.into(), true, 1, write);
             self.blocks.extend(group.map(Block::Section));
         }
     }
 
     /// Blocks that the reader of a page can collapse.
     pub fn fold(&mut self, heading: impl Into<String>, open: bool, write: impl FnOnce(&mut Self)) {
-        let group = self.group(heading.into(), open, 0, write);
+        let group = self.collect_group(heading.into(), open, 0, write);
         self.blocks.extend(group.map(Block::Fold));
     }
 
@@ -122,12 +127,12 @@ impl Document {
         if !self.shows(Detail::Full) {
             return write(self);
         }
-        let group = self.group(name.to_owned(), true, 0, write);
+        let group = self.collect_group(name.to_owned(), true, 0, write);
         self.blocks.extend(group.map(Block::View));
     }
 
     /// Collects the blocks that `write` adds into a group, `indent` levels deeper; none if it adds nothing.
-    fn group(
+    fn collect_group(
         &mut self,
         heading: String,
         open: bool,
@@ -149,7 +154,7 @@ impl Document {
         })
     }
 
-    fn push(&mut self, detail: Detail, block: Block) {
+    fn push_if_shown(&mut self, detail: Detail, block: Block) {
         if self.shows(detail) {
             self.blocks.push(block);
         }
@@ -177,7 +182,7 @@ impl Document {
 
     /// An explanation in small print, only on a page.
     pub fn note(&mut self, text: impl Into<Text>) {
-        self.push(Detail::Full, Block::Note(text.into()));
+        self.push_if_shown(Detail::Full, Block::Note(text.into()));
     }
 
     /// Names and short values, side by side.
@@ -187,25 +192,25 @@ impl Document {
 
     /// Named figures in large type, only on a page.
     pub fn tiles(&mut self, tiles: Vec<(&'static str, Text)>) {
-        self.push(Detail::Full, Block::Tiles(tiles));
+        self.push_if_shown(Detail::Full, Block::Tiles(tiles));
     }
 
     /// Terms and their meanings, only on a page.
     pub fn definitions(&mut self, terms: impl IntoIterator<Item = (&'static str, &'static str)>) {
-        self.push(Detail::Full, Block::Definitions(terms.into_iter().collect()));
+        self.push_if_shown(Detail::Full, Block::Definitions(terms.into_iter().collect()));
     }
 
     /// A list of things to know before trusting the numbers.
     pub fn warnings(&mut self, items: impl IntoIterator<Item = impl Into<Text>>) {
-        self.list(items, Block::Warnings);
+        self.push_list(items, Block::Warnings);
     }
 
     /// A list whose items a terminal does not wrap, so that they can be copied.
     pub fn lines(&mut self, items: impl IntoIterator<Item = impl Into<Text>>) {
-        self.list(items, Block::Lines);
+        self.push_list(items, Block::Lines);
     }
 
-    fn list(&mut self, items: impl IntoIterator<Item = impl Into<Text>>, block: fn(Vec<Text>) -> Block) {
+    fn push_list(&mut self, items: impl IntoIterator<Item = impl Into<Text>>, block: fn(Vec<Text>) -> Block) {
         let items = items.into_iter().take(self.max_rows());
         let items: Vec<Text> = items.map(Into::into).collect();
         if !items.is_empty() {
@@ -219,12 +224,13 @@ impl Document {
 
     /// A table, unless it has no rows. A long one is cut, and says so.
     pub fn table(&mut self, mut table: Table) {
-        let (more, source) = (table.rows.len().saturating_sub(self.max_rows()), table.source);
+        let omitted_rows = table.rows.len().saturating_sub(self.max_rows());
+        let source = table.source;
         table.rows.truncate(self.max_rows());
         if !table.rows.is_empty() {
             self.blocks.push(Block::Table(table));
         }
-        self.omitted(more, source);
+        self.omitted(omitted_rows, source);
     }
 
     /// A table of which a page shows a few rows and folds the others. Rows with a bad or doubtful result come first.
@@ -233,6 +239,7 @@ impl Document {
             return self.table(table);
         }
 
+        // `false` sorts first, so rows whose badges are all good go last.
         table.rows.sort_by_key(|row| {
             row.iter()
                 .flat_map(|cell| &cell.badge)
@@ -247,6 +254,7 @@ impl Document {
     }
 
     /// Says that `count` items are only in the file `source`, if there are any.
+    #[deprecated = "mention_omitted"]
     pub fn omitted(&mut self, count: usize, source: &str) {
         if count > 0 {
             let text = Text::from(format!("{} more are in ", unit::count(count as u64)));
@@ -255,6 +263,7 @@ impl Document {
     }
 
     /// Says that `count` items need `-v`, if there are any.
+    #[deprecated = "mention_verbose_only"]
     pub(crate) fn more(&mut self, count: usize, noun: &str) {
         if count > 0 {
             self.paragraph(format!(
@@ -266,16 +275,22 @@ impl Document {
 
     /// A chart, which is drawn only for a page. Returns whether there is one.
     pub fn chart<C: Into<Option<Chart>>>(&mut self, draw: impl FnOnce() -> Result<C, Error>) -> bool {
-        match self.shows(Detail::Full).then(|| draw().map(Into::into)) {
-            Some(Ok(Some(chart))) => {
-                self.last_id += 1;
-                self.blocks.push(Block::Chart(self.last_id, chart));
-                return true;
-            }
-            Some(Err(error)) => self.error = Some(error),
-            _ => {}
+        if !self.shows(Detail::Full) {
+            return false;
         }
-        false
+        let chart: Option<Chart> = match draw() {
+            Ok(chart) => chart.into(),
+            Err(error) => {
+                self.error = Some(error);
+                None
+            }
+        };
+        let Some(chart) = chart else {
+            return false;
+        };
+        self.last_id += 1;
+        self.blocks.push(Block::Chart(self.last_id, chart));
+        true
     }
 
     /// A picture in a file beside the report. Only Markdown shows it.

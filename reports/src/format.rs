@@ -30,11 +30,13 @@ pub struct Format {
     pub name: &'static str,
     /// One line for `--help`.
     pub help: &'static str,
-    /// Whether `runs` needs [`MeasuredRun::times`], which takes a pass over each history.
+    /// Whether rendering runs needs [`MeasuredRun::times`], which takes a pass over each history.
     pub needs_histograms: bool,
     /// Renders runs as one document.
+    #[deprecated = "render_runs"]
     pub runs: fn(&[MeasuredRun], Options<'_>) -> Result<String, Error>,
     /// Renders a comparison, if the format can.
+    #[deprecated = "render_comparison"]
     pub comparison: Option<fn(&Comparison, &[Arm], Options<'_>) -> Result<String, Error>>,
 }
 
@@ -51,6 +53,7 @@ pub struct MeasuredRun {
     /// Its results.
     pub report: RunReport,
     /// For each trial, its number and its histograms of latency and send lag.
+    #[deprecated = "histograms"]
     pub times: Vec<(u32, [Distribution; 2])>,
 }
 

@@ -12,6 +12,8 @@ use crate::statistics::median;
 use crate::table::{Table, named_row};
 use crate::unit;
 
+/// The most columns of values in the data table.
+const MAX_COLUMNS: usize = 12;
 /// The number of points of a line that is sampled from several trials.
 const SAMPLE_POINTS: usize = 240;
 
@@ -20,7 +22,8 @@ pub(super) fn timeline(arm: Option<&ArmTrials<'_>>, end: f64) -> Timeline {
     Timeline::until(arm.and_then(|arm| Some(arm.trials.first()?.trial)), end)
 }
 
-/// The length of the longest trial of all arms, in seconds.
+/// The length of the longest trial of all arms, in seconds: at least 1, and at most a day.
+#[deprecated = "longest_trial_seconds"]
 pub fn longest_trial(arms: &[ArmTrials<'_>]) -> f64 {
     let trials = arms.iter().flat_map(|arm| &arm.trials);
     let seconds = trials.map(|entry| entry.trial.summary.seconds.len() as f64);
@@ -29,16 +32,18 @@ pub fn longest_trial(arms: &[ArmTrials<'_>]) -> f64 {
 
 /// For each second, the median of a value over the trials; none where it is 0 in all of them.
 pub fn median_per_second(trials: &[ComparedTrial<'_>], value_of: fn(&Second) -> u64) -> Vec<Point> {
-    let seconds = || trials.iter().map(|entry| &entry.trial.summary.seconds);
+    let seconds_by_trial = || trials.iter().map(|entry| &entry.trial.summary.seconds);
     let point = |second: usize| {
-        let values = seconds().filter_map(|all| all.get(second)).map(value_of);
+        let values = seconds_by_trial()
+            .filter_map(|seconds| seconds.get(second))
+            .map(value_of);
         let values: Vec<f64> = values
             .filter(|value| *value > 0)
             .map(|value| value as f64)
             .collect();
         (second as f64 + 0.5, median(&values))
     };
-    (0..seconds().map(Vec::len).max().unwrap_or(0))
+    (0..seconds_by_trial().map(Vec::len).max().unwrap_or(0))
         .map(point)
         .collect()
 }
@@ -60,6 +65,7 @@ pub fn median_over_time(
 }
 
 /// The name and the value of the tail latency that the arms have enough requests for.
+#[deprecated = "tail_latency"]
 pub(super) fn tail(arms: &[ArmTrials<'_>]) -> (&'static str, fn(&Second) -> u64) {
     let trials = arms.iter().flat_map(|arm| &arm.trials);
     if supports_p99(trials.flat_map(|entry| &entry.trial.summary.seconds)) {
@@ -111,15 +117,17 @@ pub fn per_arm(
             .push(timeline(Some(arm), end).panel(&arm.arm.label, heights, y, lines, &[])?);
     }
     chart.legend = timeline(arms.first(), end).legend(chart.legend);
-    let series = || lines.iter().map(|lines| lines[0].points.as_slice());
-    let longest = series().max_by_key(|points| points.len()).unwrap_or_default();
-    let points_per_column = longest.len().div_ceil(12).max(1);
-    let starts = longest
+    let first_lines = || lines.iter().map(|lines| lines[0].points.as_slice());
+    let longest = first_lines()
+        .max_by_key(|points| points.len())
+        .unwrap_or_default();
+    let points_per_column = longest.len().div_ceil(MAX_COLUMNS).max(1);
+    let column_headings = longest
         .iter()
         .step_by(points_per_column)
-        .map(|point| format!("from {} s", point.0.floor()));
+        .map(|(at, _)| format!("from {} s", at.floor()));
     let highest = |group: &[Point]| group.iter().filter_map(|point| point.1).reduce(f64::max);
-    let rows = arms.iter().zip(series()).map(|(arm, points)| {
+    let rows = arms.iter().zip(first_lines()).map(|(arm, points)| {
         named_row(
             &arm.arm.label,
             points
@@ -127,6 +135,6 @@ pub fn per_arm(
                 .map(|group| highest(group).map_or_else(|| "none".into(), show)),
         )
     });
-    let table = Table::new([name.to_owned()].into_iter().chain(starts), rows);
+    let table = Table::new([name.to_owned()].into_iter().chain(column_headings), rows);
     Ok(chart.data(table, Some("The highest value in each interval.".into())))
 }

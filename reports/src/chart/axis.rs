@@ -8,6 +8,9 @@ use plotters::coord::ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, Value
 
 use crate::unit;
 
+/// The approximate width of a character of a label, in pixels.
+const CHAR_WIDTH: u32 = 7;
+
 /// How values are spread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scale {
@@ -16,7 +19,7 @@ enum Scale {
     Time,
     /// By decimal logarithm; only values above 0 have a place.
     Log,
-    /// By the number of nines; values are shares from 0.5 to 0.9999.
+    /// By the number of nines, so 0.9, 0.99 and 0.999 are evenly spaced; values are shares from 0.5 to 0.9999.
     Nines,
 }
 
@@ -91,7 +94,7 @@ impl Axis {
         }
     }
 
-    /// From 0 to at least `max`, in whole numbers.
+    /// From 0 to at least `max`, in at most four steps of a round, whole number.
     pub fn counts(max: f64) -> Self {
         let max = if max.is_finite() { max.max(1.0) } else { 1.0 };
         let magnitude = 10f64.powf((max / 4.0).log10().floor());
@@ -125,34 +128,36 @@ impl Axis {
             high = high.max(value);
         }
         if high == 0.0 {
+            // There are no values, so the empty chart covers 1 ms to 1 s.
             (low, high) = (1e6, 1e9);
         }
 
-        let round = |exponent: i32| -> Vec<f64> {
+        let round_values_of_decade = |exponent: i32| -> Vec<f64> {
             [1.0, 2.0, 5.0]
                 .into_iter()
                 .map(|factor| factor * 10f64.powi(exponent))
                 .collect()
         };
         let exponents = low.log10().floor() as i32 - 1..=high.log10().ceil() as i32 + 1;
-        let round_values: Vec<f64> = exponents.flat_map(round).collect();
+        let round_values: Vec<f64> = exponents.flat_map(round_values_of_decade).collect();
 
         // A little beyond both ends, so that no line runs along the frame.
         let from = round_values
             .iter()
             .copied()
-            .rfind(|place| *place < low * 0.99)
+            .rfind(|value| *value < low * 0.99)
             .unwrap_or(low);
         let to = round_values
             .iter()
             .copied()
-            .find(|place| *place > high * 1.01)
+            .find(|value| *value > high * 1.01)
             .unwrap_or(high);
 
         let decades = (to / from).log10();
         // Beyond three decades, only powers of ten get a label.
         let has_label = |value: f64| {
             let mantissa = value / 10f64.powf(value.log10().floor());
+            // The mantissa of a power of ten is 1, or nearly 10 after a rounding error.
             decades <= 3.2 || !(1.5..=9.5).contains(&mantissa)
         };
 
@@ -205,19 +210,20 @@ impl Axis {
         let finite = values
             .into_iter()
             .filter(|value| *value > 0.0 && value.is_finite());
-        let max_factor = finite.fold(1.15f64, |most, value| most.max(value).max(1.0 / value)) * 1.02;
-        let inside = LABELLED_FACTORS
+        // The axis reaches at least 15 % to each side, plus a margin. A half is as far from the centre as a double.
+        let max_factor = finite.fold(1.15f64, |largest, value| largest.max(value).max(1.0 / value)) * 1.02;
+        let in_range = LABELLED_FACTORS
             .into_iter()
             .filter(|(factor, _)| *factor <= max_factor);
-        let named: Vec<(f64, &str)> = inside
+        let labelled: Vec<(f64, &str)> = in_range
             .filter(|(factor, _)| has_room(*factor, max_factor, narrow))
             .collect();
 
-        let below = named
+        let below = labelled
             .iter()
             .rev()
             .map(|(factor, name)| (-factor.log10(), format!("-{name}")));
-        let above = named
+        let above = labelled
             .iter()
             .map(|(factor, name)| (factor.log10(), format!("+{name}")));
         let label = |(place, name): (f64, String)| {
@@ -278,17 +284,16 @@ impl Axis {
 
     /// Pads the labels to `width` pixels, so that plots above each other begin at the same place.
     pub(crate) fn pad_labels(&mut self, width: u32) {
-        // A character is about 7 pixels wide.
-        let width = width as usize / 7;
+        let characters = (width / CHAR_WIDTH) as usize;
         for (_, label) in &mut self.ticks {
-            *label = format!("{label:>width$}");
+            *label = format!("{label:>characters$}");
         }
     }
 
     /// Width of the widest label in pixels, at a font size of 12 pixels.
     pub(crate) fn label_width(&self) -> u32 {
         let widest = self.ticks.iter().map(|(_, label)| label.chars().count()).max();
-        widest.unwrap_or(0) as u32 * 7
+        widest.unwrap_or(0) as u32 * CHAR_WIDTH
     }
 }
 
@@ -322,6 +327,7 @@ impl Ranged for Axis {
     }
 
     fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
+        // Light points are the minor grid lines of plotters, which these charts do not have.
         if hint.weight().allow_light_points() {
             return Vec::new();
         }

@@ -24,16 +24,18 @@ const TIME_STEPS: f64 = 400.0;
 
 /// Collects lanes, and a legend of what they contain.
 struct Lanes {
+    /// The length of the time axis in seconds.
     end: f64,
     rows: Vec<Row>,
     legend: Vec<LegendEntry>,
+    /// What the mouse pointer shows for the bars.
     periods: Vec<Period>,
 }
 
 impl Lanes {
     /// Adds a bar, in seconds, to the last lane if that is called `lane`, or else to a new lane. `meaning` is the text for the
     /// legend and the pointer; an empty one adds neither.
-    fn bar(&mut self, lane: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
+    fn add_bar(&mut self, lane: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
         if self.rows.last().is_none_or(|row| row.name != lane) {
             self.rows.push(Row {
                 name: lane.to_owned(),
@@ -46,21 +48,27 @@ impl Lanes {
         if !meaning.is_empty() {
             self.periods.push((from, to, format!("{lane}: {meaning}")));
         }
-        let (step, last) = (self.end / TIME_STEPS, self.rows.len() - 1);
-        let bars = &mut self.rows[last].bars;
-        // A bar is `(from, to, style)`. If the new one touches the latest bar of its style, that bar is extended instead.
-        match bars
-            .iter_mut()
-            .rfind(|bar| bar.2 == style)
-            .filter(|bar| (bar.0..=bar.1 + step / 2.0).contains(&from))
+        let step = self.end / TIME_STEPS;
+        let last_lane = self.rows.len() - 1;
+        let bars = &mut self.rows[last_lane].bars;
+        // If the new bar touches the latest one of its style, that one is extended instead.
+        if let Some((latest_from, latest_to, _)) =
+            bars.iter_mut().rfind(|(_, _, bar_style)| *bar_style == style)
+            && (*latest_from..=*latest_to + step / 2.0).contains(&from)
         {
-            Some(touching) => touching.1 = touching.1.max(to),
-            None => bars.push((from, to.max(from + step), style)),
+            *latest_to = latest_to.max(to);
+        } else {
+            bars.push((from, to.max(from + step), style));
         }
     }
 
-    fn period(&mut self, lane: &str, period: &RolePeriod, style: Style, meaning: &str) {
-        self.bar(
+    /// Shades the whole length of `lane`, so that it shows even without other bars.
+    fn add_background(&mut self, lane: &str) {
+        self.add_bar(lane, (0.0, self.end), Style::Outside, "");
+    }
+
+    fn add_period(&mut self, lane: &str, period: &RolePeriod, style: Style, meaning: &str) {
+        self.add_bar(
             lane,
             (seconds(period.seen.at), period.until.map_or(self.end, seconds)),
             style,
@@ -68,22 +76,23 @@ impl Lanes {
         );
     }
 
-    fn fault(&mut self, lane: &str, fault: &FaultRecord) {
+    fn add_fault(&mut self, lane: &str, fault: &FaultRecord) {
+        // The index only sets the label of the band, which a lane does not show.
         let band = Band::of(0, fault, self.end);
         if let Some(active) = band.active {
-            self.bar(lane, active, band.style(), &format!("fault: {}", fault.kind));
+            self.add_bar(lane, active, band.style(), &format!("fault: {}", fault.kind));
         }
     }
 
     /// Marks a period in the lane of `node`, or in a lane for all violations.
-    fn mark(&mut self, node: Option<&str>, period: [u64; 2], meaning: &str) {
+    fn mark_violation(&mut self, node: Option<&str>, period: [u64; 2], meaning: &str) {
         let find = |name: &str| self.rows.iter().position(|row| row.name == name);
         let lane = node
             .and_then(find)
             .or_else(|| find("violations"))
             .unwrap_or(self.rows.len());
         if lane == self.rows.len() {
-            self.bar("violations", (0.0, self.end), Style::Outside, "");
+            self.add_background("violations");
         }
         let [from, to] = period.map(|at| seconds(at).min(self.end));
         self.rows[lane].bars.push((from, to, VIOLATION));
@@ -94,42 +103,44 @@ impl Lanes {
         }
     }
 
-    fn violations(&mut self, found: &Correctness) {
-        for loss in found.losses.iter().take(ROWS) {
-            self.mark(
+    fn mark_violations(&mut self, correctness: &Correctness) {
+        for loss in correctness.losses.iter().take(ROWS) {
+            self.mark_violation(
                 loss.node.as_deref(),
                 [loss.from, loss.to],
                 "lost or corrupted writes, from the first to the last",
             );
         }
-        for violation in &found.violations {
+        for violation in &correctness.violations {
             let steps = &violation.evidence;
             let is_marked_as_loss =
-                !found.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
-            let step = steps
-                .iter()
-                .find(|step| Some(step.op) == violation.request && !is_marked_as_loss);
-            if let Some((step, at)) = step.and_then(|step| Some((step, step.done.or(step.sent)?))) {
+                !correctness.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
+            if is_marked_as_loss {
+                continue;
+            }
+            if let Some(step) = steps.iter().find(|step| Some(step.op) == violation.request)
+                && let Some(at) = step.done.or(step.sent)
+            {
                 let node = step.model.as_ref().and_then(|model| model.node.as_deref());
-                self.mark(node, [at; 2], "the first violations");
+                self.mark_violation(node, [at; 2], "the first violations");
             }
         }
     }
 
-    fn node(&mut self, node: &String, cluster: &ClusterSummary, faults: &[FaultRecord]) {
+    fn add_node(&mut self, node: &String, cluster: &ClusterSummary, faults: &[FaultRecord]) {
         for fault in faults
             .iter()
             .filter(|fault| fault.scope.victims.iter().any(|victim| victim.node == *node))
         {
-            self.fault(node, fault);
+            self.add_fault(node, fault);
         }
-        self.bar(node, (0.0, self.end), Style::Outside, "");
+        self.add_background(node);
         for period in cluster
             .roles
             .iter()
             .filter(|period| period.seen.unreachable.contains(node))
         {
-            self.period(node, period, UNREACHABLE, "not responding");
+            self.add_period(node, period, UNREACHABLE, "not responding");
         }
         // Later bars cover earlier ones, so the leader's role is added last.
         let (leaders, others): (Vec<_>, Vec<_>) = cluster
@@ -139,39 +150,40 @@ impl Lanes {
         let styled = others.into_iter().zip(OTHER_ROLES.into_iter().cycle());
         for (role, style) in styled.chain(leaders.into_iter().map(|role| (role, LEADER))) {
             for period in role.iter().filter(|period| period.seen.holders.contains(node)) {
-                self.period(node, period, style, &period.seen.role);
+                self.add_period(node, period, style, &period.seen.role);
             }
         }
     }
 
     /// The periods without a leader, and those with several.
-    fn leadership(&mut self, cluster: &ClusterSummary) {
-        for (lane, counts, style) in [
+    fn add_leadership(&mut self, cluster: &ClusterSummary) {
+        for (lane, leader_counts, style) in [
             ("no leader", 0..1, NO_LEADER),
             ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
         ] {
             for period in cluster
                 .roles
                 .iter()
-                .filter(|period| period.is_leader && counts.contains(&period.seen.holders.len()))
+                .filter(|period| period.is_leader && leader_counts.contains(&period.seen.holders.len()))
             {
-                self.period(lane, period, style, "");
+                self.add_period(lane, period, style, "");
             }
         }
     }
 
     /// The times from each fault to a new leader and to the first write.
-    fn failovers(&mut self, cluster: &ClusterSummary, faults: &[FaultRecord]) {
+    fn add_failovers(&mut self, cluster: &ClusterSummary, faults: &[FaultRecord]) {
         for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
             for failover in &cluster.failovers {
                 let effect = faults
                     .iter()
                     .find(|fault| fault.name == failover.fault)
                     .and_then(|fault| fault.effective.as_ref());
-                if let Some((effect, took)) =
-                    effect.zip([failover.time_to_new_leader, failover.time_to_first_write][index])
+                let times_by_lane = [failover.time_to_new_leader, failover.time_to_first_write];
+                if let Some(effect) = effect
+                    && let Some(took) = times_by_lane[index]
                 {
-                    self.bar(
+                    self.add_bar(
                         lane,
                         (seconds(effect.at), seconds(effect.at + took)),
                         FAILOVER,
@@ -188,7 +200,7 @@ fn seconds(nanos: u64) -> f64 {
 }
 
 /// The faults on each link; both directions share a lane if a fault hit both.
-fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
+fn faults_by_link(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
     let mut lanes = BTreeMap::<_, Vec<_>>::new();
     for fault in faults {
         for link in &fault.scope.links {
@@ -197,6 +209,7 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
                 .links
                 .iter()
                 .any(|back| (&back.to, &back.from) == (&link.from, &link.to));
+            // A mutual link is listed in both directions, and only one of them is kept.
             if !is_mutual || link.from < link.to {
                 let arrow = if is_mutual { '\u{2194}' } else { '\u{2192}' };
                 // Within one program, the second node needs only its number; a narrow window has no room for more.
@@ -228,33 +241,34 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
     };
 
     for node in cluster.nodes.iter().take(MAX_LANES) {
-        lanes.node(node, cluster, faults);
+        lanes.add_node(node, cluster, faults);
     }
+    // Without nodes, each role that a fault hit gets a lane. Sorting keeps the bars of a lane together.
     if cluster.nodes.is_empty() {
         let mut by_victim = Vec::from_iter(faults);
         by_victim.sort_by_key(|fault| &fault.role);
         for fault in by_victim.into_iter().take(ROWS) {
-            lanes.fault(&fault.role, fault);
+            lanes.add_fault(&fault.role, fault);
         }
     }
 
-    if let Some(found) = &trial.correctness {
-        lanes.violations(found);
+    if let Some(correctness) = &trial.correctness {
+        lanes.mark_violations(correctness);
     }
-    let links = links(faults);
+    let links = faults_by_link(faults);
     for (link, faults) in links.iter().take(MAX_LANES) {
         for fault in faults {
-            lanes.fault(link, fault);
+            lanes.add_fault(link, fault);
         }
     }
 
-    lanes.leadership(cluster);
-    lanes.failovers(cluster, faults);
+    lanes.add_leadership(cluster);
+    lanes.add_failovers(cluster, faults);
 
-    let x = [10, 4].map(|ticks| Axis::time(time.end, ticks));
+    let [wide_axis, narrow_axis] = [10, 4].map(|ticks| Axis::time(time.end, ticks));
     let panel = Rows {
         rows: &lanes.rows,
-        x: [&x[0], &x[1]],
+        x: [&wide_axis, &narrow_axis],
         shaded: None,
         upright: None,
     }

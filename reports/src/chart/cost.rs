@@ -17,11 +17,11 @@ pub fn latency_against_cost(
     for (index, label) in labels.iter().enumerate() {
         let style = Style::series(index);
         let trials = cost.arms[index].values.iter().zip(&latency.arms[index].values);
-        marks.extend(trials.filter_map(|(&at, &value)| {
+        marks.extend(trials.filter_map(|(&trial_cost, &trial_latency)| {
             Some(Mark {
                 style,
-                at: at?,
-                value: value?,
+                at: trial_cost?,
+                value: trial_latency?,
             })
         }));
         legend.push(LegendEntry::filled(style, "dot", label));

@@ -22,12 +22,16 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
         .filter(|window| window.name != "steady" || !summary.faults.is_empty())
         .map(|window| (phrase::window(&window.name), window.latency))
         .collect();
-    let Some((_, whole)) = curves.first() else {
+    let Some((_, overall)) = curves.first() else {
         return Ok(None);
     };
-    let time = |share, nanos| phrase::percentile(whole.count, share, nanos);
+    let show = |share, nanos| phrase::percentile(overall.count, share, nanos);
     // The share only decides whether there are enough requests. The maximum needs just one, hence 0.
-    let [p50, p99, max] = [time(0.5, whole.p50), time(0.99, whole.p99), time(0.0, whole.max)];
+    let [p50, p99, max] = [
+        show(0.5, overall.p50),
+        show(0.99, overall.p99),
+        show(0.0, overall.max),
+    ];
     let description = format!("The tail is on the right. p50: {p50}, p99: {p99}, max: {max}.");
     chart("Latency by percentile", description, &curves, None).map(Some)
 }
@@ -58,7 +62,7 @@ pub(crate) fn lag(summary: &Summary, facts: &GeneratorFacts) -> Result<Option<Ch
 }
 
 /// The percentiles of a curve, without those for which there are too few requests.
-fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
+fn reliable_percentiles(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
     let values = [
         quantiles.p50,
         quantiles.p75,
@@ -72,16 +76,21 @@ fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
         .into_iter()
         .zip(values)
         .filter(|((share, _), _)| tally_history::has_enough_samples(quantiles.count, *share))
+        // At least 1 ns, because a logarithmic axis has no place for 0.
         .map(|((share, name), value)| (name, (share, Some(value.max(1) as f64))))
         .collect()
 }
 
 /// The curve: the percentiles, then the longest of the n requests at the quantile 1 - 1/n.
 fn curve(quantiles: &Quantiles) -> Vec<Point> {
-    let mut curve: Vec<Point> = points(quantiles).into_iter().map(|(_, point)| point).collect();
-    let last = 1.0 - 1.0 / quantiles.count.max(1) as f64;
-    if (0.5..=0.9999).contains(&last) {
-        curve.push((last, Some(quantiles.max.max(1) as f64)));
+    let mut curve: Vec<Point> = reliable_percentiles(quantiles)
+        .into_iter()
+        .map(|(_, point)| point)
+        .collect();
+    let share_of_max = 1.0 - 1.0 / quantiles.count.max(1) as f64;
+    // The axis covers only this range.
+    if (0.5..=0.9999).contains(&share_of_max) {
+        curve.push((share_of_max, Some(quantiles.max.max(1) as f64)));
     }
     curve
 }
@@ -90,14 +99,14 @@ fn chart(
     title: &str,
     description: String,
     curves: &[(String, Quantiles)],
-    bound: Option<u64>,
+    limit_nanos: Option<u64>,
 ) -> Result<Chart, Error> {
     let lines: Vec<Line> = curves
         .iter()
         .enumerate()
-        .map(|(n, (_, quantiles))| Line::straight(Style::series(n), curve(quantiles)))
+        .map(|(index, (_, quantiles))| Line::straight(Style::series(index), curve(quantiles)))
         .collect();
-    let level = bound.map(|bound| bound as f64);
+    let level = limit_nanos.map(|limit_nanos| limit_nanos as f64);
     let y = Axis::durations(values(&lines).chain(level));
     let panel = Panel::new("", [240, 220], |size| {
         let x = Axis::nines(size.is_narrow());
@@ -110,27 +119,34 @@ fn chart(
     let mut legend: Vec<LegendEntry> = curves
         .iter()
         .enumerate()
-        .map(|(n, (name, _))| LegendEntry::line(Style::series(n), name))
+        .map(|(index, (name, _))| LegendEntry::line(Style::series(index), name))
         .collect();
-    legend.extend(
-        bound.map(|bound| {
-            LegendEntry::line(Style::Bound, &format!("limit for p99.9: {}", unit::nanos(bound)))
-        }),
-    );
+    legend.extend(limit_nanos.map(|limit_nanos| {
+        LegendEntry::line(
+            Style::Bound,
+            &format!("limit for p99.9: {}", unit::nanos(limit_nanos)),
+        )
+    }));
     let note = "Percentiles with too few requests are left out; each curve ends at the maximum.";
     Ok(Chart::new(title, description, vec![panel], legend).data(table(curves), Some(note.into())))
 }
 
 fn table(curves: &[(String, Quantiles)]) -> Table {
     let cell = |quantiles: &Quantiles, name: &str| {
-        let found = points(quantiles).into_iter().find(|(known, _)| *known == name);
+        let found = reliable_percentiles(quantiles)
+            .into_iter()
+            .find(|(known, _)| *known == name);
         let value = found.and_then(|(_, point)| point.1);
         value.map_or_else(|| "too few".into(), |value| unit::nanos(value as u64))
     };
-    let all = || curves.iter().map(|(_, quantiles)| quantiles);
-    let rows =
-        SHARES.map(|(_, name)| named_row(format!("p{name}"), all().map(|quantiles| cell(quantiles, name))));
-    let max = named_row("max", all().map(|quantiles| unit::nanos(quantiles.max)));
+    let columns = || curves.iter().map(|(_, quantiles)| quantiles);
+    let rows = SHARES.map(|(_, name)| {
+        named_row(
+            format!("p{name}"),
+            columns().map(|quantiles| cell(quantiles, name)),
+        )
+    });
+    let max = named_row("max", columns().map(|quantiles| unit::nanos(quantiles.max)));
     let head = ["percentile"]
         .into_iter()
         .chain(curves.iter().map(|(name, _)| name.as_str()));

@@ -10,32 +10,32 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     let is_shown = |metric: &&MetricResult| metric.relative && metric.differences.iter().any(Option::is_some);
     let metrics: Vec<&MetricResult> = comparison.numbers.iter().filter(is_shown).collect();
     // A difference is stored as a relative change (0.06), and the axis shows factors (1.06).
-    let ends = |difference: &Difference| {
+    let factors_of = |difference: &Difference| {
         let interval = difference.interval.map(|interval| [interval.low, interval.high]);
         let all = std::iter::once(difference.estimate).chain(interval.into_iter().flatten());
-        all.map(|ratio| 1.0 + ratio).collect::<Vec<f64>>()
+        all.map(|change| 1.0 + change).collect::<Vec<f64>>()
     };
 
     let differences = metrics
         .iter()
         .flat_map(|metric| metric.differences.iter().flatten());
-    let factors: Vec<f64> = differences.flat_map(ends).collect();
+    let factors: Vec<f64> = differences.flat_map(factors_of).collect();
     if factors.is_empty() {
         return Ok(None);
     }
 
-    let x = [false, true].map(|narrow| Axis::factors(factors.iter().copied(), narrow));
+    let [wide_axis, narrow_axis] = [false, true].map(|narrow| Axis::factors(factors.iter().copied(), narrow));
     let panel = |metric: &&MetricResult| {
         Rows {
             rows: &difference_rows(&comparison.arms, metric),
-            x: [&x[0], &x[1]],
+            x: [&wide_axis, &narrow_axis],
             shaded: Some((1.0 - NOISE, 1.0 + NOISE)),
             upright: Some(1.0),
         }
         .panel(&metric.name)
     };
 
-    let base = comparison.arms.first().map_or("", |arm| arm.label.as_str());
+    let baseline = comparison.arms.first().map_or("", |arm| arm.label.as_str());
     let legend = vec![
         LegendEntry::filled(Style::series(0), "dot", "estimate"),
         LegendEntry::line(Style::Series(5), "95 % interval, if there are enough trials"),
@@ -60,11 +60,11 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     let table = Table::new(["metric", "arm", "difference", "trials"], rows);
 
     let description = format!(
-        "Each metric as a multiple of its value on {base}. Left of the line is lower, which is better."
+        "Each metric as a multiple of its value on {baseline}. Left of the line is lower, which is better."
     );
     let panels = metrics.iter().map(panel).collect::<Result<_, _>>()?;
     Ok(Some(
-        Chart::new(format!("Ratios to {base}"), description, panels, legend).data(table, None),
+        Chart::new(format!("Ratios to {baseline}"), description, panels, legend).data(table, None),
     ))
 }
 

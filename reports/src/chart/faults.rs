@@ -39,9 +39,11 @@ impl Band {
             },
             requested: seconds(fault.requested.unwrap_or(fault.planned)),
             active: effective.map(|from| (from, healed.unwrap_or(end).max(from))),
-            edges: effective.map_or_else(Vec::new, |from| {
-                [Some(from), healed].into_iter().flatten().collect()
-            }),
+            edges: match (effective, healed) {
+                (Some(from), Some(to)) => vec![from, to],
+                (Some(from), None) => vec![from],
+                (None, _) => Vec::new(),
+            },
         }
     }
 
@@ -55,7 +57,8 @@ impl Band {
         Some((from, to, format!("{} {}", self.label, self.name)))
     }
 
-    /// The position of its label.
+    /// When it took effect or, if it never did, when it was requested.
+    #[deprecated = "label_position"]
     pub(crate) fn start(&self) -> f64 {
         self.active.map_or(self.requested, |(from, _)| from)
     }

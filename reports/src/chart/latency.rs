@@ -13,12 +13,12 @@ type Series = (&'static str, Style, fn(&Second) -> u64);
 /// Whether a typical second has enough responses for its 99th percentile to differ from its maximum.
 pub(crate) fn supports_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) -> bool {
     let answered = seconds.into_iter().map(|second| second.answered);
-    let (mut sum, mut count) = (0, 0);
+    let (mut responses, mut seconds_with_responses) = (0, 0);
     for answered in answered.filter(|answered| *answered > 0) {
-        sum += answered;
-        count += 1;
+        responses += answered;
+        seconds_with_responses += 1;
     }
-    has_enough_samples(sum / count.max(1), 0.99)
+    has_enough_samples(responses / seconds_with_responses.max(1), 0.99)
 }
 
 fn series(seconds: &[Second]) -> Vec<Series> {
@@ -59,14 +59,14 @@ pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Erro
 }
 
 fn describe(seconds: &[Second]) -> String {
-    let base = "Successful requests by their scheduled second, on a logarithmic scale.";
+    let introduction = "Successful requests by their scheduled second, on a logarithmic scale.";
     match seconds.iter().max_by_key(|second| second.max) {
         Some(worst) if worst.max > 0 => format!(
-            "{base} The slowest took {} and was scheduled in second {}.",
+            "{introduction} The slowest took {} and was scheduled in second {}.",
             unit::nanos(worst.max),
             unit::count(worst.second)
         ),
-        _ => format!("{base} No request succeeded."),
+        _ => format!("{introduction} No request succeeded."),
     }
 }
 

@@ -11,6 +11,7 @@ pub struct Line {
     pub(super) style: Style,
     pub(super) points: Vec<Point>,
     /// True if a value holds until the next one.
+    #[deprecated = "is_stepped"]
     pub(super) steps: bool,
     /// What the pointer calls it; if empty, what the legend calls its style.
     pub(super) name: String,
@@ -56,7 +57,7 @@ pub fn values(lines: &[Line]) -> impl Iterator<Item = f64> {
 pub struct Mark {
     /// Its style.
     pub style: Style,
-    /// Its time in seconds.
+    /// Its value on the x axis, usually seconds.
     pub at: f64,
     /// Its height.
     pub value: f64,
@@ -70,19 +71,21 @@ pub fn thin(points: &[Point], groups: usize) -> Vec<Point> {
     }
     let mut thinned = Vec::with_capacity(groups * 2);
     for group in points.chunks(points.len().div_ceil(groups.max(1))) {
-        let known = || {
+        let with_value = || {
             group
                 .iter()
                 .filter_map(|(at, value)| value.map(|value| (*at, value)))
         };
-        let low = known().min_by(|a, b| a.1.total_cmp(&b.1));
+        let low = with_value().min_by(|(_, a), (_, b)| a.total_cmp(b));
         // The last of several highest, so that a flat group keeps both its ends.
-        let high = known().max_by(|a, b| a.1.total_cmp(&b.1));
+        let high = with_value().max_by(|(_, a), (_, b)| a.total_cmp(b));
         match (low, high) {
-            (Some(low), Some(high)) => {
-                let (first, second) = if low.0 <= high.0 { (low, high) } else { (high, low) };
-                thinned.push((first.0, Some(first.1)));
-                thinned.push((second.0, Some(second.1)));
+            (Some((low_at, low)), Some((high_at, high))) => {
+                let mut extremes = [(low_at, Some(low)), (high_at, Some(high))];
+                if low_at > high_at {
+                    extremes.reverse();
+                }
+                thinned.extend(extremes);
             }
             _ => thinned.extend(group.first().map(|(at, _)| (*at, None))),
         }
@@ -90,9 +93,10 @@ pub fn thin(points: &[Point], groups: usize) -> Vec<Point> {
     thinned
 }
 
-/// How many of `count` items to merge per row so that a table has at most `most` rows.
-pub fn per_row(count: usize, most: usize) -> usize {
-    count.div_ceil(most).max(1)
+/// How many of `count` items to merge per row so that a table has at most `max_rows` rows.
+#[deprecated = "items_per_row"]
+pub fn per_row(count: usize, max_rows: usize) -> usize {
+    count.div_ceil(max_rows).max(1)
 }
 
 #[cfg(test)]

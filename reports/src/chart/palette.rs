@@ -17,18 +17,22 @@ pub enum Style {
     /// One of seven series, distinguished by colour and dashes.
     Series(u8),
     /// A limit.
+    #[deprecated = "Limit"]
     Bound,
     /// A fault's window, by pattern: 0 kill, 1 pause, 2 another.
     Band(u8),
     /// Edge of a fault's window: its observed effect or healing.
+    #[deprecated = "FaultEdge"]
     Edge,
     /// When a fault was requested.
+    #[deprecated = "FaultRequested"]
     Requested,
-    /// What was not measured.
+    /// A neutral background, such as for the time that was not measured.
+    #[deprecated = "Shaded"]
     Outside,
     /// A scaling decision.
     Decision,
-    /// A set that became ready.
+    /// A set of workers that became ready.
     Ready,
 }
 
@@ -67,8 +71,18 @@ impl Style {
         RGBColor(PLACEHOLDER_RED_GREEN.0, PLACEHOLDER_RED_GREEN.1, self.index())
     }
 
-    /// `s-l0`: stroke of series 0; `f-b1`: fill of band 1.
-    pub(crate) fn class(self, kind: &str) -> String {
+    /// The CSS class of a line in this style, such as `s-l0` for series 0.
+    pub(crate) fn stroke_class(self) -> String {
+        self.class("s")
+    }
+
+    /// The CSS class of an area in this style, such as `f-b1` for band 1.
+    pub(crate) fn fill_class(self) -> String {
+        self.class("f")
+    }
+
+    /// `prefix`, a hyphen, and the name of this style in the style sheet.
+    pub(crate) fn class(self, prefix: &str) -> String {
         let name = match self {
             Self::Text => "t".into(),
             Self::Axis => "a".into(),
@@ -82,7 +96,7 @@ impl Style {
             Self::Decision => "decision".into(),
             Self::Ready => "ready".into(),
         };
-        format!("{kind}-{name}")
+        format!("{prefix}-{name}")
     }
 
     /// A series by number; an eighth looks like the first.
@@ -111,11 +125,8 @@ pub(crate) fn with_classes(svg: &str) -> String {
             PLACEHOLDER_RED_GREEN.1,
             style.index()
         );
-        for (attribute, kind) in [("stroke", "s"), ("fill", "f")] {
-            body = body.replace(
-                &format!("{attribute}=\"{color}\""),
-                &format!("class=\"{}\"", style.class(kind)),
-            );
+        for (attribute, class) in [("stroke", style.stroke_class()), ("fill", style.fill_class())] {
+            body = body.replace(&format!("{attribute}=\"{color}\""), &format!("class=\"{class}\""));
         }
     }
     body

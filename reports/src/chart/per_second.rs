@@ -6,6 +6,7 @@ use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_ro
 use crate::table::{Table, named_row};
 use crate::unit;
 
+const BYTES_PER_MIB: f64 = 1_048_576.0;
 /// The palette has this many colours.
 const MAX_SERIES: usize = 7;
 
@@ -19,7 +20,7 @@ enum Scale {
 /// Failed requests by cause, load or node; none if there were none.
 pub(crate) fn errors(
     time: &Timeline,
-    by: &str,
+    grouped_by: &str,
     series: Vec<(&String, &Vec<u64>)>,
 ) -> Result<Option<Chart>, Error> {
     let total: u64 = series.iter().flat_map(|(_, counts)| *counts).sum();
@@ -32,14 +33,18 @@ pub(crate) fn errors(
     }
     chart(
         time,
-        &format!("Errors per second, by {by}"),
+        &format!("Errors per second, by {grouped_by}"),
         &description,
         series,
         Scale::Count,
     )
 }
 
-pub(crate) fn latency_by_group(time: &Timeline, by: &str, groups: &[Group]) -> Result<Option<Chart>, Error> {
+pub(crate) fn latency_by_group(
+    time: &Timeline,
+    grouped_by: &str,
+    groups: &[Group],
+) -> Result<Option<Chart>, Error> {
     let series = groups
         .iter()
         .map(|group| (&group.name, &group.p95_per_second))
@@ -48,7 +53,7 @@ pub(crate) fn latency_by_group(time: &Timeline, by: &str, groups: &[Group]) -> R
         "The p95 of each second, on a logarithmic scale. A gap means that no request succeeded.";
     chart(
         time,
-        &format!("Latency by {by}"),
+        &format!("Latency by {grouped_by}"),
         description,
         series,
         Scale::Nanoseconds,
@@ -100,7 +105,7 @@ fn chart(
     mut series: Vec<(&String, &Vec<u64>)>,
     scale: Scale,
 ) -> Result<Option<Chart>, Error> {
-    let Some(length @ 1..) = series.iter().map(|(_, values)| values.len()).max() else {
+    let Some(second_count @ 1..) = series.iter().map(|(_, values)| values.len()).max() else {
         return Ok(None);
     };
 
@@ -112,7 +117,7 @@ fn chart(
     }
 
     let point = |(second, value): (usize, &u64)| {
-        let divisor = if scale == Scale::Bytes { 1_048_576.0 } else { 1.0 };
+        let divisor = if scale == Scale::Bytes { BYTES_PER_MIB } else { 1.0 };
         (
             second as f64 + 0.5,
             // A latency of 0 means that no request succeeded, which is drawn as a gap.
@@ -129,10 +134,10 @@ fn chart(
         legend.push(LegendEntry::line(Style::series(index), name));
     }
 
-    let linear = Axis::counts(values(&lines).fold(0.0, f64::max));
+    let linear_axis = Axis::counts(values(&lines).fold(0.0, f64::max));
     let (y, show): (_, fn(u64) -> String) = match scale {
-        Scale::Count => (linear, unit::count),
-        Scale::Bytes => (linear, unit::bytes),
+        Scale::Count => (linear_axis, unit::count),
+        Scale::Bytes => (linear_axis, unit::bytes),
         Scale::Nanoseconds => (Axis::durations(values(&lines)), |nanos| {
             if nanos == 0 {
                 "none".into()
@@ -142,8 +147,8 @@ fn chart(
         }),
     };
 
-    let seconds_per_row = per_row(length, ROWS / 2);
-    let rows = (0..length).step_by(seconds_per_row).map(|from| {
+    let seconds_per_row = per_row(second_count, ROWS / 2);
+    let rows = (0..second_count).step_by(seconds_per_row).map(|from| {
         let highest = series
             .iter()
             .map(|(_, values)| values.iter().skip(from).take(seconds_per_row).max().copied());

@@ -50,8 +50,8 @@ impl Size {
         if self.is_narrow() { 4 } else { 10 }
     }
 
-    /// Groups that a line is thinned to: about one for two pixels.
-    const fn groups(self) -> usize {
+    /// Groups that a line is thinned to: each keeps two points, so there is a point for every two pixels.
+    const fn thinning_groups(self) -> usize {
         (self.width / 4) as usize
     }
 }
@@ -63,12 +63,14 @@ pub(crate) struct Plot<'a> {
     pub(crate) x: &'a Axis,
     pub(crate) y: &'a Axis,
     /// Ranges of the x axis that are shaded, such as warm-up and drain.
+    #[deprecated = "shaded"]
     pub(crate) outside: &'a [(f64, f64)],
     /// The periods of faults.
     pub(crate) bands: &'a [Band],
     pub(crate) lines: &'a [Line],
     pub(crate) marks: &'a [Mark],
     /// A limit across the chart.
+    #[deprecated = "limit"]
     pub(crate) level: Option<f64>,
 }
 
@@ -103,6 +105,7 @@ impl<'a> Plot<'a> {
     /// Draws it.
     pub(crate) fn draw(&self) -> Result<Drawing, Error> {
         let mut svg = String::new();
+        // The backend borrows `svg` until the end of this block.
         let edges = {
             let root =
                 SVGBackend::with_string(&mut svg, (self.size.width, self.size.height)).into_drawing_area();
@@ -116,10 +119,10 @@ impl<'a> Plot<'a> {
                 .x_label_area_size(24)
                 .y_label_area_size(self.y.label_width() + 12)
                 .build_cartesian_2d(self.x.clone(), self.y.clone())?;
-            Self::mesh(&mut chart)?;
+            Self::draw_axes_and_grid(&mut chart)?;
             self.draw_background(&mut chart)?;
             for line in self.lines {
-                self.line(&mut chart, line)?;
+                self.draw_line(&mut chart, line)?;
             }
             self.draw_limit_and_marks(&mut chart)?;
             self.draw_fault_numbers(&root, &chart)?;
@@ -139,7 +142,7 @@ impl<'a> Plot<'a> {
         })
     }
 
-    fn mesh(chart: &mut Context) -> Result<(), Error> {
+    fn draw_axes_and_grid(chart: &mut Context) -> Result<(), Error> {
         chart
             .configure_mesh()
             .axis_style(Style::Axis.color())
@@ -182,8 +185,8 @@ impl<'a> Plot<'a> {
         Ok(())
     }
 
-    fn line(&self, chart: &mut Context, line: &Line) -> Result<(), Error> {
-        let points = thin(&line.points, self.size.groups());
+    fn draw_line(&self, chart: &mut Context, line: &Line) -> Result<(), Error> {
+        let points = thin(&line.points, self.size.thinning_groups());
         let points = if line.steps { stairs(&points) } else { points };
         let placed = |point: &Point| Some((self.x.place(point.0)?, self.y.place(point.1?)?));
         let segments: Vec<Vec<(f64, f64)>> = points
@@ -191,11 +194,11 @@ impl<'a> Plot<'a> {
             .map(|segment| segment.iter().filter_map(placed).collect())
             .collect();
         // A point between two gaps has no length, so it would not be seen as a line.
-        let lone = |segment: &&Vec<(f64, f64)>| segment.len() == 1;
+        let is_single_point = |segment: &&Vec<(f64, f64)>| segment.len() == 1;
         chart.draw_series(
             segments
                 .iter()
-                .filter(lone)
+                .filter(is_single_point)
                 .map(|segment| Circle::new(segment[0], 2, line.style.color().filled())),
         )?;
         chart.draw_series(
@@ -267,13 +270,13 @@ pub(super) fn stroke(style: Style) -> ShapeStyle {
 /// The corners of a line whose values hold until the next.
 fn stairs(points: &[Point]) -> Vec<Point> {
     let mut corners = Vec::with_capacity(points.len() * 2);
-    let mut held = None;
+    let mut previous_value = None;
     for (at, value) in points {
-        if held.is_some() && held != *value {
-            corners.push((*at, held));
+        if previous_value.is_some() && previous_value != *value {
+            corners.push((*at, previous_value));
         }
         corners.push((*at, *value));
-        held = *value;
+        previous_value = *value;
     }
     corners
 }

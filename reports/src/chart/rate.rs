@@ -16,11 +16,14 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     let spans = summary.window("steady").map_or(&[][..], |window| &window.spans);
     let is_steady = |second: &&Second| {
         let from = second.second * 1_000_000_000;
-        let whole = Window {
+        let whole_second = Window {
             from,
             to: from + 1_000_000_000,
         };
-        second.answered > 0 && spans.iter().any(|span| span.intersect(whole) == whole)
+        second.answered > 0
+            && spans
+                .iter()
+                .any(|span| span.intersect(whole_second) == whole_second)
     };
     let mut seconds: Vec<&Second> = summary.seconds.iter().filter(is_steady).collect();
     if seconds.len() < 2 {
@@ -45,14 +48,15 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     };
     let dots: Vec<_> = seconds.chunks(seconds_per_dot).map(dot).collect();
 
+    // With few requests, the p99 of a second is its maximum.
     let names = ["p50", if supports_p99(seconds) { "p99" } else { "max" }];
-    let what = if seconds_per_dot == 1 {
+    let dot_meaning = if seconds_per_dot == 1 {
         "one second".to_owned()
     } else {
         format!("the median of {seconds_per_dot} seconds with a similar rate")
     };
     let description = format!(
-        "Each dot is {what}, outside the faults. Latency that climbs with the rate shows saturation."
+        "Each dot is {dot_meaning}, outside the faults. Latency that climbs with the rate shows saturation."
     );
     let legend = names
         .iter()
@@ -65,10 +69,10 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
         legend.collect(),
     );
 
-    let rows = dots.iter().map(|(rate, times)| {
+    let rows = dots.iter().map(|(rate, latencies)| {
         named_row(
             unit::digits(*rate),
-            times.map(|nanos| unit::nanos(nanos.unwrap_or(0.0) as u64)),
+            latencies.map(|nanos| unit::nanos(nanos.unwrap_or(0.0) as u64)),
         )
     });
     Ok(Some(chart.data(
@@ -77,18 +81,20 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     )))
 }
 
-/// p50, p95 and p99 by ascending rate. The rates from `failed` upwards are shaded.
-pub(crate) fn rate_curve(dots: &[(f64, [Option<f64>; 3])], failed: Option<f64>) -> Result<Chart, Error> {
+/// p50, p95 and p99 by ascending rate. The rates from `fails_at` upwards are shaded.
+pub(crate) fn rate_curve(dots: &[(f64, [Option<f64>; 3])], fails_at: Option<f64>) -> Result<Chart, Error> {
     let (mut lines, mut legend) = (Vec::new(), Vec::new());
     for (index, name) in ["p50", "p95", "p99"].into_iter().enumerate() {
         lines.push(Line::straight(
             Style::series(index),
-            dots.iter().map(|(rate, times)| (*rate, times[index])).collect(),
+            dots.iter()
+                .map(|(rate, latencies)| (*rate, latencies[index]))
+                .collect(),
         ));
         legend.push(LegendEntry::line(Style::series(index), name));
     }
-    legend.extend(failed.map(|_| LegendEntry::filled(Style::Outside, "area", "does not hold")));
-    let panel = panel(dots, lines, failed.map(|from| (from, f64::MAX)).as_slice())?;
+    legend.extend(fails_at.map(|_| LegendEntry::filled(Style::Outside, "area", "does not hold")));
+    let panel = panel(dots, lines, fails_at.map(|from| (from, f64::MAX)).as_slice())?;
     Ok(Chart::new(
         TITLE,
         "Each dot is the last valid run at a constant rate, on a logarithmic scale.",
@@ -104,12 +110,12 @@ fn panel<const N: usize>(
     outside: &[(f64, f64)],
 ) -> Result<Panel, Error> {
     // A line with a single point is drawn as a dot.
-    for (rate, times) in dots {
+    for (rate, latencies) in dots {
         lines.extend(
-            times
+            latencies
                 .iter()
                 .enumerate()
-                .map(|(index, time)| Line::straight(Style::series(index), vec![(*rate, *time)])),
+                .map(|(index, latency)| Line::straight(Style::series(index), vec![(*rate, *latency)])),
         );
     }
     let mut x = Axis::counts(dots.iter().map(|(rate, _)| *rate).fold(0.0, f64::max));

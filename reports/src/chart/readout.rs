@@ -50,11 +50,11 @@ impl Readout {
         // A scatter plot has a line for each dot, and those of one style are one series.
         let mut merged: Vec<(&Line, Vec<Extremes>)> = Vec::new();
         for line in lines {
-            let known = merged
+            let existing = merged
                 .iter()
                 .position(|(first, _)| first.style == line.style && first.name == line.name);
-            let index = known.unwrap_or(merged.len());
-            if known.is_none() {
+            let index = existing.unwrap_or(merged.len());
+            if existing.is_none() {
                 merged.push((line, vec![None; stops.len()]));
             }
             widen_extremes(line, x, &stops, &mut merged[index].1);
@@ -62,18 +62,21 @@ impl Readout {
 
         let series = merged.into_iter().map(|(line, extremes)| Series {
             name: line.name.clone(),
+            // No prefix, since the legend may show this style as a line or as a fill.
             class: line.style.class(""),
-            values: joined(&extremes, |at| {
-                at.map(|(low, high)| format_range(y, low, high))
+            values: joined(&extremes, |range| {
+                range
+                    .map(|(low, high)| format_range(y, low, high))
                     .unwrap_or_default()
             }),
         });
-        let covered = if step > 1.0 { step } else { 0.0 };
+        // A stop of one second is labelled `12 s`, a longer one `12 s to 16 s`.
+        let labelled_span = if step > 1.0 { step } else { 0.0 };
         Self {
             places: joined(&stops, |at| {
                 format!("{:.3}", x.fraction(at + step / 2.0).unwrap_or(0.0))
             }),
-            labels: joined(&stops, |at| format_range(x, at, at + covered)),
+            labels: joined(&stops, |at| format_range(x, at, at + labelled_span)),
             step,
             series: series.collect(),
             ..Self::default()
@@ -81,7 +84,8 @@ impl Readout {
     }
 }
 
-/// Equal intervals of time with their length; on another axis, the positions of the points.
+/// The stops, and the seconds that each covers. A time axis is cut into equal intervals. Any other axis has a
+/// stop at each point, which covers 0 seconds.
 fn stops(x: &Axis, lines: &[&Line]) -> (Vec<f64>, f64) {
     if x.is_time() {
         let step = (x.to / MAX_STOPS).ceil().max(1.0);
@@ -118,13 +122,13 @@ fn widen_extremes(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes
         };
         let end_stop = next.map_or(0, |next| stops.partition_point(|stop| *stop < next.0));
 
-        for known in extremes
+        for range in extremes
             .iter_mut()
             .take(end_stop.max(first_stop + 1))
             .skip(first_stop)
         {
-            let (low, high) = known.unwrap_or((value, value));
-            *known = Some((low.min(value), high.max(value)));
+            let (low, high) = range.unwrap_or((value, value));
+            *range = Some((low.min(value), high.max(value)));
         }
     }
 }

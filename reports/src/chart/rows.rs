@@ -42,6 +42,7 @@ pub struct Rows<'a> {
     /// Shaded from one value to another.
     pub shaded: Option<(f64, f64)>,
     /// A line from top to bottom.
+    #[deprecated = "vertical_line"]
     pub upright: Option<f64>,
 }
 
@@ -69,10 +70,11 @@ impl Rows<'_> {
     }
 
     fn draw(&self, size: Size) -> Result<Drawing, Error> {
-        let narrow = usize::from(size.is_narrow());
-        let x = self.x[narrow];
-        let cut = |row: &Row| truncated(&row.name, MAX_NAME_CHARS[narrow]);
-        let y = Axis::names(self.rows.iter().map(cut));
+        // Pairs hold the value for a wide window first.
+        let size_index = usize::from(size.is_narrow());
+        let x = self.x[size_index];
+        let short_name = |row: &Row| truncated(&row.name, MAX_NAME_CHARS[size_index]);
+        let y = Axis::names(self.rows.iter().map(short_name));
 
         let mut svg = String::new();
         let edges = {
@@ -107,23 +109,23 @@ impl Rows<'_> {
                     let from = x.place(*from)?;
                     let to = x.place(*to)?;
                     // A fault fills the whole lane, so that it shows behind other bars.
-                    let half = if matches!(style, Style::Band(_)) {
+                    let half_height = if matches!(style, Style::Band(_)) {
                         0.48
                     } else {
                         0.3
                     };
                     Some(Rectangle::new(
-                        [(from, place - half), (to, place + half)],
+                        [(from, place - half_height), (to, place + half_height)],
                         style.color().filled(),
                     ))
                 }))?;
 
-                let line = row
+                let interval = row
                     .interval
                     .and_then(|(low, high)| x.place(low).zip(x.place(high)));
-                chart.draw_series(line.into_iter().flat_map(|(low, high)| {
-                    let ends = [low, high].map(|end| [(end, place - 0.2), (end, place + 0.2)]);
-                    [[(low, place), (high, place)], ends[0], ends[1]]
+                chart.draw_series(interval.into_iter().flat_map(|(low, high)| {
+                    let end_caps = [low, high].map(|end| [(end, place - 0.2), (end, place + 0.2)]);
+                    [[(low, place), (high, place)], end_caps[0], end_caps[1]]
                         .map(|path| PathElement::new(path, stroke(Style::Series(5))))
                 }))?;
                 chart.draw_series(row.dots.iter().filter_map(|(at, style)| {
@@ -140,6 +142,7 @@ impl Rows<'_> {
             height: size.height,
             body: with_classes(&svg),
             edges: [edges.start, edges.end],
+            // The readout is stored once per panel, with its narrow drawing. It has times, but no values.
             readout: (size.is_narrow() && x.is_time()).then(|| Readout::new(x, &y, &[], &[])),
         })
     }

@@ -28,9 +28,9 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
     let totals = |group: &[Second]| SERIES.map(|(_, value_of, _)| group.iter().map(value_of).sum::<u64>());
     let (mut lines, mut legend) = (Vec::new(), Vec::new());
     for (index, ((name, value_of, style), total)) in SERIES.into_iter().zip(totals(seconds)).enumerate() {
-        // The last series, errors, is drawn only if there were any.
+        let is_errors = index == SERIES.len() - 1;
         if let Some(style) = style
-            && (index < 3 || total > 0)
+            && (!is_errors || total > 0)
         {
             let point = |second: &Second| (second.second as f64 + 0.5, Some(value_of(second) as f64));
             lines.push(Line::straight(style, seconds.iter().map(point).collect()));

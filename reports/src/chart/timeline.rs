@@ -56,13 +56,13 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         .enumerate()
         .map(|(index, fault)| Band::of(index, fault, time.end));
     let bands: Vec<Band> = bands.collect();
-    let mut strips = vec![load(seconds), latency(trial), errors(trial)];
+    let mut strips = vec![load_strip(seconds), latency_strip(trial), error_strip(trial)];
     if bands.len() > MAX_BANDS {
         time.bands.clear();
         strips.push(active_faults(&bands, seconds.len()));
     }
 
-    let width = strips
+    let label_width = strips
         .iter()
         .map(|strip| strip.y.label_width())
         .max()
@@ -71,7 +71,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
     let mut panels = Vec::new();
     let mut legend = Vec::new();
     for strip in &mut strips {
-        strip.y.pad_labels(width);
+        strip.y.pad_labels(label_width);
         let panel = time.panel(
             strip.label,
             [strip.height; 2],
@@ -117,7 +117,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
     ))
 }
 
-fn per_second(style: Style, name: &str, values: impl Iterator<Item = Option<u64>>) -> Line {
+fn line_per_second(style: Style, name: &str, values: impl Iterator<Item = Option<u64>>) -> Line {
     let points = values
         .enumerate()
         .map(|(second, value)| (second as f64 + 0.5, value.map(|value| value as f64)));
@@ -125,18 +125,18 @@ fn per_second(style: Style, name: &str, values: impl Iterator<Item = Option<u64>
 }
 
 /// A second without a success has no latency.
-fn durations(style: Style, name: &str, nanos: impl Iterator<Item = u64>) -> Line {
-    per_second(style, name, nanos.map(|nanos| (nanos > 0).then_some(nanos)))
+fn latency_line(style: Style, name: &str, nanos: impl Iterator<Item = u64>) -> Line {
+    line_per_second(style, name, nanos.map(|nanos| (nanos > 0).then_some(nanos)))
 }
 
-fn load(seconds: &[Second]) -> Strip {
+fn load_strip(seconds: &[Second]) -> Strip {
     let lines = vec![
-        per_second(
+        line_per_second(
             REQUESTS,
             "requests",
             seconds.iter().map(|second| Some(second.offered)),
         ),
-        per_second(
+        line_per_second(
             SUCCEEDED,
             "succeeded",
             seconds.iter().map(|second| Some(second.answered)),
@@ -145,28 +145,32 @@ fn load(seconds: &[Second]) -> Strip {
     Strip::of_counts("load, requests/s", 95, lines)
 }
 
-fn latency(trial: &TrialReport) -> Strip {
+fn latency_strip(trial: &TrialReport) -> Strip {
     let seconds = &trial.summary.seconds;
-    let mut lines = vec![durations(MEDIAN, "p50", seconds.iter().map(|second| second.p50))];
+    let mut lines = vec![latency_line(
+        MEDIAN,
+        "p50",
+        seconds.iter().map(|second| second.p50),
+    )];
     for (expected, style) in trial.expected_latency.iter().zip(EXPECTED_LATENCY_STYLES) {
         // An expectation on p50 replaces the default p50 line.
         lines.retain(|line| line.name != expected.name);
-        lines.push(durations(
+        lines.push(latency_line(
             style,
             &expected.name,
             expected.per_second.iter().copied(),
         ));
-        lines.extend(limits(trial, expected));
+        lines.extend(limit_lines(trial, expected));
     }
     if trial.expected_latency.is_empty() {
         lines.push(if supports_p99(seconds) {
-            durations(
+            latency_line(
                 EXPECTED_LATENCY_STYLES[0],
                 "p99",
                 seconds.iter().map(|second| second.p99),
             )
         } else {
-            durations(
+            latency_line(
                 EXPECTED_LATENCY_STYLES[0],
                 "max",
                 seconds.iter().map(|second| second.max),
@@ -184,7 +188,7 @@ fn latency(trial: &TrialReport) -> Strip {
 }
 
 /// Each limit, as a line over the window that it applies to.
-fn limits(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator<Item = Line> {
+fn limit_lines(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator<Item = Line> {
     expected.limits.iter().filter_map(|(when, nanos)| {
         // What expectations call `measure` is the summary's whole window.
         let spans = match when.as_str() {
@@ -192,11 +196,11 @@ fn limits(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator<Item
             "measure" => &trial.summary.window("")?.spans,
             name => &trial.summary.window(name)?.spans,
         };
-        let reached = spans
+        let spans_within_trial = spans
             .iter()
             .filter(|span| span.from / 1_000_000_000 < trial.summary.seconds.len() as u64);
 
-        let points = reached.flat_map(|span| {
+        let points = spans_within_trial.flat_map(|span| {
             [
                 (span.from as f64 / 1e9, Some(*nanos as f64)),
                 (span.to as f64 / 1e9, None),
@@ -207,7 +211,7 @@ fn limits(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator<Item
     })
 }
 
-fn errors(trial: &TrialReport) -> Strip {
+fn error_strip(trial: &TrialReport) -> Strip {
     let counts = trial
         .summary
         .seconds
@@ -216,7 +220,7 @@ fn errors(trial: &TrialReport) -> Strip {
     let losses = trial
         .correctness
         .iter()
-        .flat_map(|found| &found.losses)
+        .flat_map(|correctness| &correctness.losses)
         .take(ROWS);
     let marks = losses.flat_map(|loss| [loss.from, loss.to]).map(|at| Mark {
         style: Style::Bound,
@@ -225,30 +229,31 @@ fn errors(trial: &TrialReport) -> Strip {
     });
     Strip {
         marks: marks.collect(),
-        ..Strip::of_counts("errors/s", 80, vec![per_second(ERRORS, "errors", counts)])
+        ..Strip::of_counts("errors/s", 80, vec![line_per_second(ERRORS, "errors", counts)])
     }
 }
 
 /// For faults that are too many to be drawn behind the lines.
-fn active_faults(bands: &[Band], length: usize) -> Strip {
-    let mut active = vec![0; length];
+fn active_faults(bands: &[Band], second_count: usize) -> Strip {
+    let mut active = vec![0; second_count];
     for (from, to) in bands.iter().filter_map(|band| band.active) {
         for count in active.iter_mut().take(to as usize + 1).skip(from as usize) {
             *count += 1;
         }
     }
 
-    let line = per_second(Style::Edge, "active faults", active.into_iter().map(Some));
+    let line = line_per_second(Style::Edge, "active faults", active.into_iter().map(Some));
     Strip::of_counts("active faults", 70, vec![line])
 }
 
-fn table(strips: &[Strip], length: usize, seconds_per_row: usize) -> Table {
+fn table(strips: &[Strip], second_count: usize, seconds_per_row: usize) -> Table {
     let lines = strips
         .iter()
         .flat_map(|strip| strip.lines.iter().map(|line| (line, strip.y.show)));
+    // Limits have no point per second, so they get no column.
     let columns: Vec<_> = lines.filter(|(line, _)| line.style != Style::Bound).collect();
 
-    let rows = (0..length).step_by(seconds_per_row).map(|from| {
+    let rows = (0..second_count).step_by(seconds_per_row).map(|from| {
         let cells = columns.iter().map(|(line, show)| {
             let known = line
                 .points

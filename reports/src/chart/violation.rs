@@ -16,6 +16,9 @@ const MAX_STEPS: usize = 20;
 const CHAR_WIDTH: i32 = 7;
 const LINE_HEIGHT: i32 = 17;
 
+/// The heights passed for a diagram, which ignores them and is as tall as its content.
+const HEIGHTS_FROM_CONTENT: [u32; 2] = [0, 0];
+
 /// What the times of operations are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -43,11 +46,14 @@ pub(crate) fn violation(
 ) -> Result<Option<Chart>, Error> {
     let steps = &violation.evidence;
     let model = steps.first().and_then(|step| step.model.as_ref());
-    match model {
-        _ if steps.len() > MAX_STEPS => Ok(None),
-        None if steps.len() < 2 => Ok(None),
-        Some(model) if model.dependency.is_some() => cycle::draw(steps).map(Some),
-        _ => timeline::draw(violation, faults, clock).map(Some),
+    let is_single_plain_request = model.is_none() && steps.len() < 2;
+    if is_single_plain_request || steps.len() > MAX_STEPS {
+        return Ok(None);
+    }
+    if model.is_some_and(|model| model.dependency.is_some()) {
+        cycle::draw(steps).map(Some)
+    } else {
+        timeline::draw(violation, faults, clock).map(Some)
     }
 }
 
@@ -58,7 +64,8 @@ fn operation_label(step: &Step) -> String {
 
 /// Breaks `text` at spaces into lines of at most `width` pixels. A longer word is cut.
 fn wrap(text: &str, width: i32) -> Vec<String> {
-    let (columns, mut lines) = ((width / CHAR_WIDTH) as usize, Vec::<String>::new());
+    let columns = (width / CHAR_WIDTH) as usize;
+    let mut lines = Vec::<String>::new();
     for word in text.split_whitespace() {
         let length = word.chars().count();
         match lines.last_mut() {
@@ -70,7 +77,8 @@ fn wrap(text: &str, width: i32) -> Vec<String> {
     lines
 }
 
-/// The elements of a diagram, whose classes are in the style sheet.
+/// The elements of a diagram, whose classes are in the style sheet: `f-t` is a label, `s-g` a grid line and `s-a` an
+/// axis, and those that start with `v-` are for violations.
 #[derive(Default)]
 struct Svg(String);
 

@@ -12,7 +12,7 @@ const READY: usize = 2;
 
 /// None if the pods were never counted.
 pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<Chart>, Error> {
-    let Some(last) = summary.sizes.last() else {
+    let Some((_, last_size)) = summary.sizes.last() else {
         return Ok(None);
     };
 
@@ -25,7 +25,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
             )
         });
         // The last value holds until the end.
-        let end = (time.end, Some(f64::from(last.1[size_index])));
+        let end = (time.end, Some(f64::from(last_size[size_index])));
         Line::stepped(style, points.chain([end]).collect())
     };
     let mut lines = vec![line(Style::Series(0), READY), line(Style::Series(1), DESIRED)];
@@ -36,10 +36,10 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
 
     let demand = summary.demand.iter();
     let demand = demand.map(|(at, pods)| ((*at as f64 / 1e9).min(time.end), Some(*pods)));
-    if let Some((_, last)) = summary.demand.last() {
+    if let Some((_, last_demand)) = summary.demand.last() {
         lines.push(Line::stepped(
             Style::Series(2),
-            demand.chain([(time.end, Some(*last))]).collect(),
+            demand.chain([(time.end, Some(*last_demand))]).collect(),
         ));
         legend.push(LegendEntry::line(
             Style::Series(2),
@@ -51,6 +51,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     let max_pods = sizes
         .chain(summary.demand.iter().map(|(_, pods)| *pods))
         .fold(1.0, f64::max);
+    // The extra half keeps the highest line off the frame.
     let y = Axis::counts(max_pods + 0.5);
     let panel = time.panel("", [150, 150], &y, &lines, &[])?;
 

@@ -50,6 +50,7 @@ pub fn check_comparable(
 }
 
 /// Like [`check_comparable`], for stored runs.
+#[deprecated = "differing_settings"]
 pub(super) fn settings(arms: &[Arm], plugins: Plugins<'_>) -> Result<Vec<Differing>, NotComparable> {
     let per_arm = arms.iter().map(|arm| {
         let runs = arm
@@ -77,21 +78,23 @@ fn allowed_differences<'a>(
     plugins: Plugins<'_>,
 ) -> Result<Vec<Differing>, NotComparable> {
     let (labels, per_arm): (Vec<&str>, Vec<ValuesByPath>) = arms.unzip();
-    let paths = |built_in: &[&'static str], of: fn(&Subject) -> &'static [&'static str]| -> Vec<&str> {
-        let added = plugins.iter().flat_map(|plugin| of(plugin.subject()));
-        built_in.iter().chain(added).copied().collect()
-    };
-    let shared = paths(&MUST_BE_EQUAL, |subject| subject.shared_settings);
-    let varying = paths(&[], |subject| subject.varying_settings);
-    let ignored = paths(&IGNORED, |subject| subject.ignored_settings);
+    let with_plugin_paths =
+        |built_in: &[&'static str], paths_of: fn(&Subject) -> &'static [&'static str]| -> Vec<&str> {
+            let added = plugins.iter().flat_map(|plugin| paths_of(plugin.subject()));
+            built_in.iter().chain(added).copied().collect()
+        };
+    let must_be_equal = with_plugin_paths(&MUST_BE_EQUAL, |subject| subject.shared_settings);
+    let may_vary = with_plugin_paths(&[], |subject| subject.varying_settings);
+    let ignored = with_plugin_paths(&IGNORED, |subject| subject.ignored_settings);
     let (mut differing, mut problems) = (Vec::new(), Vec::new());
     for setting in differences(&per_arm) {
         // Arms may differ in the role that a fault hits: that compares the cost of losing a leader with that of losing a worker.
+        // Its path is `faults.<index>.role`.
         let is_fault_role = setting
             .name
             .strip_prefix("faults.")
             .is_some_and(|rest| rest.split('.').skip(1).eq(["role"]));
-        if is_under(&setting.name, &shared) && !is_under(&setting.name, &varying) && !is_fault_role {
+        if is_under(&setting.name, &must_be_equal) && !is_under(&setting.name, &may_vary) && !is_fault_role {
             let named = labels.iter().zip(&setting.values);
             let values: Vec<String> = named
                 .map(|(label, value)| format!("{value} on {label}"))
@@ -109,6 +112,7 @@ fn allowed_differences<'a>(
 }
 
 /// The differences between the environments of the arms.
+#[deprecated = "differing_environment"]
 pub(super) fn environment(arms: &[Arm]) -> Vec<Differing> {
     let facts = |run: &ComparedRun| {
         let mut facts = flatten(&serde_json::to_value(&run.environment).unwrap_or_default());
@@ -162,7 +166,7 @@ fn differences(per_arm: &[ValuesByPath]) -> Vec<Differing> {
     names.into_iter().filter_map(row).collect()
 }
 
-/// Every leaf with its path; durations as one leaf, in the form in which they are read.
+/// Every leaf with its path; a duration is one leaf, such as `9 s`.
 fn flatten(value: &Value) -> Vec<(String, String)> {
     let mut leaves = Vec::new();
     collect_leaves(value, String::new(), &mut leaves);
@@ -172,7 +176,7 @@ fn flatten(value: &Value) -> Vec<(String, String)> {
 /// Adds the leaves of `value` under the paths that users know from experiment files: programs, environment variables
 /// and headers go by name, not by index.
 fn collect_leaves(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
-    let below = |key: &str| {
+    let child_path = |key: &str| {
         if path.is_empty() {
             key.to_owned()
         } else {
@@ -187,32 +191,33 @@ fn collect_leaves(value: &Value, path: String, leaves: &mut Vec<(String, String)
                 return;
             }
             for (key, value) in fields {
-                // Files call the service a target.
+                // What `resolved.json` calls `service` is `target` in an experiment file.
                 let key = if path.is_empty() && key == "service" {
                     "target"
                 } else {
                     key
                 };
-                collect_leaves(value, below(key), leaves);
+                collect_leaves(value, child_path(key), leaves);
             }
         }
         Value::Array(programs) if path == "target.programs" => {
             for program in programs {
-                let place = match program["name"].as_str() {
+                let program_path = match program["name"].as_str() {
                     Some("service") | None => "target".to_owned(),
                     Some(name) => format!("program.{name}"),
                 };
-                collect_leaves(program, place, leaves);
+                collect_leaves(program, program_path, leaves);
             }
         }
         Value::Array(pairs) if path.ends_with(".environment") || path == "target.headers" => {
             for pair in pairs {
-                collect_leaves(&pair[1], below(pair[0].as_str().unwrap_or_default()), leaves);
+                let name = pair[0].as_str().unwrap_or_default();
+                collect_leaves(&pair[1], child_path(name), leaves);
             }
         }
         Value::Array(items) => {
             for (index, value) in items.iter().enumerate() {
-                collect_leaves(value, below(&index.to_string()), leaves);
+                collect_leaves(value, child_path(&index.to_string()), leaves);
             }
         }
         Value::Null => {}

@@ -15,9 +15,8 @@ use crate::unit;
 impl Comparison {
     /// Evaluates every gate for each arm against the baseline. `arms` are those that this comparison was made from.
     pub fn apply_gates(&mut self, gates: &[Gate], arms: &[Arm], plugins: Plugins<'_>) {
-        let trials = trials_with_shared_plans(arms, sections_of_arms(arms, plugins).subject())
-            .unwrap_or_default()
-            .0;
+        let (trials, _notes) =
+            trials_with_shared_plans(arms, sections_of_arms(arms, plugins).subject()).unwrap_or_default();
         // The intervals hold jointly, so that more gates do not mean more false alarms.
         let family_size = gates.len() * arms.len().saturating_sub(1);
 
@@ -31,26 +30,26 @@ impl Comparison {
             };
 
             for (arm, arm_trials) in arms.iter().zip(&trials).skip(1) {
-                let [base, other] =
+                let [baseline_values, other] =
                     [&trials[0], arm_trials].map(|trials| trials.iter().map(value).collect::<Vec<_>>());
                 let mut result = judge(
                     gate,
                     &arm.label,
-                    [&base, &other],
+                    [&baseline_values, &other],
                     self.pairing == Pairing::Paired,
                     family_size,
                 );
 
                 // A trial that never recovered, or in which nothing succeeded, has no value: leaving it out would flatter the arm.
-                let missing = arm_trials
+                let trials_without_value = arm_trials
                     .iter()
                     .filter(|entry| entry.is_valid() && value(entry).is_none())
                     .count();
-                if missing > 0 && result.passed != Some(false) {
+                if trials_without_value > 0 && result.passed != Some(false) {
                     result.passed = None;
                     result.shown = format!(
                         "no value in {}: too few successful requests, or no recovery",
-                        unit::plural(missing, "trial")
+                        unit::plural(trials_without_value, "trial")
                     );
                 }
                 self.gates.push(result);
@@ -62,25 +61,26 @@ impl Comparison {
 fn judge(
     gate: &Gate,
     arm: &str,
-    [base, other]: [&[Option<f64>]; 2],
+    [baseline_values, other]: [&[Option<f64>]; 2],
     paired: bool,
     family_size: usize,
 ) -> GateResult {
     // A relative shift is the logarithm of a ratio; this turns it into a relative change, where 0.1 is 10 % more.
-    let unscaled = |value: f64| {
+    let in_unit_of_limit = |value: f64| {
         if gate.is_relative {
+            // The cap keeps the result finite, as JSON requires.
             value.exp_m1().min(1e9)
         } else {
             value
         }
     };
-    let found = shift(gate.is_relative, base, other, paired, family_size);
-    let estimate = found.map(|(shift, _)| unscaled(shift.estimate));
-    let interval = found
+    let shift_and_trials = shift(gate.is_relative, baseline_values, other, paired, family_size);
+    let estimate = shift_and_trials.map(|(shift, _)| in_unit_of_limit(shift.estimate));
+    let interval = shift_and_trials
         .and_then(|(shift, _)| shift.interval)
-        .map(|interval| interval.map(unscaled));
-    let trials = found.map_or(0, |(_, trials)| trials);
-    let is_beyond = |value: f64| {
+        .map(|interval| interval.map(in_unit_of_limit));
+    let trials = shift_and_trials.map_or(0, |(_, trials)| trials);
+    let is_beyond_limit = |value: f64| {
         if gate.fails_above {
             value > gate.limit
         } else {
@@ -98,14 +98,15 @@ fn judge(
         Some((estimate, interval)) => {
             let [estimate, low, high] =
                 [estimate, interval.low, interval.high].map(|value| format_signed(gate, value));
-            let straddles_limit = is_beyond(interval.low) != is_beyond(interval.high);
+            let is_wholly_beyond = is_beyond_limit(interval.low) && is_beyond_limit(interval.high);
+            let straddles_limit = is_beyond_limit(interval.low) != is_beyond_limit(interval.high);
             let remark = if straddles_limit {
                 "; the interval includes the limit, so more trials may change this"
             } else {
                 ""
             };
             (
-                Some(straddles_limit || !is_beyond(interval.low)),
+                Some(!is_wholly_beyond),
                 format!("{estimate} [{low}, {high}] in {trials} trials{remark}"),
             )
         }

@@ -7,6 +7,9 @@ use crate::comparison::{ArmResult, Comparison, Pairing};
 use crate::metric::{Difference, METRICS, MetricResult, NOISE, Significance, missing_pairs};
 use crate::unit::{self, list};
 
+/// The positions of the two latencies in `METRICS`.
+const P99_INDEX: usize = 0;
+const P50_INDEX: usize = 1;
 /// With up to this many arms, each gets its own sentence.
 const MAX_NAMED_ARMS: usize = 4;
 
@@ -16,13 +19,13 @@ pub fn title(first: &Arm, labels: &[impl AsRef<str>]) -> String {
         .runs
         .first()
         .map_or(("", ""), |run| (&run.report.title, &run.report.name));
-    let what = if title.is_empty() { name } else { title };
+    let subject = if title.is_empty() { name } else { title };
     // A title may be a question.
-    let stop = if what.ends_with('?') { "" } else { ":" };
+    let separator = if subject.ends_with('?') { "" } else { ":" };
     if title_lists_labels(labels.len()) {
-        format!("{what}{stop} {}", list(labels))
+        format!("{subject}{separator} {}", list(labels))
     } else {
-        format!("{what}{stop} {} arms", labels.len())
+        format!("{subject}{separator} {} arms", labels.len())
     }
 }
 
@@ -77,25 +80,25 @@ fn note_trials(arm: &ArmResult, notes: &mut Vec<String>) {
         .trials
         .iter()
         .filter(|trial| !trial.passed())
-        .map(|t| t.verdict.clone())
+        .map(|trial| trial.verdict.clone())
         .collect();
     if !failed_verdicts.is_empty() {
-        let mut words = failed_verdicts.clone();
-        words.sort();
-        words.dedup();
+        let mut distinct_verdicts = failed_verdicts.clone();
+        distinct_verdicts.sort();
+        distinct_verdicts.dedup();
         notes.push(format!(
             "{} of {} trials of {} did not pass: {}.",
             failed_verdicts.len(),
             arm.trials.len(),
             arm.label,
-            words.join(", ")
+            distinct_verdicts.join(", ")
         ));
     }
 }
 
 fn too_few_trials_note(comparison: &Comparison) -> Option<String> {
     let valid_trials = |arm: &ArmResult| arm.trials.iter().filter(|trial| trial.valid).count();
-    let fewest = comparison.arms.iter().map(valid_trials).min().unwrap_or(0);
+    let fewest_valid = comparison.arms.iter().map(valid_trials).min().unwrap_or(0);
     let mut differences = comparison
         .numbers
         .iter()
@@ -108,17 +111,17 @@ fn too_few_trials_note(comparison: &Comparison) -> Option<String> {
         .iter()
         .take(1)
         .flat_map(|metric| metric.differences.iter().flatten());
-    let used = latencies
+    let compared_trials = latencies
         .map(|difference| difference.trials)
         .min()
-        .unwrap_or(fewest)
-        .min(fewest);
-    match (fewest, missing_pairs(used)) {
+        .unwrap_or(fewest_valid)
+        .min(fewest_valid);
+    match (fewest_valid, missing_pairs(compared_trials)) {
         (0, _) => Some("An arm has no valid trial, so its timings cannot be compared.".into()),
         (1, _) => Some("One trial, no interval: this is a single observation.".into()),
         (_, more) if more > 0 && !has_interval => Some(format!(
-            "{used} trials, no interval: a 95 % interval needs {}, so run {more} more.",
-            used + more
+            "{compared_trials} trials, no interval: a 95 % interval needs {}, so run {more} more.",
+            compared_trials + more
         )),
         _ => None,
     }
@@ -170,14 +173,14 @@ fn latency_qualifier(comparison: &Comparison) -> &'static str {
 }
 
 fn latency_sentence(comparison: &Comparison, arm: usize) -> Option<String> {
-    // Reports the median instead if the first metric has no value, or if only the median shows a difference.
+    // Reports p99, unless it has no value or only p50 shows a difference.
     let has_values = |metric: &&MetricResult| metric.arms.iter().any(|estimate| estimate.median.is_some());
     let differs = |metric: &MetricResult| {
         let difference = metric.differences[arm].as_ref();
         difference.is_some_and(|found| matches!(found.verdict, Significance::Better | Significance::Worse))
     };
-    let p50_metric = comparison.metric(METRICS[1].key)?;
-    let (metric, percentile) = match comparison.metric(METRICS[0].key).filter(has_values) {
+    let p50_metric = comparison.metric(METRICS[P50_INDEX].key)?;
+    let (metric, percentile) = match comparison.metric(METRICS[P99_INDEX].key).filter(has_values) {
         Some(metric) if differs(metric) || !differs(p50_metric) => (metric, "p99"),
         _ => (p50_metric, "p50"),
     };
@@ -201,14 +204,14 @@ fn latency_sentence(comparison: &Comparison, arm: usize) -> Option<String> {
 
 /// Why an arm has no latency to report.
 fn missing_latency_reason(comparison: &Comparison, arm: usize) -> &'static str {
-    let answered = comparison
+    let success_rate = comparison
         .metric("success_rate")
         .and_then(|metric| metric.arms[arm].median);
     if comparison.arms[arm].trials.iter().all(|trial| !trial.valid) {
         "has no valid trial"
-    } else if answered.is_some_and(|share| share > 0.0) {
+    } else if success_rate.is_some_and(|share| share > 0.0) {
         "had too few successful requests"
-    } else if answered.is_none() {
+    } else if success_rate.is_none() {
         "had no request in the measure phase"
     } else {
         "had no successful request"
@@ -263,34 +266,34 @@ fn difference_clause(
 
 /// `4.6 times faster, 95 % interval 4 to 5.3`, `6 % more in the only trial`.
 fn describe_difference(difference: &Difference, quantity: Quantity) -> String {
-    let (low, high) = match quantity {
+    let (lower_word, higher_word) = match quantity {
         Quantity::Latency => ("faster", "slower"),
         Quantity::Cost => ("less", "more"),
     };
     let is_lower = difference.estimate < 0.0;
     // Both ways as a factor above one: half the time is twice as fast.
-    let factor = |ratio: f64| {
+    let factor = |change: f64| {
         if is_lower {
-            1.0 / (1.0 + ratio)
+            1.0 / (1.0 + change)
         } else {
-            1.0 + ratio
+            1.0 + change
         }
     };
     let shows_factor = factor(difference.estimate) >= 1.5 && quantity == Quantity::Latency;
-    let show = |ratio: f64| {
+    let show = |change: f64| {
         unit::digits(if shows_factor {
-            factor(ratio)
+            factor(change)
         } else {
-            (ratio * 100.0).abs()
+            (change * 100.0).abs()
         })
     };
-    let (mark, after) = if shows_factor { ("times", "") } else { ("%", " %") };
-    let what = match difference.interval {
+    let (estimate_unit, interval_unit) = if shows_factor { ("times", "") } else { ("%", " %") };
+    let estimate = match difference.interval {
         None if difference.estimate.abs() <= NOISE => "the same, within 2 %,".to_owned(),
         _ => format!(
-            "{} {mark} {}",
+            "{} {estimate_unit} {}",
             show(difference.estimate),
-            if is_lower { low } else { high }
+            if is_lower { lower_word } else { higher_word }
         ),
     };
     match (difference.interval, difference.trials) {
@@ -300,24 +303,28 @@ fn describe_difference(difference: &Difference, quantity: Quantity) -> String {
             } else {
                 (interval.low, interval.high)
             };
-            format!("{what}, 95 % interval {} to {}{after}", show(near), show(far))
+            format!(
+                "{estimate}, 95 % interval {} to {}{interval_unit}",
+                show(near),
+                show(far)
+            )
         }
-        (None, 1) => format!("{what} in the only trial"),
-        (None, trials) => format!("{what} in {trials} trials, too few for an interval"),
+        (None, 1) => format!("{estimate} in the only trial"),
+        (None, trials) => format!("{estimate} in {trials} trials, too few for an interval"),
     }
 }
 
 /// For many arms: names the best by the first metric and the best by cost.
 fn best_arms_sentence(comparison: &Comparison, cost: Option<&MetricResult>) -> Option<String> {
-    let least = |metric: &MetricResult| {
+    let lowest_median = |metric: &MetricResult| {
         let medians = metric
             .arms
             .iter()
             .enumerate()
-            .filter_map(|(arm, found)| Some((arm, found.median?)));
+            .filter_map(|(arm, estimate)| Some((arm, estimate.median?)));
         medians.min_by(|a, b| a.1.total_cmp(&b.1))
     };
-    let (fastest, latency) = least(comparison.metric(METRICS[0].key)?)?;
+    let (fastest, latency) = lowest_median(comparison.metric(METRICS[P99_INDEX].key)?)?;
     let label = |arm: usize| &comparison.arms[arm].label;
     let mut sentence = format!(
         "Of {} arms, {} had the lowest p99{}, {}",
@@ -326,7 +333,9 @@ fn best_arms_sentence(comparison: &Comparison, cost: Option<&MetricResult>) -> O
         latency_qualifier(comparison),
         unit::nanos(latency as u64)
     );
-    if let Some((metric, (cheapest, cost))) = cost.zip(cost.and_then(least)) {
+    if let Some(metric) = cost
+        && let Some((cheapest, cost)) = lowest_median(metric)
+    {
         sentence.push_str(&format!(
             "; {} used the fewest {}, {}",
             label(cheapest),
@@ -339,33 +348,38 @@ fn best_arms_sentence(comparison: &Comparison, cost: Option<&MetricResult>) -> O
 }
 
 /// One sentence on whether any trial lost or corrupted a request.
+#[deprecated = "safety_sentence"]
 pub fn safety(comparison: &Comparison) -> String {
     let trials: usize = comparison.arms.iter().map(|arm| arm.trials.len()).sum();
     let accepted: u64 = comparison.arms.iter().map(|arm| arm.accepted).sum();
-    let broken: Vec<String> = comparison
+    let unsafe_arms: Vec<String> = comparison
         .arms
         .iter()
         .filter_map(|arm| Some((arm, arm.unsafe_answers.filter(|count| *count > 0)?)))
         .map(|(arm, count)| format!("{} on {}", unit::count(count), arm.label))
         .collect();
-    let unchecked = comparison.arms.iter().any(|arm| arm.unsafe_answers.is_none());
-    match (broken.is_empty(), unchecked) {
-        (false, _) => format!(
+    let has_unchecked_arm = comparison.arms.iter().any(|arm| arm.unsafe_answers.is_none());
+    if !unsafe_arms.is_empty() {
+        format!(
             "Requests were lost, wrong, duplicated or conflicting: {}.",
-            list(&broken)
-        ),
-        (true, true) => format!(
+            list(&unsafe_arms)
+        )
+    } else if has_unchecked_arm {
+        format!(
             "{} requests succeeded, but not every trial checked for lost writes.",
             unit::count(accepted)
-        ),
-        (true, false) if accepted == 0 => "No request was accepted, so there was nothing to check.".into(),
-        (true, false) if trials == comparison.arms.len() => format!(
+        )
+    } else if accepted == 0 {
+        "No request was accepted, so there was nothing to check.".into()
+    } else if trials == comparison.arms.len() {
+        format!(
             "Nothing was lost, wrong, duplicated or conflicting among {} accepted requests.",
             unit::count(accepted)
-        ),
-        (true, false) => format!(
+        )
+    } else {
+        format!(
             "Nothing was lost, wrong, duplicated or conflicting among {} accepted requests of {trials} trials.",
             unit::count(accepted)
-        ),
+        )
     }
 }

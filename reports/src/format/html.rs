@@ -28,7 +28,11 @@ pub(super) const FORMAT: Format = Format {
 };
 
 /// The size limit of a page: 2 MiB, so that it can be mailed and opens at once.
+#[deprecated = "MAX_PAGE_BYTES"]
 pub const MOST_BYTES: usize = 2 * 1024 * 1024;
+
+/// How often the number of charts is halved before a page counts as too large.
+const MAX_HALVINGS: u32 = 6;
 
 const STYLE: &str = include_str!("../../templates/style.css");
 const SCRIPT: &str = include_str!("../../templates/page.js");
@@ -61,7 +65,7 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
     let hash = &BASE64_STANDARD.encode(digest(&SHA256, SCRIPT.as_bytes()));
 
     let mut bytes = 0;
-    for halvings in 0..=6 {
+    for halvings in 0..=MAX_HALVINGS {
         let mut document = Document::build(Detail::Full, halvings, &write);
         if let Some(error) = document.error.take() {
             return Err(error);
@@ -84,20 +88,23 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
 /// If the template does not match its values, which is a bug.
 pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
     const LINE_HEIGHT: usize = 22;
+    // The file uses the first drawing of each panel, which is the one for wide windows.
     let width = chart
         .panels
         .first()
         .map_or(0, |panel| panel.drawings[0].width as usize);
-    let (mut left, mut height) = (0, LINE_HEIGHT + 6);
+    // The legend starts below the title and wraps like text. `height` is the space used so far.
+    let mut left = 0;
+    let mut height = LINE_HEIGHT + 6;
     let mut legend = Vec::new();
     for entry in &chart.legend {
         // In pixels: the symbol with its spacing, and about 7 for each character.
-        let length = 52 + 7 * entry.text.chars().count();
-        if left > 0 && left + length > width {
+        let entry_width = 52 + 7 * entry.text.chars().count();
+        if left > 0 && left + entry_width > width {
             (left, height) = (0, height + LINE_HEIGHT);
         }
         legend.push((left, height, entry));
-        left += length;
+        left += entry_width;
     }
     let mut panels = Vec::new();
     height += LINE_HEIGHT;
@@ -111,6 +118,7 @@ pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
 }
 
 /// Fills in a template of HTML or XML. Every string is sanitised and escaped here.
+#[deprecated = "fill_template"]
 pub(super) fn fill(template: &'static str, values: Value) -> Result<String, Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
@@ -131,7 +139,8 @@ pub(super) fn fill(template: &'static str, values: Value) -> Result<String, Erro
     Ok(environment.get_template("template")?.render(values)?)
 }
 
-/// The text outside and inside backticks, in turn. If one is unpaired it is somebody's data, and the text stays whole.
+/// The text outside and inside backticks, in turn. Unpaired or doubled backticks are data, not markup, so
+/// the text stays whole.
 fn split_at_code(text: &str) -> Vec<String> {
     if text.matches('`').count() % 2 == 1 || text.contains("``") {
         return vec![text.to_owned()];

@@ -39,6 +39,7 @@ pub struct JunitSuite<'a> {
     /// How long it took.
     pub seconds: f64,
     /// Its results.
+    #[deprecated = "results"]
     pub found: JunitFound<'a>,
 }
 
@@ -73,11 +74,11 @@ impl<'a> JunitSuite<'a> {
             let unsafe_trial = failed
                 .clone()
                 .find(|trial| Verdict::from_word(&trial.verdict) == Verdict::Unsafe);
-            let failed = unsafe_trial.or_else(|| failed.next());
+            let worst_trial = unsafe_trial.or_else(|| failed.next());
             Self {
                 name,
-                verdict: failed.map_or("PASS", |trial| trial.verdict.as_str()),
-                passed: failed.is_none(),
+                verdict: worst_trial.map_or("PASS", |trial| trial.verdict.as_str()),
+                passed: worst_trial.is_none(),
                 seconds: seconds / comparison.arms.len() as f64,
                 found: JunitFound::Arm(comparison, index),
             }
@@ -124,15 +125,20 @@ pub fn junit(suites: &[JunitSuite<'_>]) -> Result<String, Error> {
     Ok(document + "\n")
 }
 
-fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
-    let mut cases: Vec<Case> = match run.found {
+fn suite<'a>(source: &JunitSuite<'a>) -> Suite<'a> {
+    let mut cases: Vec<Case> = match source.found {
         JunitFound::Nothing => Vec::new(),
         JunitFound::Run(report) => {
-            let others = report
+            let claim_cases = report
                 .claims
                 .iter()
                 .filter_map(|claim| case_of_claim(report, claim));
-            report.expectations.iter().map(case).chain(others).collect()
+            report
+                .expectations
+                .iter()
+                .map(case_of_expectation)
+                .chain(claim_cases)
+                .collect()
         }
         JunitFound::Arm(comparison, arm) => {
             let all = comparison.expectations.iter();
@@ -143,48 +149,48 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
 
     // A suite that did not pass must have a failing case. Without claims (a target that did not start, an older
     // report, an arm), data loss has no case of its own, so it gets one even if an expectation failed too.
-    let has_claims = matches!(run.found, JunitFound::Run(report) if !report.claims.is_empty());
-    let hides_loss = !has_claims && Verdict::from_word(run.verdict) == Verdict::Unsafe;
-    if !run.passed && (hides_loss || cases.iter().all(|case| case.element.is_none())) {
+    let has_claims = matches!(source.found, JunitFound::Run(report) if !report.claims.is_empty());
+    let hides_loss = !has_claims && Verdict::from_word(source.verdict) == Verdict::Unsafe;
+    if !source.passed && (hides_loss || cases.iter().all(|case| case.element.is_none())) {
         cases.push(Case {
             name: "verdict".to_owned(),
             element: Some("error"),
-            reason: format!("{}: {}", run.verdict, reason(run.found)),
+            reason: format!("{}: {}", source.verdict, verdict_reason(source.found)),
         });
     }
 
-    if let JunitFound::Arm(comparison, arm) = run.found {
+    if let JunitFound::Arm(comparison, arm) = source.found {
         let gates = comparison
             .gates
             .iter()
             .filter(|gate| gate.arm == comparison.arms[arm].label);
         cases.extend(gates.map(|gate| Case {
             name: format!("fail if {}", gate.fail_if),
-            element: element(gate.passed),
+            element: problem_element(gate.passed),
             reason: gate.shown.clone(),
         }));
     }
 
     let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
     Suite {
-        name: run.name,
-        verdict: run.verdict,
+        name: source.name,
+        verdict: source.verdict,
         tests: cases.len(),
         failures: count("failure"),
         errors: count("error"),
-        seconds: format!("{:.3}", run.seconds),
-        properties: match run.found {
+        seconds: format!("{:.3}", source.seconds),
+        properties: match source.found {
             JunitFound::Run(report) => properties(report),
-            JunitFound::Nothing | JunitFound::Arm(..) => vec![("verdict", run.verdict.to_owned())],
+            JunitFound::Nothing | JunitFound::Arm(..) => vec![("verdict", source.verdict.to_owned())],
         },
         cases,
     }
 }
 
-fn case(line: &ExpectationLine) -> Case {
+fn case_of_expectation(line: &ExpectationLine) -> Case {
     Case {
-        name: name(&line.text, &line.when),
-        element: element(line.held),
+        name: case_name(&line.text, &line.when),
+        element: problem_element(line.held),
         reason: line.shown.clone(),
     }
 }
@@ -222,13 +228,13 @@ fn case_of_arm(comparison: &Comparison, expected: &ExpectationResults, arm: usiz
     let outcome = comparison.outcome(expected, arm)?;
     let shown = comparison.measured(expected, arm).plain("");
     Some(Case {
-        name: name(&expected.text, &expected.when),
-        element: element(expected.held(arm)),
+        name: case_name(&expected.text, &expected.when),
+        element: problem_element(expected.held(arm)),
         reason: format!("{outcome}: {shown}"),
     })
 }
 
-fn name(text: &str, when: &str) -> String {
+fn case_name(text: &str, when: &str) -> String {
     if when.is_empty() {
         text.to_owned()
     } else {
@@ -236,7 +242,7 @@ fn name(text: &str, when: &str) -> String {
     }
 }
 
-const fn element(held: Option<bool>) -> Option<&'static str> {
+const fn problem_element(held: Option<bool>) -> Option<&'static str> {
     match held {
         Some(true) => None,
         Some(false) => Some("failure"),
@@ -245,7 +251,7 @@ const fn element(held: Option<bool>) -> Option<&'static str> {
 }
 
 /// Why the verdict is not a pass although every expectation held.
-fn reason(found: JunitFound<'_>) -> String {
+fn verdict_reason(found: JunitFound<'_>) -> String {
     match found {
         JunitFound::Nothing => "nothing was run".to_owned(),
         JunitFound::Run(report) => report.sentence.clone(),

@@ -36,10 +36,10 @@ pub fn comparison_markdown(comparison: &Comparison, arms: &[Arm], options: Optio
 
 /// Renders what `write` writes, with its title as a heading of `level`.
 pub fn to_markdown(level: usize, write: impl FnOnce(&mut Document)) -> String {
-    blocks(Document::build(Detail::Brief, 0, write).blocks(), level)
+    render_blocks(Document::build(Detail::Brief, 0, write).blocks(), level)
 }
 
-fn blocks(all: &[Block], level: usize) -> String {
+fn render_blocks(blocks: &[Block], level: usize) -> String {
     let hashes = "#".repeat(level);
     let block = |block: &Block| {
         Some(match block {
@@ -47,7 +47,7 @@ fn blocks(all: &[Block], level: usize) -> String {
                 format!("{hashes} {}: {}\n", escape(&badge.plain()), escape(reason))
             }
             Block::Title(title) => format!("{hashes} {}\n", escape(title)),
-            Block::Lead(text) | Block::Paragraph(text) => inline(text) + "\n",
+            Block::Lead(text) | Block::Paragraph(text) => render_text(text) + "\n",
             Block::Facts(facts) => {
                 let facts = facts
                     .iter()
@@ -55,14 +55,17 @@ fn blocks(all: &[Block], level: usize) -> String {
                 capitalized(&facts.collect::<Vec<_>>().join(", ")) + ".\n"
             }
             Block::Warnings(items) | Block::Lines(items) => {
-                let items = items.iter().map(|item| ["- ", &inline(item), "\n"].concat());
+                let items = items.iter().map(|item| ["- ", &render_text(item), "\n"].concat());
                 items.collect()
             }
-            Block::Table(content) => table(content),
+            Block::Table(content) => render_table(content),
             Block::Image(description, file) => format!("![{description}]({file})\n"),
             Block::Section(group) | Block::Fold(group) | Block::View(group) => {
                 let heading = capitalized(&escape(&group.heading));
-                format!("#{hashes} {heading}\n\n{}", blocks(&group.blocks, level + 1))
+                format!(
+                    "#{hashes} {heading}\n\n{}",
+                    render_blocks(&group.blocks, level + 1)
+                )
             }
             Block::Note(_)
             | Block::Tiles(_)
@@ -73,15 +76,20 @@ fn blocks(all: &[Block], level: usize) -> String {
             }
         })
     };
-    all.iter().filter_map(block).collect::<Vec<_>>().join("\n")
+    blocks.iter().filter_map(block).collect::<Vec<_>>().join("\n")
 }
 
-fn inline(text: &Text) -> String {
+fn render_text(text: &Text) -> String {
     let is_safe = |character: char| character.is_ascii_alphanumeric() || " ./=-_".contains(character);
-    let span = |span: &Span| match span {
-        _ if span.code && span.text.chars().all(is_safe) => format!("`{}`", span.text),
-        _ if span.strong => format!("**{}**", escape(&span.text)),
-        _ => escape(&span.text),
+    let span = |span: &Span| {
+        // Escapes do not work between backticks, so code with other characters is written as text.
+        if span.code && span.text.chars().all(is_safe) {
+            format!("`{}`", span.text)
+        } else if span.strong {
+            format!("**{}**", escape(&span.text))
+        } else {
+            escape(&span.text)
+        }
     };
     let badge = text
         .badge
@@ -91,7 +99,7 @@ fn inline(text: &Text) -> String {
 }
 
 /// Columns of numbers are padded, so that the source can be read too.
-fn table(table: &Table) -> String {
+fn render_table(table: &Table) -> String {
     let cell = |(column, cell): (usize, &Text)| match table.layout {
         Layout::Records if column == 0 => escape(&format!("{} ({})", cell.plain(" "), cell.note)),
         _ => escape(&cell.plain(" ")),

@@ -34,9 +34,10 @@ struct Figures {
     /// For each expectation: 1 if it held, 0 if it failed, NaN if unknown.
     held: Vec<Sample<f64>>,
     requests: Vec<Sample<u64>>,
+    /// Correctness violations by kind.
     findings: Vec<Sample<u64>>,
     /// The histograms of latency, then those of send lag.
-    times: [Vec<Sample<Distribution>>; 2],
+    histograms: [Vec<Sample<Distribution>>; 2],
     /// Counters and gauges that only some runs have, by name and help.
     counters: BTreeMap<(String, &'static str), Vec<Sample<u64>>>,
     gauges: BTreeMap<(String, &'static str), Vec<Sample<f64>>>,
@@ -46,7 +47,7 @@ struct Figures {
 fn openmetrics(runs: &[MeasuredRun]) -> Result<String, fmt::Error> {
     let mut figures = Figures::default();
     for run in runs {
-        figures.add(run);
+        figures.add_run(run);
     }
     let mut registry = Registry::default();
     registry.register_collector(Box::new(figures));
@@ -77,7 +78,7 @@ fn outcomes(counts: &Counts) -> impl Iterator<Item = (&'static str, u64)> {
 }
 
 impl Figures {
-    fn gauge(&mut self, name: &str, help: &'static str, labels: Labels, value: f64) {
+    fn add_gauge(&mut self, name: &str, help: &'static str, labels: Labels, value: f64) {
         self.gauges
             .entry((format!("tally_{name}"), help))
             .or_default()
@@ -85,16 +86,16 @@ impl Figures {
     }
 
     /// Loads, endpoints and nodes each have their own families, so that a sum over a family counts every request once.
-    fn add_group(&mut self, by: &str, labels: &Labels, group: &Group) {
-        let mut count = |name: &str, help, key, value: &str, count| {
+    fn add_group(&mut self, grouped_by: &str, labels: &Labels, group: &Group) {
+        let mut add_counter = |name: &str, help, label_name, label_value: &str, count| {
             self.counters
-                .entry((format!("tally_{by}_{name}"), help))
+                .entry((format!("tally_{grouped_by}_{name}"), help))
                 .or_default()
-                .push((with_label(labels, key, value), count));
+                .push((with_label(labels, label_name, label_value), count));
         };
 
         for (outcome, requests) in outcomes(&group.counts) {
-            count(
+            add_counter(
                 "requests",
                 "Requests of the measure phase by outcome.",
                 "outcome",
@@ -103,10 +104,10 @@ impl Figures {
             );
         }
         for (status, responses) in &group.statuses {
-            count("responses", "Responses by status.", "status", status, *responses);
+            add_counter("responses", "Responses by status.", "status", status, *responses);
         }
         for failure in &group.failures {
-            count(
+            add_counter(
                 "errors",
                 "Failed requests by cause.",
                 "cause",
@@ -118,7 +119,7 @@ impl Figures {
             ("sent", group.counts.bytes_sent),
             ("received", group.counts.bytes_received),
         ] {
-            count(
+            add_counter(
                 "bytes",
                 "Bytes of requests and responses.",
                 "direction",
@@ -136,8 +137,8 @@ impl Figures {
         ] {
             if has_enough_samples(latency.count, f64::from(percentile) / 100.0) {
                 let labels = with_label(labels, "percentile", &percentile.to_string());
-                self.gauge(
-                    &format!("{by}_latency_seconds"),
+                self.add_gauge(
+                    &format!("{grouped_by}_latency_seconds"),
                     "Latency of successful requests.",
                     labels,
                     nanos as f64 / 1e9,
@@ -146,36 +147,41 @@ impl Figures {
         }
     }
 
-    fn add_service(&mut self, trial: &Labels, summary: &Summary) {
+    fn add_service(&mut self, trial_labels: &Labels, summary: &Summary) {
         let Some(breakdown) = &summary.breakdown else {
             return;
         };
-        for (by, groups) in [("load", &breakdown.loads), ("node", &breakdown.nodes)] {
+        for (grouped_by, groups) in [("load", &breakdown.loads), ("node", &breakdown.nodes)] {
             for group in groups {
-                self.add_group(by, &with_label(trial, by, &group.name), group);
+                self.add_group(
+                    grouped_by,
+                    &with_label(trial_labels, grouped_by, &group.name),
+                    group,
+                );
             }
         }
 
         for group in &breakdown.endpoints {
+            // An endpoint is named `load.step`, or just `load`.
             let (load, step) = group.name.split_once('.').unwrap_or((&group.name, ""));
-            let own = [
+            let endpoint_labels = [
                 label("load", load),
                 label("step", step),
                 label("request", &group.request),
             ];
-            self.add_group("endpoint", &[&trial[..], &own].concat(), group);
+            self.add_group("endpoint", &[&trial_labels[..], &endpoint_labels].concat(), group);
         }
 
         for program in &summary.programs {
-            let labels = with_label(trial, "program", &program.name);
+            let labels = with_label(trial_labels, "program", &program.name);
             let peak = program.rss.iter().copied().max().unwrap_or(0);
-            self.gauge(
+            self.add_gauge(
                 "program_peak_rss_bytes",
                 "Peak resident memory.",
                 labels.clone(),
                 peak as f64,
             );
-            self.gauge(
+            self.add_gauge(
                 "program_cpu_seconds",
                 "CPU time during the trial.",
                 labels,
@@ -188,8 +194,12 @@ impl Figures {
                 ("new_leader", failover.time_to_new_leader),
                 ("first_write", failover.time_to_first_write),
             ] {
-                let labels = with_label(&with_label(trial, "fault", &failover.fault), "until", until);
-                self.gauge(
+                let labels = with_label(
+                    &with_label(trial_labels, "fault", &failover.fault),
+                    "until",
+                    until,
+                );
+                self.add_gauge(
                     "failover_seconds",
                     "Time since a fault on the leader; NaN if not observed.",
                     labels,
@@ -199,22 +209,23 @@ impl Figures {
         }
     }
 
-    fn add(&mut self, run: &MeasuredRun) {
+    fn add_run(&mut self, run: &MeasuredRun) {
         let report = &run.report;
-        let of_run = |more: &[(&'static str, &str)]| {
+        let run_labels = |more: &[(&'static str, &str)]| {
             let own = [("run", report.run_id.as_str())];
             let all = own.iter().chain(more);
             all.map(|(name, value)| label(name, value)).collect::<Labels>()
         };
 
-        self.runs.push(of_run(&[
+        self.runs.push(run_labels(&[
             ("experiment", &report.name),
             ("target", &report.target),
             ("verdict", &report.verdict),
             ("seed", &report.seed.to_string()),
             ("plan", &report.plan),
         ]));
-        self.exit_codes.push((of_run(&[]), i64::from(report.exit_code)));
+        self.exit_codes
+            .push((run_labels(&[]), i64::from(report.exit_code)));
 
         for line in &report.expectations {
             let window = if line.when.is_empty() {
@@ -223,34 +234,35 @@ impl Figures {
                 &line.when
             };
             let held = line.held.map_or(f64::NAN, |held| f64::from(u8::from(held)));
-            let labels = of_run(&[("expectation", &line.text), ("window", window)]);
+            let labels = run_labels(&[("expectation", &line.text), ("window", window)]);
             self.held.push((labels, held));
         }
 
         for trial in &report.trials {
             let number = trial.number.to_string();
-            let of_trial = |name, value| of_run(&[("trial", &number), (name, value)]);
+            let trial_labels = |name, value| run_labels(&[("trial", &number), (name, value)]);
             if let Some(window) = trial.summary.window("always") {
                 self.requests.extend(
-                    outcomes(&window.counts).map(|(outcome, count)| (of_trial("outcome", outcome), count)),
+                    outcomes(&window.counts)
+                        .map(|(outcome, count)| (trial_labels("outcome", outcome), count)),
                 );
             }
-            self.add_service(&of_run(&[("trial", &number)]), &trial.summary);
-            if let Some(found) = &trial.correctness {
+            self.add_service(&run_labels(&[("trial", &number)]), &trial.summary);
+            if let Some(correctness) = &trial.correctness {
                 for (kind, count) in [
-                    ("lost", found.lost),
-                    ("wrong", found.wrong),
-                    ("duplicated", found.duplicated),
-                    ("conflicting", found.conflicting),
+                    ("lost", correctness.lost),
+                    ("wrong", correctness.wrong),
+                    ("duplicated", correctness.duplicated),
+                    ("conflicting", correctness.conflicting),
                 ] {
-                    self.findings.push((of_trial("kind", kind), count));
+                    self.findings.push((trial_labels("kind", kind), count));
                 }
             }
         }
 
         for (number, times) in &run.times {
-            let labels = of_run(&[("trial", &number.to_string())]);
-            for (all, histogram) in self.times.iter_mut().zip(times) {
+            let labels = run_labels(&[("trial", &number.to_string())]);
+            for (all, histogram) in self.histograms.iter_mut().zip(times) {
                 all.push((labels.clone(), histogram.clone()));
             }
         }
@@ -319,7 +331,7 @@ impl Collector for Figures {
                 "Time from the scheduled start of a request until the generator sent it.",
             ),
         ];
-        for ((name, help), samples) in histograms.into_iter().zip(&self.times) {
+        for ((name, help), samples) in histograms.into_iter().zip(&self.histograms) {
             let seconds = Unit::Seconds;
             let mut family = encoder.encode_descriptor(name, help, Some(&seconds), MetricType::Histogram)?;
             for (labels, times) in samples {

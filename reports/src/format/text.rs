@@ -23,6 +23,9 @@ pub(super) const FORMAT: Format = Format {
 const MAX_COLUMN_WIDTH: usize = 44;
 /// The width to which the headers of a wide table are wrapped.
 const HEADER_WIDTH: usize = 11;
+/// The least room in which the last column of a table of details wraps beside the numbers.
+const MIN_DETAILS_WIDTH: usize = 20;
+const ANSI_BOLD: &str = "1";
 
 /// A run on one screen.
 pub fn screen(report: &RunReport, options: Options<'_>) -> String {
@@ -54,7 +57,7 @@ fn render(detail: Detail, options: Options<'_>, write: impl FnOnce(&mut Document
         width: options.width.clamp(40, 200),
         color: options.color,
     };
-    terminal.blocks(Document::build(detail, 0, write).blocks(), 0);
+    terminal.write_blocks(Document::build(detail, 0, write).blocks(), 0);
     terminal.out
 }
 
@@ -65,46 +68,46 @@ struct Terminal {
 }
 
 impl Terminal {
-    /// `depth` counts the sections around the blocks.
-    fn blocks(&mut self, blocks: &[Block], depth: usize) {
+    /// `depth` is 1 within a section, one more for each fold inside that section, and otherwise 0.
+    fn write_blocks(&mut self, blocks: &[Block], depth: usize) {
         for (index, block) in blocks.iter().enumerate() {
             match block {
-                Block::Verdict(badge, reason, code) => self.verdict(badge, reason, *code),
-                Block::Title(title) => self.heading(title),
+                Block::Verdict(badge, reason, code) => self.write_verdict(badge, reason, *code),
+                Block::Title(title) => self.write_heading(title),
                 Block::Lead(text) | Block::Paragraph(text) => {
-                    self.wrapped(2, &text.plain(": "), text.badge.as_ref());
+                    self.write_wrapped(2, &text.plain(": "), text.badge.as_ref());
                 }
                 Block::Facts(facts) => {
                     let facts = facts.iter().map(|(name, value)| format!("{name} {value}"));
-                    self.wrapped(2, &facts.collect::<Vec<_>>().join("   "), None);
+                    self.write_wrapped(2, &facts.collect::<Vec<_>>().join("   "), None);
                 }
                 Block::Warnings(items) => {
                     for item in items {
-                        self.wrapped(2, &format!("! {}", item.plain(": ")), None);
+                        self.write_wrapped(2, &format!("! {}", item.plain(": ")), None);
                     }
                 }
                 Block::Lines(items) => {
                     for item in items {
-                        self.line(if depth > 1 { 4 } else { 2 }, &item.plain(": "), None);
+                        self.write_line(if depth > 1 { 4 } else { 2 }, &item.plain(": "), None);
                     }
                 }
                 Block::Table(table) => {
                     if index > 0 && matches!(blocks[index - 1], Block::Table(_)) {
                         self.out.push('\n');
                     }
-                    self.table(table);
+                    self.write_table(table);
                 }
                 Block::Sparkline(label, values, highest) => {
                     let bars = sparkline(values, self.width.saturating_sub(40).clamp(10, 60));
-                    self.line(2, &format!("{label:<17}{bars}  up to {highest}"), None);
+                    self.write_line(2, &format!("{label:<17}{bars}  up to {highest}"), None);
                 }
                 Block::Fold(group) if depth > 0 => {
-                    self.line(2, &group.heading, None);
-                    self.blocks(&group.blocks, depth + 1);
+                    self.write_line(2, &group.heading, None);
+                    self.write_blocks(&group.blocks, depth + 1);
                 }
                 Block::Section(group) | Block::Fold(group) | Block::View(group) => {
-                    self.heading(&group.heading);
-                    self.blocks(&group.blocks, usize::from(matches!(block, Block::Section(_))));
+                    self.write_heading(&group.heading);
+                    self.write_blocks(&group.blocks, usize::from(matches!(block, Block::Section(_))));
                 }
                 Block::Note(_)
                 | Block::Tiles(_)
@@ -115,23 +118,24 @@ impl Terminal {
         }
     }
 
-    fn verdict(&mut self, badge: &Badge, reason: &str, code: u8) {
-        let (word, exit) = (sanitize(&badge.word), format!("exit {code}"));
+    fn write_verdict(&mut self, badge: &Badge, reason: &str, code: u8) {
+        let word = sanitize(&badge.word);
+        let exit = format!("exit {code}");
         let indent = length(&word) + 2;
         let room = self.width.saturating_sub(indent + 2 + exit.len());
         let mut lines = wrap(&sanitize(reason), room).into_iter();
-        let word = self.styled(&format!("1;{}", color(badge.tone)), &word);
+        let word = self.styled(&format!("{ANSI_BOLD};{}", ansi_color(badge.tone)), &word);
         let first = lines.next().unwrap_or_default();
         self.out.push_str(&format!("{word}  {first:room$}  {exit}\n"));
-        lines.for_each(|line| self.line(indent, &line, None));
+        lines.for_each(|line| self.write_line(indent, &line, None));
     }
 
-    fn heading(&mut self, text: &str) {
+    fn write_heading(&mut self, text: &str) {
         if text.is_empty() {
             return self.out.push('\n');
         }
         let gap = if self.out.is_empty() { "" } else { "\n" };
-        let text = self.styled("1", &sanitize(text));
+        let text = self.styled(ANSI_BOLD, &sanitize(text));
         self.out.push_str(&format!("{gap}{text}\n"));
     }
 
@@ -145,70 +149,73 @@ impl Terminal {
     }
 
     /// One line, in which `badge` is coloured.
-    fn line(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
+    fn write_line(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
         let mut line = format!("{:indent$}{}", "", sanitize(text));
         if let Some(badge) = badge {
             let word = badge.plain();
-            line = line.replacen(&word, &self.styled(color(badge.tone), &word), 1);
+            line = line.replacen(&word, &self.styled(ansi_color(badge.tone), &word), 1);
         }
         self.out.push_str(line.trim_end());
         self.out.push('\n');
     }
 
-    fn wrapped(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
+    fn write_wrapped(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
+        // Lines that continue a badge or a warning (`! `) are indented, so that its start stands out.
         let has_hanging_indent = badge.is_some() || text.starts_with("! ");
         let lines = wrap(&sanitize(text), self.width.saturating_sub(indent));
         for (index, line) in lines.iter().enumerate() {
             match index {
-                0 => self.line(indent, line, badge),
-                _ => self.line(indent + 2 * usize::from(has_hanging_indent), line, None),
+                0 => self.write_line(indent, line, badge),
+                _ => self.write_line(indent + 2 * usize::from(has_hanging_indent), line, None),
             }
         }
     }
 
-    fn table(&mut self, table: &Table) {
+    fn write_table(&mut self, table: &Table) {
         let plain = |row: &Vec<Text>| row.iter().map(|cell| cell.plain(" ")).collect();
         let rows: Vec<Vec<String>> = table.rows.iter().map(plain).collect();
         match table.layout {
-            Layout::Records => self.records(table, &rows),
-            Layout::Details => self.details(table, &rows),
-            Layout::Words => self.words(table, &rows),
-            Layout::Numbers | Layout::Dense | Layout::Verdicts => self.numbers(table, &rows),
+            Layout::Records => self.write_records_table(table, &rows),
+            Layout::Details => self.write_details_table(table, &rows),
+            Layout::Words => self.write_words_table(table, &rows),
+            Layout::Numbers | Layout::Dense | Layout::Verdicts => self.write_numbers_table(table, &rows),
         }
     }
 
+    /// Whether `line` fits after the usual indent of two.
     fn fits(&self, line: &str) -> bool {
         length(line) + 2 <= self.width
     }
 
     /// If the table is too wide, wraps its headers, and then continues below with the columns that do not fit.
-    fn numbers(&mut self, table: &Table, rows: &[Vec<String>]) {
+    fn write_numbers_table(&mut self, table: &Table, rows: &[Vec<String>]) {
         let columns = table.head.len();
-        let numeric = columns - usize::from(table.layout == Layout::Verdicts);
-        let widest = MAX_COLUMN_WIDTH.max(self.width * 2 / 5);
+        // The last column of a table of verdicts holds words, which are aligned to the left.
+        let numeric_end = columns - usize::from(table.layout == Layout::Verdicts);
+        let max_column_width = MAX_COLUMN_WIDTH.max(self.width * 2 / 5);
         // Lays out the first column, which names the rows, and the columns `from..to`.
-        let lines = |head: &[Vec<String>], from: usize, to: usize| {
+        let lay_out = |head: &[Vec<String>], from: usize, to: usize| {
             let part = |row: &Vec<String>| {
                 let rest = row.iter().take(to).skip(from);
                 row.iter().take(1).chain(rest).cloned().collect()
             };
             let cells: Vec<Vec<String>> = head.iter().chain(rows).map(part).collect();
-            let right_aligned: Vec<usize> = (1..=to.min(numeric).saturating_sub(from)).collect();
-            align(&cells, &right_aligned, widest)
+            let right_aligned: Vec<usize> = (1..=to.min(numeric_end).saturating_sub(from)).collect();
+            align(&cells, &right_aligned, max_column_width)
         };
         let mut head = vec![table.head.clone()];
-        if !lines(&head, 1, columns).iter().all(|line| self.fits(line)) {
+        if !lay_out(&head, 1, columns).iter().all(|line| self.fits(line)) {
             head = wrapped_head(&table.head);
         }
         let mut from = 1;
         while from < columns {
-            let fits = |to: &usize| lines(&head, from, *to).iter().all(|line| self.fits(line));
+            let fits = |to: &usize| lay_out(&head, from, *to).iter().all(|line| self.fits(line));
             // As many columns as fit, and at least one.
             let to = (from + 2..=columns).take_while(fits).last().unwrap_or(from + 1);
-            for (index, line) in lines(&head, from, to).iter().enumerate() {
+            for (index, line) in lay_out(&head, from, to).iter().enumerate() {
                 let row = index.checked_sub(head.len()).map(|row| &table.rows[row]);
                 if !line.is_empty() {
-                    self.line(2, line, row.and_then(|row| badge(row)));
+                    self.write_line(2, line, row.and_then(|row| first_badge(row)));
                 }
             }
             from = to;
@@ -216,61 +223,71 @@ impl Terminal {
     }
 
     /// The last column wraps beside the numbers, or goes below them if there is no room.
-    fn details(&mut self, table: &Table, rows: &[Vec<String>]) {
-        let last = table.head.len() - 1;
-        let all = || std::iter::once(&table.head).chain(rows);
+    fn write_details_table(&mut self, table: &Table, rows: &[Vec<String>]) {
+        let last_column = table.head.len() - 1;
+        let head_and_rows = || std::iter::once(&table.head).chain(rows);
         let lines = grid(
-            &all().map(|row| row[..last].to_vec()).collect::<Vec<_>>(),
-            &(1..last).collect::<Vec<_>>(),
+            &head_and_rows()
+                .map(|row| row[..last_column].to_vec())
+                .collect::<Vec<_>>(),
+            &(1..last_column).collect::<Vec<_>>(),
         );
-        let badges = std::iter::once(None).chain(table.rows.iter().map(|row| badge(row)));
-        for ((line, row), badge) in lines.iter().zip(all()).zip(badges) {
+        let badges = std::iter::once(None).chain(table.rows.iter().map(|row| first_badge(row)));
+        for ((line, row), badge) in lines.iter().zip(head_and_rows()).zip(badges) {
             let indent = length(line) + 4;
-            let whole = format!("{line}  {}", row[last]);
+            let whole = format!("{line}  {}", row[last_column]);
             if self.fits(&whole) {
-                self.line(2, &whole, badge);
-            } else if indent + 20 > self.width {
-                self.line(2, line, badge);
-                self.wrapped(4, &row[last], badge);
+                self.write_line(2, &whole, badge);
+            } else if indent + MIN_DETAILS_WIDTH > self.width {
+                self.write_line(2, line, badge);
+                self.write_wrapped(4, &row[last_column], badge);
             } else {
-                let mut parts = row[last].split_inclusive(", ");
-                self.line(2, &format!("{line}  {}", parts.next().unwrap_or_default()), badge);
-                parts.for_each(|part| self.wrapped(indent, part, None));
+                let mut parts = row[last_column].split_inclusive(", ");
+                self.write_line(2, &format!("{line}  {}", parts.next().unwrap_or_default()), badge);
+                parts.for_each(|part| self.write_wrapped(indent, part, None));
             }
         }
     }
 
     /// A row that is too long continues below its first two cells, so that it does not tear the columns apart.
-    fn words(&mut self, table: &Table, rows: &[Vec<String>]) {
-        let is_long = |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > MAX_COLUMN_WIDTH);
-        let aligned = |row: &Vec<String>| row[..if is_long(row) { 1 } else { row.len() }].to_vec();
+    fn write_words_table(&mut self, table: &Table, rows: &[Vec<String>]) {
+        let has_long_second_cell =
+            |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > MAX_COLUMN_WIDTH);
+        let aligned =
+            |row: &Vec<String>| row[..if has_long_second_cell(row) { 1 } else { row.len() }].to_vec();
         let lines = grid(&rows.iter().map(aligned).collect::<Vec<_>>(), &[]);
-        let first = rows
+        let first_width = rows
             .iter()
             .map(|row| length(&row[0]))
             .max()
             .unwrap_or(0)
             .min(MAX_COLUMN_WIDTH);
+        // Below the second column, unless the first is so wide that this would waste the line.
+        let continuation_indent = first_width.min(9) + 4;
         for ((line, row), cells) in lines.iter().zip(rows).zip(&table.rows) {
             // A row stays on one line if it has a single cell, or if its second cell is short and the line fits.
-            if row.len() < 2 || !is_long(row) && self.fits(line) {
-                self.line(2, line, badge(cells));
+            if row.len() < 2 || !has_long_second_cell(row) && self.fits(line) {
+                self.write_line(2, line, first_badge(cells));
             } else {
-                self.line(2, &format!("{:first$}  {}", row[0], row[1]), badge(cells));
-                self.wrapped(first.min(9) + 4, &row[2..].join("  "), None);
+                self.write_line(
+                    2,
+                    &format!("{:first_width$}  {}", row[0], row[1]),
+                    first_badge(cells),
+                );
+                self.write_wrapped(continuation_indent, &row[2..].join("  "), None);
             }
             let mut spans = cells.iter().flat_map(|cell| &cell.spans);
             if let Some(link) = spans.find_map(|span| span.link.as_ref()) {
-                self.line(first.min(9) + 4, &format!("see {link}"), None);
+                self.write_line(continuation_indent, &format!("see {link}"), None);
             }
         }
     }
 
-    fn records(&mut self, table: &Table, rows: &[Vec<String>]) {
+    fn write_records_table(&mut self, table: &Table, rows: &[Vec<String>]) {
         for (row, cells) in rows.iter().zip(&table.rows) {
-            self.wrapped(2, &format!("{}: {}", row[0], cells[0].note), badge(cells));
+            self.write_wrapped(2, &format!("{}: {}", row[0], cells[0].note), first_badge(cells));
             for cell in &cells[1..] {
-                self.wrapped(4, &cell.note, None);
+                self.write_wrapped(4, &cell.note, None);
             }
             let fields = table
                 .head
@@ -279,7 +296,7 @@ impl Terminal {
                 .skip(1)
                 .filter(|(_, value)| !value.is_empty());
             let fields: Vec<String> = fields.map(|(name, value)| format!("{name} {value}")).collect();
-            self.wrapped(4, &fields.join(", "), None);
+            self.write_wrapped(4, &fields.join(", "), None);
         }
     }
 }
@@ -288,11 +305,11 @@ fn length(text: &str) -> usize {
     text.chars().count()
 }
 
-fn badge(row: &[Text]) -> Option<&Badge> {
+fn first_badge(row: &[Text]) -> Option<&Badge> {
     row.iter().find_map(|cell| cell.badge.as_ref())
 }
 
-const fn color(tone: Tone) -> &'static str {
+const fn ansi_color(tone: Tone) -> &'static str {
     match tone {
         Tone::Good => "32",
         Tone::Bad => "31",
@@ -303,13 +320,13 @@ const fn color(tone: Tone) -> &'static str {
 /// Headers on as many lines as keep them narrow, aligned to the bottom.
 fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
     let names: Vec<Vec<String>> = head.iter().map(|name| wrap(name, HEADER_WIDTH)).collect();
-    let lines = names.iter().map(Vec::len).max().unwrap_or(0);
+    let line_count = names.iter().map(Vec::len).max().unwrap_or(0);
     let cell = |name: &Vec<String>, line: usize| {
-        let at = (line + name.len()).checked_sub(lines);
+        let at = (line + name.len()).checked_sub(line_count);
         at.map(|at| name[at].clone()).unwrap_or_default()
     };
     let line = |line| names.iter().map(|name| cell(name, line)).collect();
-    (0..lines).map(line).collect()
+    (0..line_count).map(line).collect()
 }
 
 /// Rows with aligned columns; those in `right_aligned` are aligned to the right.
@@ -317,7 +334,7 @@ pub fn grid(rows: &[Vec<String>], right_aligned: &[usize]) -> Vec<String> {
     align(rows, right_aligned, MAX_COLUMN_WIDTH)
 }
 
-fn align(rows: &[Vec<String>], right_aligned: &[usize], widest: usize) -> Vec<String> {
+fn align(rows: &[Vec<String>], right_aligned: &[usize], max_column_width: usize) -> Vec<String> {
     let rows: Vec<Vec<String>> = rows
         .iter()
         .map(|row| row.iter().map(|cell| sanitize(cell)).collect())
@@ -330,7 +347,7 @@ fn align(rows: &[Vec<String>], right_aligned: &[usize], widest: usize) -> Vec<St
                 .map(|cell| cell.chars().count())
                 .max()
                 .unwrap_or(0)
-                .min(widest)
+                .min(max_column_width)
         })
         .collect();
     let line = |row: &Vec<String>| {

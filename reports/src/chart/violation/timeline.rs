@@ -4,21 +4,26 @@
 
 use tally_history::{FaultRecord, Step};
 
-use super::{CHAR_WIDTH, Clock, LINE_HEIGHT, Svg, operation_label, wrap};
+use super::{CHAR_WIDTH, Clock, HEIGHTS_FROM_CONTENT, LINE_HEIGHT, Svg, operation_label, wrap};
 use crate::chart::faults::Band;
 use crate::chart::{Chart, Drawing, LegendEntry, Panel, Style};
 use crate::error::Error;
 use crate::run_report::Violation;
 
+const OPERATION: Style = Style::Series(0);
+const BLAMED_OPERATION: Style = Style::Series(1);
+const MAX_LABEL_LINES: usize = 6;
 /// The most faults that are drawn.
 const MAX_FAULTS: usize = 8;
 /// Room above the lanes for the numbers of faults.
-const TOP: i32 = 18;
+const LANES_TOP: i32 = 18;
 
 struct Fault<'a> {
+    /// Only its label and style are used, not its times.
     band: Band,
     name: &'a str,
     from: u64,
+    /// When it was healed, or `u64::MAX` if it never was.
     to: u64,
 }
 
@@ -41,6 +46,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
     let steps = &violation.evidence;
     let mut lanes = Vec::<Vec<&Step>>::new();
     for step in steps {
+        // An operation without a client gets a lane of its own.
         match lanes
             .iter_mut()
             .find(|lane| client(step).is_some() && client(lane[0]) == client(step))
@@ -55,8 +61,8 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
         .flat_map(|step| [step.sent, step.done])
         .flatten()
         .collect();
-    let first = events.iter().copied().min();
-    let last = events.iter().copied().max();
+    let first_event = events.iter().copied().min();
+    let last_event = events.iter().copied().max();
 
     // Only faults that overlap the operations in time are drawn.
     let faults = faults.iter().enumerate().filter_map(|(index, fault)| {
@@ -65,7 +71,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
             .healed
             .as_ref()
             .map_or(u64::MAX, |healed| healed.at.max(from));
-        (from <= last? && first? <= to).then(|| Fault {
+        (from <= last_event? && first_event? <= to).then(|| Fault {
             band: Band::of(index, fault, 0.0),
             name: &fault.name,
             from,
@@ -83,8 +89,8 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
     events.dedup();
 
     let mut legend = vec![
-        LegendEntry::filled(Style::Series(0), "area", "operation, from request to response"),
-        LegendEntry::filled(Style::Series(1), "area", "\u{2717} its result is impossible"),
+        LegendEntry::filled(OPERATION, "area", "operation, from request to response"),
+        LegendEntry::filled(BLAMED_OPERATION, "area", "\u{2717} its result is impossible"),
     ];
     legend.extend(faults.iter().map(|fault| {
         LegendEntry::filled(
@@ -102,7 +108,11 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
         events,
         clock,
     };
-    let panel = Panel::new("", [0, 0], |size| Ok(layout.draw(size.width as i32)))?;
+    let panel = Panel::new(
+        "",
+        HEIGHTS_FROM_CONTENT,
+        |size| Ok(layout.draw(size.width as i32)),
+    )?;
     Ok(Chart::new(
         "Timeline",
         "Events are in the order of time, but not to scale.",
@@ -145,14 +155,14 @@ impl Layout<'_> {
             4
         };
         // Each event gets an equal share of the width, and is drawn in the middle of it.
-        let x = |at: u64| {
+        let x_of = |at: u64| {
             let place = self.events.partition_point(|event| *event < at) as i32;
             (left_margin + (width - left_margin) * (2 * place + 1) / (2 * self.events.len().max(1) as i32))
                 .min(width - 4)
         };
 
         let mut foreground = Svg::default();
-        let mut y = TOP;
+        let mut y = LANES_TOP;
         for lane in &self.lanes {
             foreground.path("s-g", &format!("M0 {y}H{width}"));
             if let Some(client) = client(lane[0]) {
@@ -161,25 +171,30 @@ impl Layout<'_> {
                 foreground.text("f-t", 0, y + LINE_HEIGHT, "final read");
             }
             for step in lane {
-                let from = x(step.sent.or(step.done).unwrap_or(0));
-                let to = x(step.done.unwrap_or(u64::MAX));
+                let from = x_of(step.sent.or(step.done).unwrap_or(0));
+                // An operation that never completed runs to the right edge.
+                let to = x_of(step.done.unwrap_or(u64::MAX));
                 let lines = wrap(&self.label(step), width - left_margin - 4);
-                let longest = lines
+                let longest_line = lines
                     .iter()
                     .map(|line| line.chars().count() as i32)
                     .max()
                     .unwrap_or(0);
-                for line in lines.iter().take(6) {
+                for line in lines.iter().take(MAX_LABEL_LINES) {
                     y += LINE_HEIGHT;
                     foreground.text(
                         "v-text v-halo",
-                        from.min(width - 4 - longest * CHAR_WIDTH),
+                        from.min(width - 4 - longest_line * CHAR_WIDTH),
                         y,
                         line,
                     );
                 }
-                let style = Style::Series((self.blamed == Some(step)).into());
-                foreground.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);
+                let style = if self.blamed == Some(step) {
+                    BLAMED_OPERATION
+                } else {
+                    OPERATION
+                };
+                foreground.rect(&style.fill_class(), from, y + 6, (to - from).max(4), 10);
                 y += 24;
             }
         }
@@ -187,31 +202,32 @@ impl Layout<'_> {
         let mut svg = Svg::default();
         let mut next_free_x = 0;
         for fault in &self.faults {
-            let from = x(fault.from);
+            let from = x_of(fault.from);
             svg.rect(
-                &fault.band.style().class("f"),
+                &fault.band.style().fill_class(),
                 from,
-                TOP,
-                (x(fault.to) - from).max(4),
-                y - TOP,
+                LANES_TOP,
+                (x_of(fault.to) - from).max(4),
+                y - LANES_TOP,
             );
-            svg.path("s-edge", &format!("M{from} {TOP}V{y}"));
-            let length = (fault.band.label.len() as i32 + 1) * CHAR_WIDTH;
-            next_free_x = from.max(next_free_x).min(width - length) + length;
-            svg.text("f-t", next_free_x - length, TOP - 5, &fault.band.label);
+            svg.path("s-edge", &format!("M{from} {LANES_TOP}V{y}"));
+            let label_width = (fault.band.label.len() as i32 + 1) * CHAR_WIDTH;
+            let label_x = from.max(next_free_x).min(width - label_width);
+            next_free_x = label_x + label_width;
+            svg.text("f-t", label_x, LANES_TOP - 5, &fault.band.label);
         }
 
         // The time axis: a grid line for each event, and a label where there is room.
         svg.path("s-a", &format!("M0 {y}H{width}"));
         next_free_x = 0;
         for at in &self.events {
-            svg.path("s-g", &format!("M{} {TOP}V{y}", x(*at)));
+            svg.path("s-g", &format!("M{} {LANES_TOP}V{y}", x_of(*at)));
             let label = self.clock.show(*at);
-            let half = label.len() as i32 * CHAR_WIDTH / 2;
-            if x(*at) - half >= next_free_x && x(*at) + half <= width {
-                svg.path("s-a", &format!("M{} {y}v4", x(*at)));
-                svg.text("f-t v-middle", x(*at), y + LINE_HEIGHT, &label);
-                next_free_x = x(*at) + half + CHAR_WIDTH;
+            let half_width = label.len() as i32 * CHAR_WIDTH / 2;
+            if x_of(*at) - half_width >= next_free_x && x_of(*at) + half_width <= width {
+                svg.path("s-a", &format!("M{} {y}v4", x_of(*at)));
+                svg.text("f-t v-middle", x_of(*at), y + LINE_HEIGHT, &label);
+                next_free_x = x_of(*at) + half_width + CHAR_WIDTH;
             }
         }
 
