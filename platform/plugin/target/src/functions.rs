@@ -26,7 +26,9 @@ const DEPLOY_TIMEOUT: Duration = Duration::from_mins(1);
 /// The compiled modules of an experiment, and the expressions that call them.
 #[derive(Debug, Default)]
 pub struct Functions {
+    /// The bytes and the compiled form of each module, by function name.
     modules: BTreeMap<String, (Vec<u8>, Program)>,
+    /// The version of every function, including the synthetic ones.
     versions: Versions,
     expressions: Vec<CallingExpression>,
 }
@@ -50,6 +52,7 @@ impl Functions {
         }
 
         functions.expressions = calling_expressions(experiment);
+        // `echo` is built in, unless the experiment defines its own.
         let calls_echo =
             |calling: &CallingExpression| calling.expression.calls().any(|(name, _)| name == ECHO);
         if !functions.versions.contains_key(ECHO) && functions.expressions.iter().any(calls_echo) {
@@ -71,15 +74,12 @@ impl Functions {
     /// If an answer is not the one that the file states, or a module cannot be run.
     pub fn oracle(&self, cx: &dyn Context) -> Result<Oracle, TrialError> {
         let mut oracle = Oracle::default();
-        for (
-            computed_count,
-            CallingExpression {
+        for (computed_count, calling) in self.expressions.iter().enumerate() {
+            let CallingExpression {
                 text,
                 expression,
                 answer,
-            },
-        ) in self.expressions.iter().enumerate()
-        {
+            } = calling;
             cx.status(&format!(
                 "computing the answers of functions: {computed_count} of {}",
                 self.expressions.len()
@@ -119,11 +119,11 @@ impl Functions {
     pub(crate) fn deploy(&self, world: &dyn World) -> Result<(), String> {
         let mut client = Client::new(world.http(), DEPLOY_TIMEOUT);
         // The gateway refuses calls of an ambiguous name, which must not count against the platform.
-        for name in self
+        let synthetic_names = self
             .versions
             .keys()
-            .filter(|name| !self.modules.contains_key(*name))
-        {
+            .filter(|name| !self.modules.contains_key(*name));
+        for name in synthetic_names {
             let reply = client.get(&format!("/v1/functions/{name}"));
             if reply.map_err(|error| error.to_string())?.status == 200 {
                 return Err(format!(
@@ -148,6 +148,7 @@ impl Functions {
                     reply.status
                 ));
             };
+            // Expressions cannot call a function that was deployed to serve HTTP, even if the module is the same.
             if deployed.version != self.versions[name] || deployed.http {
                 return Err(format!(
                     "the platform has another function `{name}`; replace it with `tally deploy`, or leave out --attach"
@@ -158,7 +159,8 @@ impl Functions {
     }
 }
 
-/// A failure must be the stated answer. Otherwise a broken function would pass, since the platform reports it correctly.
+/// Checks the computed answer against the one that the experiment states. A failure is accepted only if it is stated:
+/// otherwise a broken function would pass, since the platform reports its failure correctly.
 fn check_answer(actual: &Reference, stated: Option<&Outcome>) -> Result<(), String> {
     let problem = match stated {
         Some(stated) if *stated != actual.outcome => format!("not the `answer` {stated}"),

@@ -29,16 +29,19 @@ pub(crate) struct Address {
     pub tag: String,
     pub trial: u32,
     /// How many agents share the requests; 0 if this process sends them itself.
+    #[deprecated = "agent_count"]
     pub agents: u32,
 }
 
 impl Address {
     /// The idempotency key of a request: unique, and the same for every sender.
+    #[deprecated = "idempotency_key"]
     pub(super) fn key(&self, n: u64) -> String {
         format!("{}-{}-{n}", self.tag, self.trial)
     }
 
     /// The name of an agent's answer stream, so that it receives only the answers to its own requests of this trial.
+    #[deprecated = "stream_tag"]
     pub(super) fn stream(&self, agent: u32) -> String {
         if self.agents == 0 {
             return format!("{}-{}", self.tag, self.trial);
@@ -46,7 +49,7 @@ impl Address {
         format!("{}-{}-agent-{agent}", self.tag, self.trial)
     }
 
-    /// A request as it is sent, always with the same bytes where the platform compares them.
+    /// Builds a submission. First attempts and resubmissions both use it, so that the platform sees the same request.
     pub(super) fn submission<'a>(
         &'a self,
         expression: &'a str,
@@ -77,14 +80,14 @@ pub(crate) struct Requests {
 enum Origin {
     /// The scheduled requests of a plan.
     Plan(Arc<Plan>),
-    /// The users' requests in round-robin order, numbered from `first`. Each user belongs to one agent.
+    /// The users' requests in round-robin order, numbered from `first_number`. Each user belongs to one agent.
     Closed {
-        first: u64,
+        first_number: u64,
         users: u32,
         /// The index of the load in the experiment.
         load: u16,
         /// A user's think time in nanoseconds.
-        think: u64,
+        think_ns: u64,
         requests: Arc<Vec<Payload>>,
     },
 }
@@ -95,7 +98,7 @@ impl Source for Requests {
             Origin::Plan(plan) => self.share.len(plan.schedule.len() as u64) as usize,
             Origin::Closed { requests, users, .. } => {
                 let rounds = requests.len() / (*users).max(1) as usize;
-                rounds * self.users(*users)
+                rounds * self.own_user_count(*users)
             }
         }
     }
@@ -110,14 +113,18 @@ impl Source for Requests {
                 }
             }
             Origin::Closed {
-                first, users, think, ..
+                first_number,
+                users,
+                think_ns,
+                ..
             } => {
-                let own_users = self.users(*users).max(1);
+                // In each round, every user sends one request. `index` counts only the requests of this share.
+                let own_users = self.own_user_count(*users).max(1);
                 let (round, user) = (index / own_users, self.share.nth((index % own_users) as u64));
                 ScheduledRequest {
-                    n: first + round as u64 * u64::from(*users) + user,
+                    n: first_number + round as u64 * u64::from(*users) + user,
                     // In a closed loop this field carries the think time.
-                    due_ns: *think,
+                    due_ns: *think_ns,
                 }
             }
         }
@@ -130,8 +137,12 @@ impl Source for Requests {
                 .schedule
                 .get(n)
                 .map(|planned| (planned.payload, planned.seed)),
-            Origin::Closed { first, requests, .. } => requests
-                .get((n - first) as usize)
+            Origin::Closed {
+                first_number,
+                requests,
+                ..
+            } => requests
+                .get((n - first_number) as usize)
                 .map(|request| (request.text.as_str(), request.seed)),
         };
         let Some((expression, work_key)) = payload else {
@@ -147,7 +158,7 @@ impl Source for Requests {
 
 impl Requests {
     /// How many of `users` belong to this share.
-    fn users(&self, users: u32) -> usize {
+    fn own_user_count(&self, users: u32) -> usize {
         self.share.len(u64::from(users)) as usize
     }
 
@@ -162,13 +173,13 @@ impl Requests {
                 agent: Share::part_of_request(n, agents),
             }),
             Origin::Closed {
-                first,
+                first_number,
                 users,
                 load,
                 requests,
                 ..
             } => {
-                let offset = n.checked_sub(*first)?;
+                let offset = n.checked_sub(*first_number)?;
                 let request = requests.get(usize::try_from(offset).ok()?)?;
                 Some(PlannedRequest {
                     load: *load,
@@ -182,9 +193,10 @@ impl Requests {
 }
 
 /// One lane for all open loads and one for each closed load, with this process's share of the plan.
+#[deprecated = "from_plan"]
 pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Vec<Lane<Requests>>> {
     let mut lanes = Vec::new();
-    let mut add = |origin, mode, capacity| -> std::io::Result<()> {
+    let mut add_lane = |origin, mode, answer_capacity| -> std::io::Result<()> {
         let requests = Requests {
             address: address.clone(),
             share,
@@ -194,22 +206,23 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
             lanes.push(Lane {
                 source: requests,
                 mode,
-                control: Control::new(capacity)?,
+                control: Control::new(answer_capacity)?,
             });
         }
         Ok(())
     };
-    add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
+    // Open loads do not wait for answers, so the smallest answer queue will do.
+    add_lane(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
     let mut next_number = plan.schedule.len() as u64;
     for load in &plan.closed {
         let requests = closed_load_payloads(load);
-        let first = next_number;
+        let first_number = next_number;
         next_number += requests.len() as u64;
         let origin = Origin::Closed {
-            first,
+            first_number,
             users: load.users,
             load: load.load as u16,
-            think: load.think,
+            think_ns: load.think,
             requests: Arc::new(requests),
         };
         let users = share.len(u64::from(load.users)) as u32;
@@ -217,7 +230,7 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
             users,
             wait_for_result: true,
         };
-        add(origin, mode, ANSWER_CAPACITY)?;
+        add_lane(origin, mode, ANSWER_CAPACITY)?;
     }
     Ok(lanes)
 }
@@ -243,7 +256,7 @@ pub(super) fn run(
     deadline: Duration,
     on_sent: &(dyn Fn(Sent) + Sync),
 ) -> Result<Report, LoadError> {
-    let (live, finished) = sync_channel(SENT_CAPACITY);
+    let (finished_sender, finished) = sync_channel(SENT_CAPACITY);
     let options = Options {
         start,
         deadline,
@@ -252,12 +265,13 @@ pub(super) fn run(
         extract_ticket: Some(ticket),
         connections_min: 32,
         connections_max: 1_024,
+        // A 429 is a definite refusal. After a 503 the outcome is unknown, and the idempotency key makes a retry safe.
         retry: RetryPolicy {
             retries_429_and_503: false,
             retries_503: true,
             ..RetryPolicy::default()
         },
-        live_records: Some(live),
+        live_records: Some(finished_sender),
         keeps_records: false,
         ..Options::to(lane.source.address.target)
     };

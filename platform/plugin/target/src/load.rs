@@ -39,10 +39,11 @@ pub(crate) struct PlatformLoad<'a> {
     world: &'a dyn World,
     driver: LoadDriver,
     recorder: Recorder,
+    /// Reports that the stream has missed answers, which trigger a reread.
     missed: Missed,
     /// Whether any expression calls a function.
     has_calls: bool,
-    /// None if agents receive the answers.
+    /// The answer stream, from `connect` until `listen` takes it. `None` if agents receive the answers.
     subscription: Mutex<Option<Subscription>>,
 }
 
@@ -118,6 +119,7 @@ impl Load for PlatformLoad<'_> {
             if let Some((stream, answers)) = subscription {
                 scope.spawn(move || {
                     self.driver.listen(&answers, drained, &|event| self.record(event));
+                    // Moves the stream into this thread, which keeps it open until here.
                     drop(stream);
                 });
             }
@@ -157,7 +159,8 @@ impl Load for PlatformLoad<'_> {
 
     /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.
     fn drain(&self) {
-        let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
+        let trial = self.trial;
+        let planned_drain = trial.plan.phases.drain;
         let now = || tally_model::Instant::from_nanos(trial.now());
         let slowest_operation = if self.has_calls {
             Operation::Call
@@ -167,7 +170,7 @@ impl Load for PlatformLoad<'_> {
         let platform = trial.experiment.platform();
         let mut deadline = DrainDeadline::new(
             now(),
-            drain,
+            planned_drain,
             &platform.timing_of(platform.layer_of(slowest_operation)),
         );
 
@@ -181,7 +184,7 @@ impl Load for PlatformLoad<'_> {
         let mut next_reread = Instant::now() + REREAD_INTERVAL;
         while !self.recorder.outstanding().is_empty() {
             if trial.is_cancelled() {
-                deadline.shorten(now(), CANCELLATION_GRACE.min(drain));
+                deadline.shorten(now(), CANCELLATION_GRACE.min(planned_drain));
             }
             end_reason = deadline.check(now(), self.recorder.counts().answered);
             if end_reason.is_some() {
@@ -196,6 +199,7 @@ impl Load for PlatformLoad<'_> {
 
         let pending = rereader.read_outstanding();
         if end_reason == Some(DrainEnd::StillAnswering) {
+            // Answers were still arriving, so the remaining requests are late rather than lost.
             self.recorder
                 .for_each_open(&pending, |request| request.overdue = true);
         } else {
@@ -218,7 +222,8 @@ impl Load for PlatformLoad<'_> {
 
     /// Writes the platform's events, shifted to trial time, and uses them to add detection and recovery to `faults`.
     fn complete(&self, faults: &mut [FaultRecord]) {
-        let (trial, trial_start) = (self.trial, self.trial.start().unix_ns);
+        let trial = self.trial;
+        let trial_start = trial.start().unix_ns;
         let mut observations = self.world.observations();
         for observation in &mut observations {
             observation.at =

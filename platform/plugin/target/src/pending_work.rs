@@ -25,21 +25,23 @@ impl PendingWork {
             return;
         };
         let tasks = expression.dag().tasks;
-        let operators = tasks.iter().filter_map(|task| platform.work_of(task.operation));
-        let calls = expression
+        let operator_times = tasks.iter().filter_map(|task| platform.work_of(task.operation));
+        let call_times = expression
             .calls()
             .filter_map(|(name, _)| platform.functions.get(name).copied());
-        let service_times: Vec<Work> = operators.chain(calls).collect();
+        let service_times: Vec<Work> = operator_times.chain(call_times).collect();
 
         let drift = platform.scaling.drift.map_or(1.0, |drift| drift.factor.max(1.0));
         // If the replicas repeat the work (`work.replicas`), it counts twice.
         let mean = |work: &Work| work.mean.mul_f64(drift) * (1 + u32::from(work.replicas));
         let total: Duration = service_times.iter().map(mean).sum();
         let shortest = service_times.iter().map(mean).min().unwrap_or_default();
-        let random = service_times
+        let random_times = service_times
             .iter()
             .filter(|work| !matches!(work.distribution, WorkDistribution::Fixed));
-        let longest_draw_excess = random.map(mean).max().unwrap_or_default() * (MAX_SERVICE_TIME_FACTOR - 1);
+        // `total` already includes the mean of that task once.
+        let longest_draw_excess =
+            random_times.map(mean).max().unwrap_or_default() * (MAX_SERVICE_TIME_FACTOR - 1);
 
         self.longest_request = self.longest_request.max(total + longest_draw_excess);
         // One task completes the request. Assuming that it is the shortest gives the longest silence.
@@ -47,6 +49,7 @@ impl PendingWork {
     }
 
     /// The time that may pass without an answer. The longest request counts twice, because a crash makes a task start again.
+    #[deprecated = "max_silence"]
     pub(crate) fn silence(self) -> Duration {
         self.longest_request * 2 + self.intermediate_tasks
     }

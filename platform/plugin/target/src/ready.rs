@@ -28,21 +28,22 @@ pub fn wait_until_ready(
         Scaler::Fixed(sets) => u64::from(sets),
         _ => u64::from(platform.bounds.min),
     };
-    let layers = platform.initial_layers().len();
+    let layer_count = platform.initial_layers().len();
     let poller = Poller::new(timeout, POLL_INTERVAL);
     let mut client = Client::new(world.http(), Duration::from_secs(2));
 
     loop {
         let status = Status::fetch(&mut client);
-        let ready: Vec<u64> = status
+        // One count for each layer; empty while the gateway does not respond.
+        let ready_sets: Vec<u64> = status
             .iter()
             .flat_map(|status| &status.layers)
-            .take(layers)
+            .take(layer_count)
             .map(|layer| u64::from(layer.ready))
             .collect();
 
-        if ready.len() == layers && ready.iter().all(|sets| *sets >= wanted_sets) {
-            let sets: u64 = ready.iter().sum();
+        if ready_sets.len() == layer_count && ready_sets.iter().all(|sets| *sets >= wanted_sets) {
+            let sets: u64 = ready_sets.iter().sum();
             // The 2 further processes are the supervisor and the control plane of a local platform.
             cx.step(&format!(
                 "platform healthy: {sets} set(s), {} process(es), protocol {}",
@@ -54,15 +55,15 @@ pub fn wait_until_ready(
 
         if poller.is_expired() || cx.is_cancelled() {
             return Err(format!(
-                "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready:?}); logs are in {}",
+                "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready_sets:?}); logs are in {}",
                 poller.elapsed().as_secs_f64(),
                 world.logs()
             ));
         }
 
-        let ready_layers = ready.iter().filter(|sets| **sets >= wanted_sets).count();
+        let ready_layers = ready_sets.iter().filter(|sets| **sets >= wanted_sets).count();
         cx.status(&format!(
-            "waiting for workers: {ready_layers} of {layers} layer(s) have theirs"
+            "waiting for workers: {ready_layers} of {layer_count} layer(s) have theirs"
         ));
         poller.pause();
     }

@@ -29,8 +29,10 @@ const MAX_EARLY_ANSWERS_PER_ID: usize = 4;
 /// What is known of a request before it is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedRequest {
+    /// The index of its load in the experiment.
     pub(super) load: u16,
     pub(super) expression: String,
+    /// Selects its random service time.
     pub(super) work_key: u64,
     /// Who sends it, if agents do.
     pub(super) agent: u32,
@@ -47,11 +49,11 @@ struct RequestTable {
     /// The ids that the gateway has assigned.
     ids: Ids,
     /// Answers that came before their 202, each with its time of arrival in nanoseconds, in that order.
-    early: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
-    /// For the fault log.
+    early_answers: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
+    /// Collects the requests for the fault log; `None` in a trial without faults.
     impact: Option<Impact>,
     /// A sample of the answered requests, which are read again at the end.
-    reread: Reservoir,
+    answered_sample: Reservoir,
     counts: Counts,
 }
 
@@ -77,9 +79,9 @@ impl Recorder {
             lookup,
             open: HashMap::new(),
             ids: Ids::default(),
-            early: HashMap::new(),
+            early_answers: HashMap::new(),
             impact,
-            reread: Reservoir::default(),
+            answered_sample: Reservoir::default(),
             counts: Counts::default(),
         };
         Self {
@@ -92,23 +94,27 @@ impl Recorder {
     }
 
     /// Records that the generator has finished a request.
+    #[deprecated = "record_sent"]
     pub(crate) fn sent(&self, sent: &Sent) {
-        self.with_table(|table| table.sent(sent));
+        self.with_table(|table| table.record_sent(sent));
     }
 
     /// An answer arrived on the stream.
+    #[deprecated = "record_delivery"]
     pub(crate) fn answer(&self, answer: &Answer) {
         if let Ok(message) = serde_json::from_slice::<AnswerMessage>(&answer.json) {
-            self.with_table(|table| table.answer(answer.at_ns, message, Sight::Delivery));
+            self.with_table(|table| table.record_answer(answer.at_ns, message, Sight::Delivery));
         }
     }
 
     /// Records an answer that was read by its id.
+    #[deprecated = "record_read"]
     pub(super) fn read(&self, at: u64, message: AnswerMessage) {
-        self.with_table(|table| table.answer(at, message, Sight::Read));
+        self.with_table(|table| table.record_answer(at, message, Sight::Read));
     }
 
     /// Records that the platform no longer knows an answer that it gave before.
+    #[deprecated = "record_vanished"]
     pub(super) fn vanished(&self, n: u64, at: u64) {
         self.with_table(|table| {
             let read = Read {
@@ -153,6 +159,7 @@ impl Recorder {
     }
 
     /// A request whose acceptance was unknown was sent again under its key: it has an id, or it was refused.
+    #[deprecated = "record_resubmission"]
     pub(super) fn resolved(&self, n: u64, id: Option<RequestId>, status: u16) {
         self.with_table(|table| {
             let Some(mut operation) = table.open.remove(&n) else {
@@ -170,15 +177,16 @@ impl Recorder {
                 None => {
                     operation.fate = RequestOutcome::Fail;
                     table.counts.refused += 1;
-                    table.complete(operation);
+                    table.write_finished(operation);
                 }
             }
         });
     }
 
     /// A sample of the answered requests, to be read again.
+    #[deprecated = "answered_sample"]
     pub(super) fn sample(&self) -> Vec<(u64, RequestId)> {
-        self.with_table(|table| table.reread.sorted())
+        self.with_table(|table| table.answered_sample.sorted())
     }
 
     pub(super) fn counts(&self) -> Counts {
@@ -195,7 +203,7 @@ impl Recorder {
             let mut unfinished: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();
             unfinished.sort_by_key(|operation| operation.n);
             for operation in unfinished {
-                table.complete(operation);
+                table.write_finished(operation);
             }
             table.write_strays();
         });
@@ -203,8 +211,8 @@ impl Recorder {
 }
 
 impl RequestTable {
-    fn sent(&mut self, sent: &Sent) {
-        // The expression is looked up in the plan when the line is written, which saves memory.
+    fn record_sent(&mut self, sent: &Sent) {
+        // The load and the expression are looked up in the plan when the line is written, which saves memory.
         let mut operation = Operation::planned(sent.n, 0, "", sent.intended_ns);
         operation.sent = sent.sent_ns;
         operation.attempts = u32::from(sent.attempts);
@@ -230,7 +238,7 @@ impl RequestTable {
         match outcome {
             // Sending it again under its key shows whether it was accepted.
             RequestOutcome::Unknown => drop(self.open.insert(sent.n, operation)),
-            RequestOutcome::Fail | RequestOutcome::Ok => self.complete(operation),
+            RequestOutcome::Fail | RequestOutcome::Ok => self.write_finished(operation),
         }
     }
 
@@ -238,21 +246,25 @@ impl RequestTable {
     fn track_accepted(&mut self, id: RequestId, operation: Operation) {
         self.ids.insert(id, operation.n as u32);
         self.open.insert(operation.n, operation);
-        for (at, message) in self.early.remove(&id).unwrap_or_default() {
-            self.answer(at, message, Sight::Delivery);
+        for (at, message) in self.early_answers.remove(&id).unwrap_or_default() {
+            self.record_answer(at, message, Sight::Delivery);
         }
     }
 
     /// Completes the open request that `message` answers. An answer with an unknown id is kept for its 202; one to a finished
     /// request is recorded as a later read.
-    fn answer(&mut self, at: u64, message: AnswerMessage, sight: Sight) {
+    fn record_answer(&mut self, at: u64, message: AnswerMessage, sight: Sight) {
         let Some(n) = self.ids.get(message.id).map(u64::from) else {
-            let copy_count = self.early.get(&message.id).map_or(0, Vec::len);
-            if self.early.len() < MAX_EARLY_ANSWERS && copy_count < MAX_EARLY_ANSWERS_PER_ID {
-                self.early.entry(message.id).or_default().push((at, message));
+            let copy_count = self.early_answers.get(&message.id).map_or(0, Vec::len);
+            if self.early_answers.len() < MAX_EARLY_ANSWERS && copy_count < MAX_EARLY_ANSWERS_PER_ID {
+                self.early_answers
+                    .entry(message.id)
+                    .or_default()
+                    .push((at, message));
             }
             return;
         };
+        // When the platform computed the final answer.
         let folded = Some(message.folded.as_nanos());
         let Some(mut operation) = self.open.remove(&n) else {
             let read = Read {
@@ -275,15 +287,15 @@ impl RequestTable {
         };
         operation.outcome = Some(message.outcome);
         operation.tasks = message.tasks;
-        self.reread.offer((n, message.id));
-        self.complete(operation);
+        self.answered_sample.offer((n, message.id));
+        self.write_finished(operation);
     }
 
     /// Records answers whose 202 never came; their requests are unknown.
     fn write_strays(&mut self) {
-        let mut early: Vec<_> = std::mem::take(&mut self.early).into_iter().collect();
-        early.sort_by_key(|(id, _)| *id);
-        for (id, copies) in early {
+        let mut early_answers: Vec<_> = std::mem::take(&mut self.early_answers).into_iter().collect();
+        early_answers.sort_by_key(|(id, _)| *id);
+        for (id, copies) in early_answers {
             for (at, message) in copies {
                 let outcome = message.outcome;
                 self.writer
@@ -292,7 +304,7 @@ impl RequestTable {
         }
     }
 
-    fn complete(&mut self, mut operation: Operation) {
+    fn write_finished(&mut self, mut operation: Operation) {
         let Some(planned) = (self.lookup)(operation.n) else {
             return;
         };
@@ -312,6 +324,7 @@ fn classify(sent: &Sent) -> (RequestOutcome, Option<&'static str>) {
         (Some(SendError::NeverSent), _) => (RequestOutcome::Fail, Some("never sent")),
         (Some(SendError::Refused), _) => (RequestOutcome::Fail, Some("no attempt reached the platform")),
         (Some(SendError::Unknown), _) => (RequestOutcome::Unknown, Some("sent, and no response came")),
+        // Accepted; the outcome is known only when the answer arrives.
         (None, 200 | 202) => (RequestOutcome::Unknown, None),
         // The platform itself reports that the outcome of the request is unknown.
         (None, 503) => (RequestOutcome::Unknown, Some("unavailable")),

@@ -24,11 +24,11 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Rehearsed {
     /// Requests sent.
     pub sent: u64,
-    /// Accepted.
+    /// Requests that the server accepted.
     pub accepted: u64,
-    /// Answered.
+    /// Requests whose answer arrived.
     pub answered: u64,
-    /// p99.9 of the lag, in nanoseconds.
+    /// The 99.9th percentile of how late requests were sent, in nanoseconds.
     pub lag_p999: u64,
     /// Finished requests that reached the recorder late because its channel was full.
     pub spilled: u64,
@@ -62,7 +62,9 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
     let done = &AtomicBool::new(false);
     let lanes = std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, done, record));
-        let lanes = driver.send(start, &Silent(|| start.elapsed(), || false), record);
+        let never_cancelled = || false;
+        let cx = Silent(|| start.elapsed(), never_cancelled);
+        let lanes = driver.send(start, &cx, record);
         wait_for_answers(&recorder);
         done.store(true, Ordering::Release);
         lanes.map_err(|error| error.to_string())

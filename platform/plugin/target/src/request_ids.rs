@@ -14,7 +14,8 @@ const EMPTY_SLOT: u32 = u32::MAX;
 pub(super) struct Ids {
     /// Ids by request number; 0 where the request has no id.
     by_number: Vec<u128>,
-    /// Request numbers in a hash table with linear probing; at most half full.
+    /// Request numbers in a hash table with linear probing; at most half full. Its length is a power of two, so a
+    /// mask wraps an index around.
     table: Vec<u32>,
     count: usize,
 }
@@ -25,11 +26,11 @@ impl Ids {
         if (self.count + 1) * 2 > self.table.len() {
             self.grow();
         }
-        let slot = n as usize;
-        if slot >= self.by_number.len() {
-            self.by_number.resize(slot + 1, 0);
+        let index = n as usize;
+        if index >= self.by_number.len() {
+            self.by_number.resize(index + 1, 0);
         }
-        self.by_number[slot] = id.0;
+        self.by_number[index] = id.0;
         self.insert_slot(id.0, n);
         self.count += 1;
     }
@@ -84,7 +85,8 @@ impl Reservoir {
     pub fn offer(&mut self, item: (u64, RequestId)) {
         self.offered += 1;
         if self.items.len() < SAMPLE_SIZE {
-            return self.items.push(item);
+            self.items.push(item);
+            return;
         }
         // A linear congruential generator; the multiplication below scales its state to `0..offered`.
         self.rng_state = self
@@ -92,6 +94,7 @@ impl Reservoir {
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         let slot = (u128::from(self.rng_state) * u128::from(self.offered)) >> 64;
+        // The item is kept with probability `SAMPLE_SIZE / offered`.
         if let Some(old) = self.items.get_mut(slot as usize) {
             *old = item;
         }

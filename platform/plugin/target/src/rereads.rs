@@ -44,10 +44,10 @@ pub(super) struct Rereader<'a> {
     client: Client,
     recorder: &'a Recorder,
     cx: &'a dyn Context,
-    /// Rounds so far.
-    round: usize,
+    /// Selects the next batch, starting over after the last one.
+    batches_read: usize,
     /// Failed reads or submissions in a row.
-    failures: u32,
+    consecutive_failures: u32,
 }
 
 enum ReadResult {
@@ -64,17 +64,17 @@ impl<'a> Rereader<'a> {
             client: Client::new(http, READ_TIMEOUT),
             recorder,
             cx,
-            round: 0,
-            failures: 0,
+            batches_read: 0,
+            consecutive_failures: 0,
         }
     }
 
     /// Reads one batch of the accepted requests without an answer; the next call reads the next batch.
     pub(super) fn read_next_batch(&mut self) {
         let mut ids = self.recorder.outstanding();
-        let rounds = ids.len().div_ceil(BATCH_SIZE).max(1);
-        let first = (self.round % rounds) * BATCH_SIZE;
-        self.round += 1;
+        let batch_count = ids.len().div_ceil(BATCH_SIZE).max(1);
+        let first = (self.batches_read % batch_count) * BATCH_SIZE;
+        self.batches_read += 1;
         ids.drain(..first);
         ids.truncate(BATCH_SIZE);
         self.read_all(&ids);
@@ -88,7 +88,7 @@ impl<'a> Rereader<'a> {
     }
 
     fn read_all(&mut self, ids: &[RequestId]) -> Vec<RequestId> {
-        self.failures = 0;
+        self.consecutive_failures = 0;
         let mut pending = Vec::new();
         for &id in ids {
             if self.should_stop() {
@@ -105,7 +105,7 @@ impl<'a> Rereader<'a> {
 
     /// Sends every request whose acceptance is unknown again, under its own key, so that it counts once.
     pub(super) fn resubmit_unresolved(&mut self, address: &Address) {
-        self.failures = 0;
+        self.consecutive_failures = 0;
         for (n, planned) in self.recorder.unresolved() {
             if self.should_stop() {
                 return;
@@ -113,29 +113,28 @@ impl<'a> Rereader<'a> {
             let (key, stream) = (address.key(n), address.stream(planned.agent));
             let submission = address.submission(&planned.expression, &key, planned.work_key, &stream);
             let Ok(reply) = self.client.submit(&submission, READ_TIMEOUT) else {
-                self.failures += 1;
+                self.consecutive_failures += 1;
                 continue;
             };
             let id = serde_json::from_slice::<SubmitResponse>(&reply.body)
                 .ok()
                 .map(|response| response.id);
-            // Counted as a failure first, and reset below if the response resolves the request.
-            self.failures += 1;
-            match (reply.status, id) {
-                (200 | 202, Some(id)) => self.recorder.resolved(n, Some(id), reply.status),
-                // Still unknown: the status of this attempt says nothing about the first.
-                (408 | 429, _) => continue,
-                (400..=499, _) => self.recorder.resolved(n, None, reply.status),
-                // Still unknown.
-                _ => continue,
+            let is_accepted = matches!(reply.status, 200 | 202) && id.is_some();
+            // A timeout (408) or a rate limit (429) of this attempt says nothing about the first one.
+            let is_refused = matches!(reply.status, 400..=499) && !matches!(reply.status, 408 | 429);
+            if is_accepted || is_refused {
+                let accepted_id = if is_accepted { id } else { None };
+                self.recorder.resolved(n, accepted_id, reply.status);
+                self.consecutive_failures = 0;
+            } else {
+                self.consecutive_failures += 1;
             }
-            self.failures = 0;
         }
     }
 
     /// Rereads a sample of the answered requests.
     pub(super) fn reread_sample(&mut self) {
-        self.failures = 0;
+        self.consecutive_failures = 0;
         for (n, id) in self.recorder.sample() {
             if self.should_stop() {
                 return;
@@ -151,13 +150,13 @@ impl<'a> Rereader<'a> {
     }
 
     fn should_stop(&self) -> bool {
-        self.failures >= MAX_CONSECUTIVE_FAILURES || self.cx.is_cancelled()
+        self.consecutive_failures >= MAX_CONSECUTIVE_FAILURES || self.cx.is_cancelled()
     }
 
     fn read(&mut self, id: RequestId) -> ReadResult {
         let result = self.fetch(id);
-        self.failures = match result {
-            ReadResult::Failure => self.failures + 1,
+        self.consecutive_failures = match result {
+            ReadResult::Failure => self.consecutive_failures + 1,
             _ => 0,
         };
         result
@@ -170,15 +169,20 @@ impl<'a> Rereader<'a> {
         if reply.status == 404 {
             return ReadResult::NotFound;
         }
-        let Ok(page) = serde_json::from_slice::<ReadResponse>(&reply.body) else {
+        let Ok(response) = serde_json::from_slice::<ReadResponse>(&reply.body) else {
             return ReadResult::Failure;
         };
-        match (page.status.as_str(), page.outcome, page.accepted, page.folded) {
+        match (
+            response.status.as_str(),
+            response.outcome,
+            response.accepted,
+            response.folded,
+        ) {
             ("done", Some(outcome), Some(accepted), Some(folded)) => {
                 ReadResult::Answer(Box::new(AnswerMessage {
                     id,
                     outcome,
-                    tasks: page.tasks,
+                    tasks: response.tasks,
                     accepted,
                     folded,
                     tag: None,
@@ -186,6 +190,7 @@ impl<'a> Rereader<'a> {
                     output: None,
                 }))
             }
+            // A finished request must have all of these fields.
             ("done", ..) => ReadResult::Failure,
             _ => ReadResult::Pending,
         }

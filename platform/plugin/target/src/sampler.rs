@@ -24,7 +24,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Samples one platform during one trial.
 pub(crate) struct Sampler<'a> {
     trial: &'a Trial<'a>,
-    cluster: String,
+    platform_id: String,
     client: Client,
     read_memory: Box<dyn FnMut() -> Option<MemoryUsage> + Send>,
     /// Identifies each of `records`: its set, its epoch, and its members' public keys, concatenated.
@@ -37,7 +37,7 @@ impl<'a> Sampler<'a> {
     pub(crate) fn new(trial: &'a Trial<'a>, world: &dyn World) -> Self {
         Self {
             trial,
-            cluster: world.cluster(),
+            platform_id: world.cluster(),
             client: Client::new(world.http(), REQUEST_TIMEOUT),
             read_memory: world.memory(),
             seen_versions: BTreeSet::new(),
@@ -72,6 +72,8 @@ impl<'a> Sampler<'a> {
         Some(sample.with_cpu_time(usage.and_then(|usage| usage.cpu_time)))
     }
 
+    /// Fetches the set records, and writes all of them again if one is new.
+    ///
     /// Certificates name their epoch, so every version of every record is needed to check them.
     fn record_sets(&mut self) {
         let Ok(reply) = self.client.get("/v1/sets") else {
@@ -91,7 +93,7 @@ impl<'a> Sampler<'a> {
         if self.records.len() > count_before {
             let keys = TrialKeys {
                 schema_version: SCHEMA_VERSION,
-                cluster: self.cluster.clone(),
+                cluster: self.platform_id.clone(),
                 config: self.trial.experiment.platform().clone(),
                 sets: self.records.clone(),
             };

@@ -28,7 +28,7 @@ const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// Tally's own platform.
 #[derive(Clone, Debug)]
 pub struct Platform {
-    /// Use the one that `up` started.
+    /// Whether to use the platform that `tally up` started, instead of starting one.
     pub attach: bool,
     /// The cluster, and the objects that make the workers there; none for this host.
     pub cluster: Option<(ClusterTarget, Arm)>,
@@ -43,6 +43,7 @@ impl Target for Platform {
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
                 let started = start(target, config.clone(), *arm, trial);
+                // `stop` is never called after a failed start, so the cluster objects are released here.
                 if started.is_err()
                     && let Err(problem) = arm.release(target)
                 {
@@ -107,7 +108,7 @@ struct RunningPlatform<'a> {
     /// The correct answers to the expressions that call functions.
     oracle: Oracle,
     sampler: Mutex<Sampler<'a>>,
-    /// None if the trial only attached to it.
+    /// The handle that stops the platform; `None` if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
     /// Whether the platform's processes descend from this process.
     is_descendant: bool,

@@ -24,6 +24,7 @@ pub struct MemoryUsage {
     /// The current resident bytes of the control plane.
     pub control_plane: u64,
     /// The current resident bytes of the largest worker or replica.
+    #[deprecated = "largest_member"]
     pub member: u64,
     /// The control plane's peak.
     pub control_plane_peak: u64,
@@ -35,7 +36,7 @@ pub struct MemoryUsage {
 
 /// A platform that runs somewhere.
 pub trait World: Sync {
-    /// The gateway.
+    /// The gateway's HTTP address.
     fn http(&self) -> SocketAddr;
     /// The platform's id, which is part of every signature: 32 hexadecimal digits.
     fn cluster(&self) -> String;

@@ -26,40 +26,45 @@ pub struct Agents {
 }
 
 impl Agents {
-    /// Removes the agents of an earlier run, creates `agents` Jobs, and returns when every pod runs. They end by themselves
+    /// Removes the agents of an earlier run, creates `agent_count` Jobs, and returns when every pod runs. They end by themselves
     /// after `active_deadline`.
     ///
     /// # Errors
     /// If the objects of deploy/ are missing, or a pod does not start.
-    pub fn start(operator: &Arc<Operator>, agents: u32, active_deadline: Duration) -> Result<Self, Error> {
+    pub fn start(
+        operator: &Arc<Operator>,
+        agent_count: u32,
+        active_deadline: Duration,
+    ) -> Result<Self, Error> {
         remove_agents(operator)?;
-        let (pod, image, gateway) = operator.call(async |api| {
+        let (pod_json, image, gateway) = operator.call(async |api| {
             Ok((
                 api.setting(LOAD, POD_CONFIG_MAP, "pod.json").await?,
                 api.image(SYSTEM, "gateway").await?,
                 api.service(SYSTEM, "gateway", "http").await?,
             ))
         })?;
-        let pod =
-            pod.ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD_CONFIG_MAP} has no pod.json")))?;
+        let pod_json = pod_json
+            .ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD_CONFIG_MAP} has no pod.json")))?;
         let gateway = gateway
             .ok_or_else(|| Error::Start(format!("service {SYSTEM}/gateway has no address for pods")))?;
         let template =
-            Template::parse(&pod, image.as_deref()).map_err(|error| Error::Start(error.to_string()))?;
+            Template::parse(&pod_json, image.as_deref()).map_err(|error| Error::Start(error.to_string()))?;
+        // Built before the Jobs, so that dropping it removes them if a later step fails.
         let mut started = Self {
             operator: Arc::clone(operator),
             gateway,
             pods: Vec::new(),
             needs_cleanup: true,
         };
-        for index in 0..agents {
+        for index in 0..agent_count {
             let name = format!("agent-{index}");
             operator.call(async |api| api.run_job(LOAD, &name, &template, active_deadline).await)?;
         }
-        let seen = operator.wait(START_TIMEOUT, "a running pod of every agent", |pods| {
-            running_pods(pods, agents)
+        let pod_names = operator.wait(START_TIMEOUT, "a running pod of every agent", |pods| {
+            running_pods(pods, agent_count)
         })?;
-        started.pods = seen.map_err(Error::Start)?;
+        started.pods = pod_names.map_err(Error::Start)?;
         Ok(started)
     }
 
@@ -94,9 +99,9 @@ impl Drop for Agents {
 }
 
 /// Every agent's pod if all run; an error if one has ended; none while they start.
-fn running_pods(pods: &[PodSummary], agents: u32) -> Option<Result<Vec<String>, String>> {
+fn running_pods(pods: &[PodSummary], agent_count: u32) -> Option<Result<Vec<String>, String>> {
     let mut running = Vec::new();
-    for index in 0..agents {
+    for index in 0..agent_count {
         // A Job's pods are named after it, with a suffix of five characters.
         let prefix = format!("agent-{index}-");
         let mut agent_pods = pods

@@ -20,10 +20,13 @@ pub use live::LiveFact;
 use live::{Observed, watch_autoscalers, watch_deployments};
 
 /// The namespace of the control plane.
+#[deprecated = "SYSTEM_NAMESPACE"]
 pub const SYSTEM: &str = "tally-system";
 /// The namespace of workers and replicas.
+#[deprecated = "WORKERS_NAMESPACE"]
 pub const WORKERS: &str = "tally-workers";
 /// The namespace of load agents.
+#[deprecated = "LOAD_NAMESPACE"]
 pub const LOAD: &str = "tally-load";
 /// Observations kept; a trial has far fewer.
 const OBSERVATIONS_MAX: usize = 4_000_000;
@@ -42,7 +45,7 @@ type ContainerRun = (String, u32);
 pub(crate) struct View {
     pods: BTreeMap<PodKey, PodSummary>,
     /// Whether the first list of pods has arrived.
-    listed: bool,
+    has_pod_list: bool,
     /// The containers whose logs are or were being read.
     followed: BTreeSet<ContainerRun>,
     pub(crate) observations: Vec<Observation>,
@@ -58,19 +61,20 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    #[deprecated = "with_view"]
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
         act(&mut self.view.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Waits up to `limit` for a change after which `condition` returns `Some`.
     fn wait<T>(&self, limit: Duration, mut condition: impl FnMut(&View) -> Option<T>) -> Option<T> {
-        let until = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         let mut view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             if let Some(found) = condition(&view) {
                 return Some(found);
             }
-            let left = until.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
             }
@@ -81,7 +85,7 @@ impl Shared {
 
     fn apply(&self, changes: Vec<Change<PodSummary>>) {
         self.with(|view| {
-            view.listed = true;
+            view.has_pod_list = true;
             for change in changes {
                 match change {
                     Change::Applied(pod) => {
@@ -100,16 +104,16 @@ impl Shared {
     /// Returns the running containers whose logs are not followed yet, and marks them as followed.
     fn claim_unfollowed(&self) -> Vec<PodSummary> {
         self.with(|view| {
-            let fresh = view.pods.values().filter(|pod| pod.running);
-            let fresh: Vec<PodSummary> = fresh
+            let unfollowed = view.pods.values().filter(|pod| pod.running);
+            let unfollowed: Vec<PodSummary> = unfollowed
                 // The harness reads the output of load agents itself, and pods elsewhere may only share the platform's label.
                 .filter(|pod| [SYSTEM, WORKERS].contains(&pod.namespace.as_str()))
                 .filter(|pod| !view.followed.contains(&(pod.uid.clone(), pod.restarts)))
                 .cloned()
                 .collect();
             view.followed
-                .extend(fresh.iter().map(|pod| (pod.uid.clone(), pod.restarts)));
-            fresh
+                .extend(unfollowed.iter().map(|pod| (pod.uid.clone(), pod.restarts)));
+            unfollowed
         })
     }
 
@@ -162,8 +166,8 @@ impl Operator {
         operator.runtime.spawn(watch_autoscalers(autoscalers, shared));
         let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
         operator.runtime.spawn(watch_deployments(api, shared));
-        operator.wait_for(Duration::from_secs(10), "the list of pods", |_, listed| {
-            listed.then_some(())
+        operator.wait_for_view(Duration::from_secs(10), "the list of pods", |view| {
+            view.has_pod_list.then_some(())
         })?;
         Ok(operator)
     }
@@ -182,25 +186,26 @@ impl Operator {
     ///
     /// # Errors
     /// If that takes longer than `limit`; the error names `what`.
+    #[deprecated = "wait_for_pods"]
     pub fn wait<T>(
         &self,
         limit: Duration,
         what: &str,
         mut condition: impl FnMut(&[PodSummary]) -> Option<T>,
     ) -> Result<T, Error> {
-        self.wait_for(limit, what, |pods, _| condition(pods))
+        self.wait_for_view(limit, what, |view| {
+            let pods: Vec<PodSummary> = view.pods.values().cloned().collect();
+            condition(&pods)
+        })
     }
 
-    fn wait_for<T>(
+    fn wait_for_view<T>(
         &self,
         limit: Duration,
         what: &str,
-        mut condition: impl FnMut(&[PodSummary], bool) -> Option<T>,
+        condition: impl FnMut(&View) -> Option<T>,
     ) -> Result<T, Error> {
-        let found = self.shared.wait(limit, |view| {
-            let pods: Vec<PodSummary> = view.pods.values().cloned().collect();
-            condition(&pods, view.listed)
-        });
+        let found = self.shared.wait(limit, condition);
         found.ok_or_else(|| Error::Start(format!("{what} was not seen within {limit:?}")))
     }
 
@@ -226,6 +231,7 @@ impl Operator {
     }
 
     /// The observed changes of the existing live autoscalers and their Deployments, ordered by wall-clock time.
+    #[deprecated = "scaling_changes"]
     pub fn live(&self) -> Vec<(tally_model::Instant, LiveFact)> {
         self.shared.with(|view| view.observed_facts.all())
     }
@@ -234,6 +240,7 @@ impl Operator {
     ///
     /// # Errors
     /// If the API call fails.
+    #[deprecated = "server_version"]
     pub fn version(&self) -> Result<String, Error> {
         self.runtime.block_on(self.api.version()).map_err(start_error)
     }
@@ -250,12 +257,14 @@ impl Operator {
     ///
     /// # Errors
     /// If the API call fails.
+    #[deprecated = "delete_pod"]
     pub fn delete(&self, pod: &PodSummary, grace: Option<u32>) -> Result<(), Error> {
         let work = self.api.delete_pod(&pod.namespace, &pod.name, grace);
         self.runtime.block_on(work).map_err(start_error)
     }
 
     /// Blocks on calls to the autoscaler API.
+    #[deprecated = "call_autoscaler_api"]
     pub(crate) fn autoscalers<T>(
         &self,
         work: impl AsyncFnOnce(&Autoscalers) -> Result<T, tally_kubernetes::Error>,
@@ -266,6 +275,7 @@ impl Operator {
     }
 
     /// Blocks on calls to the Kubernetes API.
+    #[deprecated = "call_api"]
     pub(crate) fn call<T>(
         &self,
         work: impl AsyncFnOnce(&ApiClient) -> Result<T, tally_kubernetes::Error>,

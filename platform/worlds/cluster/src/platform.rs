@@ -19,7 +19,7 @@ use crate::operator::{Operator, SYSTEM, WORKERS, platform_selector};
 use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
-const CONFIG: &str = "tally-config";
+const CONFIG_MAP: &str = "tally-config";
 /// The Secret from which the gateway reads the token for deploying functions.
 const DEPLOY_SECRET: &str = "tally-deploy";
 /// The gateway's port on every node of the cluster (deploy/kind/base/gateway-port.yaml).
@@ -67,6 +67,7 @@ pub struct Platform {
     options: Options,
     deploy_token: String,
     operator: Arc<Operator>,
+    /// The platform's random id, not the name of the Kubernetes cluster.
     cluster: String,
     http: SocketAddr,
 }
@@ -98,11 +99,11 @@ impl Platform {
             )));
         }
         operator.wait(options.timeout, "a control plane that is ready", |pods| {
-            let is_ready = |role: &&String| {
+            let is_ready = |role: &String| {
                 pods.iter()
-                    .any(|pod| pod.namespace == SYSTEM && pod.component == **role && pod.ready)
+                    .any(|pod| pod.namespace == SYSTEM && pod.component == *role && pod.ready)
             };
-            roles.iter().all(|role| is_ready(&role)).then_some(())
+            roles.iter().all(is_ready).then_some(())
         })?;
         await_autoscalers(&operator, options)?;
         Ok(Self {
@@ -115,11 +116,13 @@ impl Platform {
     }
 
     /// The gateway.
+    #[deprecated = "gateway"]
     pub const fn http(&self) -> SocketAddr {
         self.http
     }
 
     /// Its name, part of everything signed: 32 hexadecimal digits.
+    #[deprecated = "id"]
     pub fn cluster(&self) -> &str {
         &self.cluster
     }
@@ -151,16 +154,15 @@ impl Platform {
     }
 }
 
+/// Scales every role to `pods` pods, and returns the names of their Deployments.
 fn scale_roles(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
-    let roles = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
-    operator.call(async |api| api.scale(SYSTEM, &roles, pods).await)
+    let role_selector = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
+    operator.call(async |api| api.scale(SYSTEM, &role_selector, pods).await)
 }
 
 fn stop_all_pods(operator: &Operator) -> Result<(), Error> {
-    let (roles, members) = (
-        format!("{},{COMPONENT} in ({ROLES})", platform_selector()),
-        format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector()),
-    );
+    let role_selector = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
+    let member_selector = format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector());
     scale_roles(operator, 0)?;
     operator.call(async |api| api.scale(WORKERS, &platform_selector(), 0).await)?;
     let has_stopped = |pods: &[PodSummary]| (!pods.iter().any(is_active_role)).then_some(());
@@ -168,10 +170,10 @@ fn stop_all_pods(operator: &Operator) -> Result<(), Error> {
     // A pod that is deleted by force disappears before its processes end, so this is only for those that do not end by
     // themselves.
     if operator.wait(TERMINATION_TIMEOUT, what, has_stopped).is_err() {
-        operator.call(async |api| api.delete_pods(SYSTEM, &roles).await)?;
+        operator.call(async |api| api.delete_pods(SYSTEM, &role_selector).await)?;
         operator.wait(DELETE_TIMEOUT, what, has_stopped)?;
     }
-    delete_members(operator, &members)
+    delete_members(operator, &member_selector)
 }
 
 /// Whether a pod belongs to the control plane and its process runs or may still start. The kubelet keeps the object of an ended
@@ -183,10 +185,10 @@ fn is_active_role(pod: &PodSummary) -> bool {
 
 /// Deletes the members after the roles, because a running cluster service would create them again. If its pod had to be
 /// deleted by force, it may run on for a moment, so later members are deleted as soon as they are seen.
-fn delete_members(operator: &Operator, members: &str) -> Result<(), Error> {
+fn delete_members(operator: &Operator, member_selector: &str) -> Result<(), Error> {
     for _ in 0..MAX_DELETE_ROUNDS {
         let deleted: BTreeSet<String> = member_pods(&operator.pods()).map(|pod| pod.uid.clone()).collect();
-        operator.call(async |api| api.delete_pods(WORKERS, members).await)?;
+        operator.call(async |api| api.delete_pods(WORKERS, member_selector).await)?;
         match operator.wait(DELETE_TIMEOUT, "the end of an earlier platform", |pods| {
             remaining(pods, &deleted)
         })? {
@@ -227,8 +229,8 @@ fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> R
     let text = serde_json::to_string(platform).map_err(|error| Error::Start(error.to_string()))?;
     let data = BTreeMap::from([("platform.json", text), ("cluster", cluster.to_owned())]);
     operator.call(async |api| {
-        api.configure(SYSTEM, CONFIG, &data).await?;
-        api.configure(WORKERS, CONFIG, &data).await
+        api.configure(SYSTEM, CONFIG_MAP, &data).await?;
+        api.configure(WORKERS, CONFIG_MAP, &data).await
     })
 }
 

@@ -34,6 +34,7 @@ pub fn serve(role: Role) -> Result<(), Error> {
         tally_listen::server_runtime()
     };
     let runtime = builder
+        // Has no effect on the single-threaded runtime.
         .worker_threads(2)
         .enable_all()
         .build()

@@ -47,7 +47,8 @@ pub(super) enum PodAction {
 #[derive(Debug)]
 struct PodVictim {
     pod: PodSummary,
-    victim: Option<Victim>,
+    /// `None` for a pod of the control plane.
+    member: Option<Victim>,
 }
 
 /// A pod or node fault on Kubernetes.
@@ -60,8 +61,9 @@ pub(super) struct ClusterFault<'a> {
     targets: Vec<PodVictim>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     existing_uids: BTreeSet<String>,
-    /// The Kubernetes node to kill; set only for `PodAction::KillNode`.
-    node: Option<String>,
+    /// The name of a Kubernetes node; set only for `PodAction::KillNode`.
+    node_to_kill: Option<String>,
+    /// The outage of that node, while it lasts.
     outage: Option<Outage>,
     corrupted: corrupt::Workers,
 }
@@ -82,7 +84,7 @@ impl<'a> ClusterFault<'a> {
             injection,
             targets: Vec::new(),
             existing_uids: BTreeSet::new(),
-            node: None,
+            node_to_kill: None,
             outage: None,
             corrupted: corrupt::Workers::default(),
         }
@@ -90,19 +92,19 @@ impl<'a> ClusterFault<'a> {
 
     /// The pods of the control plane: only those of the selected role, if there is one.
     fn control_plane_victims(&self) -> Result<Vec<PodVictim>, FaultError> {
-        let part = self.selection.members.part.as_deref();
-        let wanted = |pod: &PodSummary| match part {
-            Some(part) => pod.component == part,
+        let role = self.selection.members.part.as_deref();
+        let is_selected = |pod: &PodSummary| match role {
+            Some(role) => pod.component == role,
             None => CONTROL_PLANE_ROLES.contains(&pod.component.as_str()),
         };
         let pods = self.operator.pods().into_iter();
         let targets: Vec<PodVictim> = pods
-            .filter(|pod| pod.namespace == SYSTEM && pod.ready && wanted(pod))
-            .map(|pod| PodVictim { pod, victim: None })
+            .filter(|pod| pod.namespace == SYSTEM && pod.ready && is_selected(pod))
+            .map(|pod| PodVictim { pod, member: None })
             .collect();
         if targets.is_empty() {
-            let part = part.unwrap_or("control plane");
-            return Err(FaultError(format!("no pod of the {part} is ready")));
+            let role = role.unwrap_or("control plane");
+            return Err(FaultError(format!("no pod of the {role} is ready")));
         }
         Ok(targets)
     }
@@ -113,7 +115,7 @@ impl<'a> ClusterFault<'a> {
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_match =
             |pod: &PodSummary, victim: &Victim| pod.name == victim.pod || has_address(pod, &victim.address);
-        let find = |victim: Victim| {
+        let with_pod = |victim: Victim| {
             let mut workers = pods.iter().filter(|pod| pod.namespace == WORKERS);
             let pod = workers.find(|pod| is_match(pod, &victim)).cloned();
             let pod = pod.ok_or_else(|| {
@@ -122,10 +124,10 @@ impl<'a> ClusterFault<'a> {
             })?;
             Ok(PodVictim {
                 pod,
-                victim: Some(victim),
+                member: Some(victim),
             })
         };
-        victims.into_iter().map(find).collect()
+        victims.into_iter().map(with_pod).collect()
     }
 
     /// Kills the pod's container. If its process cannot be reached, deletes the pod without a grace period instead.
@@ -185,7 +187,7 @@ impl<'a> ClusterFault<'a> {
                 .map(Some);
         }
 
-        if let Some(node) = &self.node {
+        if let Some(node) = &self.node_to_kill {
             let nodes = self.operator.nodes().map_err(FaultError::of)?;
             if !nodes
                 .iter()
@@ -198,18 +200,21 @@ impl<'a> ClusterFault<'a> {
         let mut pods = self.operator.pods();
         let mut evidence = Vec::new();
         for target in &self.targets {
-            let text = match &target.victim {
+            let recovery = match &target.member {
                 // `pod.node` is a position in a set, not a Kubernetes node. The platform replaces such pods itself.
                 Some(victim) if target.pod.node.is_some() => await_replacement(self.gateway, victim)?,
                 // Other pods are replaced by their kubelet or Deployment.
                 Some(_) => match successor(&mut pods, &target.pod, &self.existing_uids) {
-                    Some(next) if serves(&current_sets(self.gateway)?, &next) => Some(describe(&next)),
+                    Some(replacement) if serves(&current_sets(self.gateway)?, &replacement) => {
+                        Some(describe(&replacement))
+                    }
                     _ => None,
                 },
-                None => successor(&mut pods, &target.pod, &self.existing_uids).map(|next| describe(&next)),
+                None => successor(&mut pods, &target.pod, &self.existing_uids)
+                    .map(|replacement| describe(&replacement)),
             };
-            match text {
-                Some(text) => evidence.push(text),
+            match recovery {
+                Some(recovery) => evidence.push(recovery),
                 None => return Ok(None),
             }
         }
@@ -217,12 +222,12 @@ impl<'a> ClusterFault<'a> {
     }
 }
 
-/// What the watch shows of a victim; none while it runs as before.
+/// Evidence in `pods` that the pod `before` was deleted or its container ended; `None` while it runs as before.
 fn loss_evidence(pods: &[PodSummary], before: &PodSummary) -> Option<String> {
-    let now = pods
+    let current = pods
         .iter()
         .find(|pod| pod.namespace == before.namespace && pod.name == before.name && pod.uid == before.uid);
-    match now {
+    match current {
         None => Some(format!("pod {} is deleted", before.name)),
         Some(pod) if pod.restarts > before.restarts || (!pod.running && !pod.ended.is_empty()) => {
             Some(format!("the container of {} ended: {}", pod.name, pod.ended))
@@ -240,14 +245,15 @@ impl Fault for ClusterFault<'_> {
             self.member_victims()?
         };
         if self.action == PodAction::KillNode {
-            // Elsewhere, a local container that has the node's name is not known to be that node.
+            // A node is killed through the local container of the same name. Only with `kind` (Kubernetes in Docker) is
+            // that container known to be the node.
             if !self.operator.context().starts_with("kind-") {
                 return Err("only the nodes of kind can be killed".into());
             }
             let host = self.targets.first().and_then(|target| target.pod.host.clone());
-            self.node = Some(host.ok_or("the victim is on no node yet")?);
+            self.node_to_kill = Some(host.ok_or("the victim is on no node yet")?);
         }
-        let names = self.targets.iter().map(|target| match &target.victim {
+        let names = self.targets.iter().map(|target| match &target.member {
             Some(victim) => victim.node.to_string(),
             None => target.pod.component.clone(),
         });
@@ -266,7 +272,7 @@ impl Fault for ClusterFault<'_> {
                 pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(FaultError::of))
             }
             PodAction::KillNode => {
-                let node = self.node.as_ref().ok_or("it was not set up")?;
+                let node = self.node_to_kill.as_ref().ok_or("it was not set up")?;
                 self.outage
                     .insert(Outage::begin(node, self.injection.duration)?)
                     .wait_until_killed()
@@ -275,7 +281,7 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let evidence = if let Some(node) = &self.node {
+        let evidence = if let Some(node) = &self.node_to_kill {
             format!("node {node} does not run")
         } else if self.action == PodAction::Corrupt {
             self.corrupted.effect()
@@ -298,7 +304,8 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        // The node is started again at the end of the fault; the platform and the kubelet do the rest.
+        // These faults last for their whole duration. A kill or a deletion is over at once, and the platform or the
+        // kubelet repairs it.
         if matches!(
             self.action,
             PodAction::KillNode | PodAction::Pause | PodAction::Corrupt

@@ -25,7 +25,7 @@ pub(super) struct ControlPlaneFault<'a> {
     /// The control plane's state before the fault.
     before: Vitals,
     /// The process id of the control plane when the fault was injected.
-    pid: u32,
+    pid_at_injection: u32,
 }
 
 impl<'a> ControlPlaneFault<'a> {
@@ -35,14 +35,16 @@ impl<'a> ControlPlaneFault<'a> {
             injection,
             fault,
             before: Vitals::default(),
-            pid: 0,
+            pid_at_injection: 0,
         }
     }
 
+    /// Evidence of the fault in the control plane's counters. An error says what is still missing: polling goes on, and
+    /// reports the last error if it times out.
     fn check_effect(&mut self) -> Result<Option<String>, FaultError> {
         let vitals = self.supervisor.status()?.vitals;
         let before = &self.before;
-        let (observed_effects, description) = match self.fault {
+        let (affected_count, description) = match self.fault {
             DiskOrClockFault::Disk(DiskFault::Full) => (
                 vitals.refused.saturating_sub(before.refused),
                 "a write was refused for lack of space".to_owned(),
@@ -68,7 +70,7 @@ impl<'a> ControlPlaneFault<'a> {
                 return check_clock(vitals.clock_millis, ahead_millis).map(Some);
             }
         };
-        if observed_effects == 0 {
+        if affected_count == 0 {
             return Err(FaultError::from("nothing was written meanwhile"));
         }
         Ok(Some(description))
@@ -84,7 +86,7 @@ impl<'a> ControlPlaneFault<'a> {
         }
         Ok(match self.fault {
             DiskOrClockFault::Disk(DiskFault::PowerLoss { .. }) => {
-                (pid != self.pid).then(|| format!("process {pid} serves in its place"))
+                (pid != self.pid_at_injection).then(|| format!("process {pid} serves in its place"))
             }
             DiskOrClockFault::Disk(_) => (status.vitals.durable > self.before.durable)
                 .then(|| format!("a write of process {pid} is durable again")),
@@ -121,7 +123,8 @@ impl Fault for ControlPlaneFault<'_> {
             .supervisor
             .operator
             .inject_disk_or_clock(kind, self.fault, duration);
-        self.pid = pid.map_err(FaultError::of)?;
+        self.pid_at_injection = pid.map_err(FaultError::of)?;
+        // The supervisor's timer started only when it received the request.
         self.injection.restart_duration();
         Ok(())
     }
@@ -129,6 +132,7 @@ impl Fault for ControlPlaneFault<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let limit = match self.fault {
             DiskOrClockFault::Disk(DiskFault::PowerLoss { cache, .. }) => cache + EFFECT_TIMEOUT,
+            // These show only when something is written, which may be at any time during the fault.
             DiskOrClockFault::Disk(_) => self.injection.duration,
             DiskOrClockFault::Clock(_) => EFFECT_TIMEOUT,
         };

@@ -52,7 +52,7 @@ impl Impact {
     }
 }
 
-/// An accepted request.
+/// An accepted request, whether or not its answer arrived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Answered {
     /// When it was due.
@@ -85,19 +85,20 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
         .filter_map(|record| Some((effective_at(record)?, victim_nodes(record))))
         .collect();
     for record in records {
-        let Some(effective) = effective_at(record) else {
+        let Some(took_effect_at) = effective_at(record) else {
             continue;
         };
-        record.symptom = first_symptom(effective, record, answered, median);
+        record.symptom = first_symptom(took_effect_at, record, answered, median);
         if record.hits_control_plane() || record.recorded_kind() == RecordedKind::CpuStress {
-            explain_control_plane(record, effective, observations, answered);
+            explain_control_plane(record, took_effect_at, observations, answered);
         } else {
             let nodes = victim_nodes(record);
-            let later_faults = victims_by_time
-                .iter()
-                .filter(|(at, victims)| *at > effective && victims.iter().any(|node| nodes.contains(node)));
-            let until = later_faults.map(|(at, _)| *at).min().unwrap_or(u64::MAX);
-            explain_member(record, effective..until, observations, answered);
+            // What happens after the next fault on one of these victims belongs to that fault.
+            let later_faults = victims_by_time.iter().filter(|(at, victims)| {
+                *at > took_effect_at && victims.iter().any(|node| nodes.contains(node))
+            });
+            let next_fault_at = later_faults.map(|(at, _)| *at).min().unwrap_or(u64::MAX);
+            explain_member(record, took_effect_at..next_fault_at, observations, answered);
         }
     }
 }
@@ -113,26 +114,31 @@ fn observed_at(observation: &Observation) -> u64 {
 /// The first time at which a request that overlapped the fault had waited longer than `SYMPTOM_FACTOR` times the `median`
 /// latency before the faults. All times are nanoseconds.
 fn first_symptom(
-    effective: u64,
+    took_effect_at: u64,
     record: &FaultRecord,
     answered: &[Answered],
     median: Option<u64>,
 ) -> Option<Effect> {
-    let limit = median?
+    let slow_threshold = median?
         .saturating_mul(SYMPTOM_FACTOR)
         .max(MIN_SYMPTOM_LATENCY_NANOS);
-    let until = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
+    let healed_at = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
     let impact_at = answered
         .iter()
         .filter(|request| {
             let overlaps_fault =
-                request.intended <= until && request.done.is_none_or(|done| done >= effective);
+                request.intended <= healed_at && request.done.is_none_or(|done| done >= took_effect_at);
             let is_slow = request
                 .done
-                .is_none_or(|done| done.saturating_sub(request.intended) > limit);
+                .is_none_or(|done| done.saturating_sub(request.intended) > slow_threshold);
             overlaps_fault && is_slow
         })
-        .map(|request| request.intended.saturating_add(limit).max(effective))
+        .map(|request| {
+            request
+                .intended
+                .saturating_add(slow_threshold)
+                .max(took_effect_at)
+        })
         .min()?;
     Some(Effect {
         at: impact_at,
@@ -154,7 +160,7 @@ fn explain_member(
     answered: &[Answered],
 ) {
     let nodes = victim_nodes(record);
-    let effective = window.start;
+    let took_effect_at = window.start;
     let is_about_target =
         |observation: &&Observation| observation.node.is_some_and(|node| nodes.contains(&node));
     let detection = observations
@@ -170,19 +176,21 @@ fn explain_member(
         ),
     });
 
-    if is_idle_liar(record, effective, answered) {
+    // No wrong result was produced, so the fault tested nothing.
+    if is_idle_corrupted_worker(record, took_effect_at, answered) {
         (record.effective, record.symptom) = (None, None);
         record.problem = Some(format!("{} got no task to lie about", record.target));
         return;
     }
-    explain_idleness(record, effective, answered);
+    record_idle_victims(record, took_effect_at, answered);
 
-    let healed = record.healed.as_ref().map(|healed| healed.at);
+    let healed_at = record.healed.as_ref().map(|effect| effect.at);
     let restored: Option<Vec<u64>> = nodes
         .iter()
-        .map(|node| restored_at(*node, &window, healed, observations))
+        .map(|node| restored_at(*node, &window, healed_at, observations))
         .collect();
-    let Some(restored_at) = restored.and_then(|times| times.into_iter().max().or(healed)) else {
+    // The last victim counts. If the record names no member, the end of the fault does.
+    let Some(restored_at) = restored.and_then(|times| times.into_iter().max().or(healed_at)) else {
         return;
     };
 
@@ -235,14 +243,14 @@ fn explain_member(
 
 /// Whether a corrupted worker was not detected and computed no request during the fault. A replica counts its false messages,
 /// but a worker confirms only that corruption is switched on.
-fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> bool {
+fn is_idle_corrupted_worker(record: &FaultRecord, took_effect_at: u64, answered: &[Answered]) -> bool {
     let [NodeId::Worker(set)] = victim_nodes(record)[..] else {
         return false;
     };
-    let end = effective.saturating_add(record.duration);
+    let end = took_effect_at.saturating_add(record.duration);
     let was_computed_meanwhile = |request: &Answered| {
         request.sets.contains(&set)
-            && request.intended >= effective
+            && request.intended >= took_effect_at
             && request.done.is_some_and(|done| done <= end)
     };
     record.is_corruption() && record.detected.is_none() && !answered.iter().any(was_computed_meanwhile)
@@ -250,8 +258,8 @@ fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> 
 
 /// Records that the victims' sets did no work during the fault. A fault that only delays its victims then tested nothing,
 /// unless the platform noticed it. Any other fault still tested the repair.
-fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answered]) {
-    let Some(healed) = record.healed.as_ref().map(|effect| effect.at) else {
+fn record_idle_victims(record: &mut FaultRecord, took_effect_at: u64, answered: &[Answered]) {
+    let Some(healed_at) = record.healed.as_ref().map(|effect| effect.at) else {
         return;
     };
     let sets: Vec<SetId> = victim_nodes(record)
@@ -265,9 +273,9 @@ fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answer
         );
     // A repair can fit between two requests, which does not make the set idle.
     let end = if is_unnoticed_stall {
-        healed
+        healed_at
     } else {
-        healed.max(effective.saturating_add(record.duration))
+        healed_at.max(took_effect_at.saturating_add(record.duration))
     };
     // Whether a request that overlapped the fault used a relevant set. An unanswered request may have used any set.
     let may_have_needed = |is_relevant: &dyn Fn(&SetId) -> bool| {
@@ -275,7 +283,7 @@ fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answer
             request.intended <= end
                 && request
                     .done
-                    .is_none_or(|done| done >= effective && request.sets.iter().any(is_relevant))
+                    .is_none_or(|done| done >= took_effect_at && request.sets.iter().any(is_relevant))
         })
     };
     if sets.is_empty() || record.is_corruption() || may_have_needed(&|set| sets.contains(set)) {
@@ -293,6 +301,7 @@ fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answer
         );
         record.problem.get_or_insert(problem);
     } else if is_unnoticed_stall || !task_may_have_moved {
+        // The fault may have delayed a task, or it tested the repair, so the idleness is only noted.
         record.note_idle_victim();
     }
 }
@@ -307,13 +316,13 @@ fn caught_up_at(
     let relevant = answered
         .iter()
         .filter(|request| request.sets.iter().any(is_relevant));
-    let next = relevant
+    let first_due_after_repair = relevant
         .clone()
         .map(|request| request.intended)
         .filter(|due| *due >= restored_at)
         .min()?;
     relevant
-        .filter(|request| request.intended <= next)
+        .filter(|request| request.intended <= first_due_after_repair)
         .filter_map(|request| request.done)
         .max()
 }
@@ -322,7 +331,7 @@ fn caught_up_at(
 fn restored_at(
     node: NodeId,
     window: &Range<u64>,
-    healed: Option<u64>,
+    healed_at: Option<u64>,
     observations: &[Observation],
 ) -> Option<u64> {
     let first_time_of = |step: Step, from: u64| {
@@ -338,7 +347,7 @@ fn restored_at(
     // A pause that ended before the platform noticed needs no repair.
     let Some(reported) = first_time_of(Step::FaultRaised, window.start).filter(|at| window.contains(at))
     else {
-        return healed;
+        return healed_at;
     };
     // If the set went on without the victim, only the replacement reports that it is ready.
     let ready = [Step::SetReady, Step::PodReady].map(|step| first_time_of(step, reported));
@@ -347,9 +356,9 @@ fn restored_at(
     }
     match first_time_of(Step::DrainStarted, 0) {
         // The set was being removed, so the victim needs no replacement.
-        Some(drained) => Some(healed?.max(drained)),
+        Some(drained) => Some(healed_at?.max(drained)),
         // No replacement was requested, so the victim simply resumed.
-        None if first_time_of(Step::CallAccepted, window.start).is_none() => healed,
+        None if first_time_of(Step::CallAccepted, window.start).is_none() => healed_at,
         None => None,
     }
 }
@@ -358,13 +367,15 @@ fn restored_at(
 /// host.
 fn explain_control_plane(
     record: &mut FaultRecord,
-    effective: u64,
+    took_effect_at: u64,
     observations: &[Observation],
     answered: &[Answered],
 ) {
     let restarted = observations
         .iter()
-        .filter(|observation| observed_at(observation) >= effective && observation.step == Step::RoleStarted)
+        .filter(|observation| {
+            observed_at(observation) >= took_effect_at && observation.step == Step::RoleStarted
+        })
         .find(|observation| observation.node == Some(NodeId::Control))
         .map(observed_at);
     // These kinds of fault do not end a process.
@@ -387,12 +398,12 @@ fn explain_control_plane(
         evidence: "it started again".into(),
     });
     let Some(restored_at) = restored_at else { return };
-    let first = answered
+    let first_answer_at = answered
         .iter()
         .filter_map(|request| request.done)
         .filter(|done| *done >= restored_at)
         .min();
-    record.recovered = first.map(|at| Effect {
+    record.recovered = first_answer_at.map(|at| Effect {
         at,
         evidence: "first answer after the outage".into(),
     });

@@ -94,31 +94,29 @@ impl<'a> LocalFault<'a> {
 
     fn check_effect(&mut self) -> Result<Option<String>, FaultError> {
         let mut evidence = Vec::new();
-        if self.signal == Signal::Corrupt {
-            // The supervisor confirmed it when the process reported it; the process may have been replaced since.
-            let describe = |(victim, process): &(Victim, u32)| {
-                format!("process {process} of {} said that it lies", victim.pod)
-            };
-            return Ok(Some(
-                self.victims.iter().map(describe).collect::<Vec<_>>().join(", "),
-            ));
-        }
-        if self.signal == Signal::Pause {
-            for (victim, process) in &self.victims {
-                if !Process::read(*process).is_some_and(|process| process.is_stopped()) {
-                    return Ok(None);
+        match self.signal {
+            Signal::Corrupt => {
+                // The supervisor has already seen each process confirm it. The process may have been replaced since.
+                for (victim, process) in &self.victims {
+                    evidence.push(format!("process {process} of {} said that it lies", victim.pod));
                 }
-                evidence.push(format!("process {process} of {} is stopped", victim.pod));
             }
-            return Ok(Some(evidence.join(", ")));
-        }
-        let status = self.supervisor.status()?;
-        for (victim, process) in &self.victims {
-            match exit_reason(&status, victim, *process) {
-                Some(ended) => {
-                    evidence.push(format!("process {process} of {} is gone ({ended})", victim.pod));
+            Signal::Pause => {
+                for (victim, process) in &self.victims {
+                    if !Process::read(*process).is_some_and(|process| process.is_stopped()) {
+                        return Ok(None);
+                    }
+                    evidence.push(format!("process {process} of {} is stopped", victim.pod));
                 }
-                None => return Ok(None),
+            }
+            Signal::Kill => {
+                let status = self.supervisor.status()?;
+                for (victim, process) in &self.victims {
+                    let Some(reason) = exit_reason(&status, victim, *process) else {
+                        return Ok(None);
+                    };
+                    evidence.push(format!("process {process} of {} is gone ({reason})", victim.pod));
+                }
             }
         }
         Ok(Some(evidence.join(", ")))
@@ -132,6 +130,7 @@ impl<'a> LocalFault<'a> {
         let is_control_plane = |(victim, _): &(Victim, u32)| victim.node == NodeId::Control;
         if self.victims.iter().any(is_control_plane) {
             let pod = &status.control_plane.pod;
+            // The control plane is always the only victim of its fault.
             let (_, killed_process) = self.victims[0];
             let restarted = pod.phase == PodPhase::Running && pod.process != Some(killed_process);
             // A gateway that returns its sets has read its store.
@@ -194,7 +193,7 @@ impl Fault for LocalFault<'_> {
         self.injection.begin();
         let mut victims = Vec::new();
         let name = self.name();
-        let mut refused = None;
+        let mut last_refusal = None;
         for (victim, _) in std::mem::take(&mut self.victims) {
             match self
                 .supervisor
@@ -203,16 +202,17 @@ impl Fault for LocalFault<'_> {
             {
                 Ok(process) => victims.push((victim, process)),
                 // While a set's members are killed one by one, the platform may already remove the remaining ones.
-                Err(error @ OperatorError::Refused(_)) => refused = Some(FaultError(error.to_string())),
+                Err(error @ OperatorError::Refused(_)) => last_refusal = Some(FaultError(error.to_string())),
                 Err(error) => return Err(FaultError(error.to_string())),
             }
         }
         self.victims = victims;
-        if let Some(error) = refused
+        if let Some(error) = last_refusal
             && self.victims.is_empty()
         {
             return Err(error);
         }
+        // The supervisor's timer started only when it received the request.
         self.injection.restart_duration();
         self.is_injected = true;
         Ok(())
@@ -224,7 +224,8 @@ impl Fault for LocalFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        // The supervisor ends it; the platform may have recovered before.
+        // The supervisor ends a pause or a corruption on time. After a kill the platform may recover sooner, so there is
+        // no wait.
         if self.signal != Signal::Kill {
             std::thread::sleep(self.injection.remaining());
         }
@@ -261,20 +262,20 @@ fn exit_reason(status: &LocalStatus, victim: &Victim, process: u32) -> Option<St
     if Process::read(process).is_some_and(|process| process.is_alive()) {
         return None;
     }
-    let occupant = if victim.node == NodeId::Control {
+    let pod_status = if victim.node == NodeId::Control {
         Some(&status.control_plane)
     } else {
         status
             .pods
             .iter()
-            .find(|occupant| occupant.pod.name == victim.pod)
+            .find(|pod_status| pod_status.pod.name == victim.pod)
     };
-    let ended = occupant
-        .map(|occupant| occupant.ended.clone())
+    let reason = pod_status
+        .map(|pod_status| pod_status.ended.clone())
         .unwrap_or_default();
-    Some(if ended.is_empty() {
+    Some(if reason.is_empty() {
         "reaped".to_owned()
     } else {
-        ended
+        reason
     })
 }

@@ -43,6 +43,7 @@ pub(super) trait Members {
 /// What shows that the fault affected a victim.
 #[derive(Debug)]
 enum Proof {
+    /// The victim's own count of affected messages.
     Counted(Count),
     /// Who accused it, and of what.
     Accused(String),
@@ -91,7 +92,7 @@ impl<'a, M: Members> MemberFault<'a, M> {
     }
 
     /// Asks `victim` how many messages this fault has seen and affected (`hurt`).
-    fn count(&mut self, victim: &Victim) -> Result<HarmCount, FaultError> {
+    fn fetch_counts(&mut self, victim: &Victim) -> Result<HarmCount, FaultError> {
         let counts = self.members.apply_faults(victim, Vec::new())?;
         let this_fault = counts.into_iter().find(|count| count.name == self.injection.name);
         this_fault.ok_or_else(|| FaultError(format!("{} knows nothing of it", victim.node)))
@@ -99,7 +100,9 @@ impl<'a, M: Members> MemberFault<'a, M> {
 
     /// The report of a false message from `victim` since the injection. Reports of timeouts do not count, nor do
     /// missed probes: a member that crashed causes those too.
-    fn accusation(&self, victim: &Victim) -> Option<String> {
+    ///
+    /// Sleeps briefly after a search that found nothing, because the callers repeat it.
+    fn poll_accusation(&self, victim: &Victim) -> Option<String> {
         if !matches!(self.fault, MessageFault::Lie(_)) {
             return None;
         }
@@ -123,14 +126,15 @@ impl<'a, M: Members> MemberFault<'a, M> {
         found
     }
 
-    fn proof(&mut self, victim: &Victim) -> Result<Proof, FaultError> {
-        match self.count(victim) {
+    fn find_proof(&mut self, victim: &Victim) -> Result<Proof, FaultError> {
+        match self.fetch_counts(victim) {
             Ok(HarmCount { seen, hurt: 0, .. }) => Err(FaultError(format!(
                 "none of the {seen} messages of {} was affected",
                 victim.node
             ))),
             Ok(HarmCount { seen, hurt, .. }) => Ok(Proof::Counted(Count { seen, affected: hurt })),
-            Err(error) => self.accusation(victim).map(Proof::Accused).ok_or(error),
+            // The victim may have been replaced, and its counts lost with it.
+            Err(error) => self.poll_accusation(victim).map(Proof::Accused).ok_or(error),
         }
     }
 
@@ -139,7 +143,7 @@ impl<'a, M: Members> MemberFault<'a, M> {
         let mut missing = None;
         for victim in self.victims.clone() {
             if !self.proofs.contains_key(&victim.node) {
-                match self.proof(&victim) {
+                match self.find_proof(&victim) {
                     Ok(proof) => drop(self.proofs.insert(victim.node, proof)),
                     Err(error) => missing = Some(error),
                 }
@@ -149,7 +153,8 @@ impl<'a, M: Members> MemberFault<'a, M> {
             return Err(error);
         }
 
-        let (mut total, mut parts) = (Count::default(), Vec::new());
+        let mut total = Count::default();
+        let mut parts = Vec::new();
         for proof in self.proofs.values() {
             match proof {
                 Proof::Counted(count) => {
@@ -198,7 +203,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                 let limit = ACCUSATION_TIMEOUT.min(self.injection.duration);
                 let accused = self
                     .injection
-                    .poll(limit, || Ok(self.accusation(victim)))
+                    .poll(limit, || Ok(self.poll_accusation(victim)))
                     .map_err(|_| error)?;
                 self.proofs.insert(victim.node, Proof::Accused(accused.evidence));
             }
@@ -223,7 +228,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
         let mut evidence = Vec::new();
         let mut recovered_at = self.injection.cx.now();
         for victim in self.victims.clone() {
-            // The counts at the end of the fault.
+            // The first counts in which the victim reports the fault as over.
             let mut counts_at_end: Option<HarmCount> = None;
             // Any `Some` ends the polling. Its text is empty because the evidence is collected in `evidence` and `total`.
             let healed = self.injection.poll(RECOVERY_TIMEOUT, || {
@@ -232,7 +237,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                     return Ok(Some(String::new()));
                 }
 
-                let count = self.count(&victim)?;
+                let count = self.fetch_counts(&victim)?;
                 // A Byzantine member ends the fault itself and may send no further messages, so none are awaited.
                 let is_honest = count.is_over && matches!(self.fault, MessageFault::Lie(_));
                 // Messages have passed since the end, and none of them was affected.

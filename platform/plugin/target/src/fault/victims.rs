@@ -30,7 +30,8 @@ pub struct Victim {
     pub pod: String,
     /// Its address in the set's record; empty for the control plane.
     pub address: String,
-    /// The highest set number of the victim's operation when it was chosen.
+    /// The highest set number of the victim's layer when it was chosen. A set with a higher one is new.
+    #[deprecated = "highest_set_number"]
     pub newest: u32,
 }
 
@@ -40,12 +41,14 @@ pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultE
         .get("/v1/sets")
         .map_err(FaultError::of)?;
     let records: Vec<SetRecord> = serde_json::from_slice(&reply.body).map_err(FaultError::of)?;
+    // A later record of a set overwrites an earlier one.
     let newest: BTreeMap<_, _> = records.into_iter().map(|set| (set.id, set)).collect();
     Ok(newest.into_values().collect())
 }
 
 /// Checks once for evidence that `victim` was replaced, and sleeps briefly if there is none: frequent reads of all
 /// records would slow the repair down. The sleep does not affect recovery times, which come from the platform's events.
+#[deprecated = "poll_replacement"]
 pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<Option<String>, FaultError> {
     const PAUSE: Duration = Duration::from_millis(100);
     let evidence = replacement_evidence(&current_sets(gateway)?, victim);
@@ -81,6 +84,7 @@ impl Selection {
         let max_sets = platform.bounds.max as usize * platform.layers().len();
         let count = match injection.selector.pick {
             Pick::One => 1,
+            // As many members as a set tolerates losing, but at least one.
             Pick::Minority => usize::from(platform.faulty()).max(1).min(max_sets),
             Pick::Majority => Pick::Majority.victim_count(platform.replicas.into()),
             Pick::All => max_sets * usize::from(platform.replicas).max(1),
@@ -120,7 +124,7 @@ impl Selection {
     /// # Errors
     /// If there is no such member.
     pub fn choose(&self, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
-        let wanted = self.members.operation;
+        let named_layer = self.members.operation;
         let role = match self.members.role {
             FaultType::ControlPlane => {
                 let pod = "control-plane".to_owned();
@@ -138,26 +142,26 @@ impl Selection {
         };
 
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
-        let mut ready: Vec<&SetRecord> = sets
+        let mut ready_sets: Vec<&SetRecord> = sets
             .iter()
             .filter(|set| set.state == SetState::Ready)
-            .filter(|set| wanted.is_none_or(|wanted| is_aimed_at(set.id.layer, wanted)))
+            .filter(|set| named_layer.is_none_or(|named_layer| is_aimed_at(set.id.layer, named_layer)))
             .collect();
-        ready.sort_by_key(|set| set.id);
-        ready.shuffle(&mut rng);
+        ready_sets.sort_by_key(|set| set.id);
+        ready_sets.shuffle(&mut rng);
 
         // An operation that no load uses was named on purpose, so any of its sets will do.
-        let is_wanted = |layer: Layer| wanted.is_none_or(|wanted| is_aimed_at(layer, wanted));
+        let is_wanted = |layer: Layer| named_layer.is_none_or(|named_layer| is_aimed_at(layer, named_layer));
         let has_load = self.loaded.iter().copied().any(is_wanted);
         let is_idle = |set: &&SetRecord| has_load && !self.loaded.contains(&set.id.layer);
         // Sets with load come first. The sort is stable, so the shuffled order is otherwise kept.
-        ready.sort_by_key(is_idle);
-        if ready.first().is_some_and(is_idle) {
+        ready_sets.sort_by_key(is_idle);
+        if ready_sets.first().is_some_and(is_idle) {
             return Err(FaultError("no set that the loads use is ready".into()));
         }
 
         let mut victims = Vec::new();
-        for set in ready {
+        for set in ready_sets {
             let mut members: Vec<_> = set
                 .members()
                 .filter(|member| match self.members.member {
@@ -167,6 +171,7 @@ impl Selection {
                 .collect();
             members.shuffle(&mut rng);
             for member in members.into_iter().take(self.count - victims.len()) {
+                // Incarnation 3 of `add-1/replica-2` runs in the pod `add-1-replica-2-3`.
                 let name = member.node.to_string().replace('/', "-");
                 victims.push(Victim {
                     node: member.node,
@@ -185,7 +190,8 @@ impl Selection {
             if let Some(named) = self.members.member {
                 return Err(FaultError(format!("{named} is in no ready set")));
             }
-            let of_operation = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
+            let of_operation =
+                named_layer.map_or(String::new(), |operation| format!(" of operation {operation}"));
             return Err(FaultError(format!(
                 "no ready set{of_operation} has a {}",
                 role.name()
@@ -203,7 +209,7 @@ fn is_aimed_at(layer: Layer, wanted: Layer) -> bool {
     }
 }
 
-/// The highest number of a set of that operation.
+/// The highest number of a set in `layer`.
 fn highest_set_number(layer: Layer, sets: &[SetRecord]) -> u32 {
     let in_layer = sets.iter().filter(|set| set.id.layer == layer);
     in_layer.map(|set| set.id.number).max().unwrap_or(0)

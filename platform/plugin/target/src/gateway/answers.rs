@@ -58,6 +58,7 @@ pub struct AnswerStream {
 #[derive(Debug)]
 struct Shared {
     stop: AtomicBool,
+    /// A handle to the listener's current socket, through which its read can be interrupted.
     socket: Mutex<Option<TcpStream>>,
 }
 
@@ -74,7 +75,7 @@ struct Listener {
 struct Connection {
     stream: TcpStream,
     framing: Framing,
-    rest: Vec<u8>,
+    body_start: Vec<u8>,
 }
 
 impl AnswerStream {
@@ -141,13 +142,13 @@ impl Listener {
             head.extend_from_slice(&buffer[..count]);
             if let Some((framing, length)) = parse_head(&head)? {
                 stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
-                let rest = head.split_off(length);
+                let body_start = head.split_off(length);
                 let mut socket = self.shared.socket.lock().unwrap_or_else(PoisonError::into_inner);
                 *socket = Some(stream.try_clone()?);
                 return Ok(Connection {
                     stream,
                     framing,
-                    rest,
+                    body_start,
                 });
             }
             if count == 0 || head.len() > HEAD_LIMIT {
@@ -164,7 +165,7 @@ impl Listener {
         self.start.elapsed().as_nanos() as u64
     }
 
-    fn stopped(&self) -> bool {
+    fn is_stopped(&self) -> bool {
         self.shared.stop.load(Ordering::Acquire)
     }
 
@@ -187,7 +188,7 @@ impl Listener {
         let mut parser = EventStream::new(connection.framing);
         let mut last_read_ns = self.now();
         let mut buffer = vec![0; 256 * 1024];
-        let mut bytes = std::mem::take(&mut connection.rest);
+        let mut bytes = std::mem::take(&mut connection.body_start);
         loop {
             let mut receiver_closed = false;
             let parsed = parser.feed(&bytes, &mut |data| {
@@ -196,7 +197,7 @@ impl Listener {
             if receiver_closed {
                 self.shared.stop.store(true, Ordering::Release);
             }
-            if parsed.is_err() || self.stopped() {
+            if parsed.is_err() || self.is_stopped() {
                 return last_read_ns;
             }
             match connection.stream.read(&mut buffer) {
@@ -215,7 +216,7 @@ impl Listener {
     /// Tries until the gateway is back; `None` when told to stop.
     fn reconnect(&self) -> Option<Connection> {
         let mut backoff = INITIAL_BACKOFF;
-        while !self.stopped() {
+        while !self.is_stopped() {
             if let Ok(connection) = self.subscribe() {
                 return Some(connection);
             }
@@ -233,7 +234,7 @@ fn parse_event(data: &[u8], at_ns: u64) -> StreamEvent {
             at_ns,
             json: data.to_vec(),
         }),
-        None => match scan_lost(data) {
+        None => match scan_dropped_count(data) {
             Some(count) => StreamEvent::Dropped(count),
             None => StreamEvent::Unreadable(data.to_vec()),
         },
@@ -241,7 +242,7 @@ fn parse_event(data: &[u8], at_ns: u64) -> StreamEvent {
 }
 
 /// Parses N from `{"lost":N}`, by which the gateway reports answers that it dropped.
-fn scan_lost(data: &[u8]) -> Option<u64> {
+fn scan_dropped_count(data: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(data).ok()?;
     text.strip_prefix("{\"lost\":")?
         .strip_suffix('}')?
@@ -278,6 +279,7 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
 }
 
 /// The id in the gateway's response to an accepted request, as a number for the generator.
+#[deprecated = "accepted_request_id"]
 pub(crate) fn ticket(status: u16, body: &[u8]) -> Option<u128> {
     if status != 202 {
         return None;

@@ -74,6 +74,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
+    #[deprecated = "change_function"]
     pub fn change(
         &mut self,
         method: &str,
@@ -84,10 +85,11 @@ impl Client {
         self.change_with_variables(method, path, token, &Variables::default(), body)
     }
 
-    /// As [`Self::change`], for a deployment.
+    /// As [`Self::change`], and sends the function's `variables` as headers.
     ///
     /// # Errors
     /// See [`ClientError`].
+    #[deprecated = "change_function_with_variables"]
     pub fn change_with_variables(
         &mut self,
         method: &str,
@@ -104,6 +106,7 @@ impl Client {
         .into_bytes();
         if let Some(token) = token {
             request.extend_from_slice(b"\r\nAuthorization: Bearer ");
+            // A line break in the token would start another header.
             request.extend(token.bytes().filter(|byte| !byte.is_ascii_control()));
         }
         for (name, value) in variables.iter() {

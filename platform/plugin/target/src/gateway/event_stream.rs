@@ -18,11 +18,11 @@ pub(crate) enum Framing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ChunkState {
     /// Reading a chunk's size line; the number so far, and whether its extension is being skipped.
-    Size(usize, bool),
+    Size { size: usize, in_extension: bool },
     /// This many bytes of data are left.
     Data(usize),
     /// The line end after a chunk.
-    End,
+    AfterData,
     /// The last chunk was seen.
     Last,
 }
@@ -43,8 +43,11 @@ pub(crate) enum StreamError {
 pub(crate) struct EventStream {
     framing: Framing,
     chunk: ChunkState,
+    /// The line that is not complete yet.
     line: Vec<u8>,
+    /// The `data` lines of the current event so far.
     data: Vec<u8>,
+    /// Whether the current event has a `data` line, which may be empty.
     has_data: bool,
 }
 
@@ -52,7 +55,10 @@ impl EventStream {
     pub(crate) fn new(framing: Framing) -> Self {
         Self {
             framing,
-            chunk: ChunkState::Size(0, false),
+            chunk: ChunkState::Size {
+                size: 0,
+                in_extension: false,
+            },
             line: Vec::new(),
             data: Vec::new(),
             has_data: false,
@@ -75,20 +81,25 @@ impl EventStream {
                     self.feed_body_text(&bytes[..taken], on_event)?;
                     bytes = &bytes[taken..];
                     self.chunk = if taken == remaining {
-                        ChunkState::End
+                        ChunkState::AfterData
                     } else {
                         ChunkState::Data(remaining - taken)
                     };
                     continue;
                 }
-                ChunkState::Size(0, _) if byte == b'\n' => self.chunk = ChunkState::Last,
-                ChunkState::Size(size, _) if byte == b'\n' => self.chunk = ChunkState::Data(size),
-                ChunkState::Size(size, in_extension) => {
+                ChunkState::Size { size: 0, .. } if byte == b'\n' => self.chunk = ChunkState::Last,
+                ChunkState::Size { size, .. } if byte == b'\n' => self.chunk = ChunkState::Data(size),
+                ChunkState::Size { size, in_extension } => {
                     self.chunk = advance_size_line(size, in_extension, byte)?;
                 }
-                ChunkState::End if byte == b'\n' => self.chunk = ChunkState::Size(0, false),
-                ChunkState::End if byte == b'\r' => {}
-                ChunkState::End => return Err(StreamError::Framing),
+                ChunkState::AfterData if byte == b'\n' => {
+                    self.chunk = ChunkState::Size {
+                        size: 0,
+                        in_extension: false,
+                    };
+                }
+                ChunkState::AfterData if byte == b'\r' => {}
+                ChunkState::AfterData => return Err(StreamError::Framing),
                 ChunkState::Last => return Err(StreamError::Ended),
             }
             bytes = &bytes[1..];
@@ -120,6 +131,7 @@ impl EventStream {
 
     fn end_line(&mut self, on_event: &mut impl FnMut(&[u8])) {
         let line = self.line.strip_suffix(b"\r").unwrap_or(&self.line);
+        // An empty line ends an event.
         if line.is_empty() {
             if std::mem::take(&mut self.has_data) {
                 on_event(&self.data);
@@ -140,10 +152,16 @@ impl EventStream {
 fn advance_size_line(size: usize, in_extension: bool, byte: u8) -> Result<ChunkState, StreamError> {
     match char::from(byte).to_digit(16) {
         Some(digit) if !in_extension => match size.checked_mul(16) {
-            Some(shifted) if shifted <= EVENT_LIMIT => Ok(ChunkState::Size(shifted + digit as usize, false)),
+            Some(shifted) if shifted <= EVENT_LIMIT => Ok(ChunkState::Size {
+                size: shifted + digit as usize,
+                in_extension: false,
+            }),
             _ => Err(StreamError::TooLong),
         },
-        _ if in_extension || matches!(byte, b';' | b'\r' | b' ') => Ok(ChunkState::Size(size, true)),
+        _ if in_extension || matches!(byte, b';' | b'\r' | b' ') => Ok(ChunkState::Size {
+            size,
+            in_extension: true,
+        }),
         _ => Err(StreamError::Framing),
     }
 }

@@ -21,7 +21,9 @@ pub struct Submission<'a> {
 /// Appends `POST /v1/expressions` for `submission` to `out`.
 ///
 /// Characters that would end a header are dropped from key and tag: a header must not be able to smuggle another.
+#[deprecated = "serialise_submission"]
 pub fn serialise(submission: &Submission<'_>, out: &mut Vec<u8>) {
+    // The extra bytes are for the JSON around the expression.
     let mut body = Vec::with_capacity(submission.expression.len() + 18);
     body.extend_from_slice(b"{\"expression\":\"");
     escape_json(submission.expression, &mut body);
@@ -53,7 +55,7 @@ fn append(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
     let _ = out.write_fmt(text);
 }
 
-/// RFC 8259, section 7.
+/// Appends `text` as the contents of a JSON string (RFC 8259, section 7).
 fn escape_json(text: &str, out: &mut Vec<u8>) {
     for byte in text.bytes() {
         match byte {

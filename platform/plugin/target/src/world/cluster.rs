@@ -39,7 +39,7 @@ impl World for Cluster {
         format!("`kubectl -n {SYSTEM} logs deployment/scheduler` and the like")
     }
 
-    /// Without the responses of the metrics adapter, which are part of `autoscalers`.
+    /// Leaves out the responses of the metrics adapter, which are part of `autoscalers`.
     fn observations(&self) -> Vec<Observation> {
         let mut observations = self.0.operator().observations();
         observations.retain(|observation| observation.step != Step::MetricServed);
@@ -47,11 +47,11 @@ impl World for Cluster {
     }
 
     fn autoscalers(&self, trial_start: u64) -> Vec<HpaLine> {
-        let received = self.0.operator().live();
-        if !received
+        let changes = self.0.operator().live();
+        let has_autoscaler = changes
             .iter()
-            .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)))
-        {
+            .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)));
+        if !has_autoscaler {
             return Vec::new();
         }
         // Without the version, decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
@@ -61,7 +61,7 @@ impl World for Cluster {
         });
         hpa::lines(
             version,
-            received,
+            changes,
             &self.0.operator().observations(),
             trial_start,
             wall(),
@@ -73,12 +73,12 @@ impl World for Cluster {
         Box::new(|| None)
     }
 
-    fn agent_hosts(&self, agents: u32, time_limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, count: u32, time_limit: Duration) -> Result<AgentHosts, String> {
         let agents =
-            Agents::start(self.0.operator(), agents, time_limit).map_err(|error| error.to_string())?;
-        let attach = |pod: &String| attach(self.0.operator().context(), LOAD, pod);
+            Agents::start(self.0.operator(), count, time_limit).map_err(|error| error.to_string())?;
+        let attach_command = |pod: &String| attach(self.0.operator().context(), LOAD, pod);
         Ok(AgentHosts {
-            commands: agents.pods().iter().map(attach).collect(),
+            commands: agents.pods().iter().map(attach_command).collect(),
             addresses: vec![agents.gateway()],
             remove: Box::new(move || agents.stop().map_err(|error| error.to_string())),
         })

@@ -11,23 +11,23 @@ use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 /// Every line in the order of time, without metrics so recent that their effect may not be known. `trial_start` and
 /// `now` are in wall-clock nanoseconds.
 pub(super) fn lines(
-    version: String,
-    received: Vec<(Instant, LiveFact)>,
+    server_version: String,
+    changes: Vec<(Instant, LiveFact)>,
     observations: &[Observation],
     trial_start: u64,
     now: u64,
 ) -> Vec<HpaLine> {
     let mut lines = vec![HpaLine {
         at: 0,
-        fact: HpaFact::Server(version),
+        fact: HpaFact::Server(server_version),
     }];
 
-    let mut specs = BTreeMap::new();
-    for (at, fact) in received {
+    let mut last_specs = BTreeMap::new();
+    for (at, fact) in changes {
         let at = since_trial_start(at, trial_start);
         match fact {
             LiveFact::Autoscaler(fact) => {
-                let facts = autoscaler_facts(fact, &mut specs);
+                let facts = autoscaler_facts(fact, &mut last_specs);
                 lines.extend(facts.into_iter().map(|fact| HpaLine { at, fact }));
             }
             LiveFact::Deployment(fact) => lines.push(HpaLine {
@@ -42,11 +42,11 @@ pub(super) fn lines(
         }
     }
 
-    let settled = |observation: &&Observation| (observation.at + HPA_SETTLES).as_nanos() <= now;
+    let is_settled = |observation: &&Observation| (observation.at + HPA_SETTLES).as_nanos() <= now;
     lines.extend(
         observations
             .iter()
-            .filter(settled)
+            .filter(is_settled)
             .filter_map(|observation| metric_line(observation, trial_start)),
     );
 
@@ -55,36 +55,37 @@ pub(super) fn lines(
 }
 
 /// The facts about an autoscaler: its spec if that changed, then its status.
-fn autoscaler_facts(fact: AutoscalerSummary, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
+fn autoscaler_facts(autoscaler: AutoscalerSummary, last_specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
     let mut facts = Vec::new();
-    let operation = fact.operation.as_deref().and_then(Layer::from_name);
+    let operation = autoscaler.operation.as_deref().and_then(Layer::from_name);
     if let Some(operation) = operation
-        && specs.get(&fact.name) != Some(&fact.spec)
+        && last_specs.get(&autoscaler.name) != Some(&autoscaler.spec)
     {
-        specs.insert(fact.name.clone(), fact.spec.clone());
+        last_specs.insert(autoscaler.name.clone(), autoscaler.spec.clone());
         facts.push(HpaFact::Object {
-            name: fact.name.clone(),
+            name: autoscaler.name.clone(),
             operation,
-            spec: fact.spec,
+            spec: autoscaler.spec,
         });
     }
-    let conditions = fact.conditions.into_iter().map(|condition| HpaCondition {
+    let conditions = autoscaler.conditions.into_iter().map(|condition| HpaCondition {
         kind: condition.kind,
         status: condition.status,
         reason: condition.reason,
         message: condition.message,
     });
     facts.push(HpaFact::Status {
-        name: fact.name,
-        desired: fact.desired,
-        current: fact.current,
-        metrics: fact.metrics,
+        name: autoscaler.name,
+        desired: autoscaler.desired,
+        current: autoscaler.current,
+        metrics: autoscaler.metrics,
         conditions: conditions.collect(),
-        last_scale: fact.last_scale,
+        last_scale: autoscaler.last_scale,
     });
     facts
 }
 
+/// The line for a response of the metrics adapter; `None` for any other observation.
 fn metric_line(observation: &Observation, trial_start: u64) -> Option<HpaLine> {
     let (Step::MetricServed, Some(operation), Some(metric)) =
         (observation.step, observation.operation, &observation.metric)
@@ -101,6 +102,7 @@ fn metric_line(observation: &Observation, trial_start: u64) -> Option<HpaLine> {
     })
 }
 
+/// Nanoseconds since the start of the trial; negative for an earlier time.
 fn since_trial_start(at: Instant, trial_start: u64) -> i64 {
     at.as_nanos()
         .cast_signed()

@@ -98,6 +98,8 @@ fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
 #[derive(Debug)]
 pub(crate) struct OwnedPlatform {
     pub platform: Platform,
+    /// The folder with its store, logs and observations.
+    #[deprecated = "data_directory"]
     pub data: PathBuf,
 }
 
@@ -105,9 +107,9 @@ impl StartedPlatform for OwnedPlatform {
     /// Restarts a killed supervisor: here it stands for the machine, which an operator would repair.
     fn maintain(&mut self) -> Option<String> {
         match self.platform.restart_if_exited() {
-            Ok(ended) => {
-                ended.map(|ended| format!("the supervisor was gone ({ended}); another took its place"))
-            }
+            Ok(exit_reason) => exit_reason.map(|exit_reason| {
+                format!("the supervisor was gone ({exit_reason}); another took its place")
+            }),
             Err(error) => Some(format!("the supervisor is gone and does not come back: {error}")),
         }
     }

@@ -103,20 +103,20 @@ fn layer_above_target(new_observations: &[Observation]) -> Option<Layer> {
 
 /// The age of the sample on which an autoscaler acted at `now`; none if it is unknown.
 async fn observe_sample_age(autoscalers: &Autoscalers, layer: Layer, now: Instant) -> Option<Observation> {
-    let taken = autoscalers
+    let sampled_at = autoscalers
         .sampled(layer)
         .await
         .inspect_err(|error| tracing::debug!(%error, "the age of a sample is not known"));
-    let age = age(&taken.ok()??, now)?;
+    let age_seconds = age_seconds(&sampled_at.ok()??, now)?;
     let sampled = Observation::new(now, Step::MetricSampled).with_operation(layer);
-    Some(sampled.with_value(age))
+    Some(sampled.with_value(age_seconds))
 }
 
 /// Seconds from an RFC 3339 time to `now`, which counts from the Unix epoch; 0 if that clock is ahead.
-fn age(taken: &str, now: Instant) -> Option<f64> {
-    let taken: jiff::Timestamp = taken.parse().ok()?;
-    let taken = u64::try_from(taken.as_nanosecond()).ok()?;
-    Some(now.since(Instant::from_nanos(taken)).as_secs_f64())
+fn age_seconds(sampled_at: &str, now: Instant) -> Option<f64> {
+    let sampled_at: jiff::Timestamp = sampled_at.parse().ok()?;
+    let sampled_at = u64::try_from(sampled_at.as_nanosecond()).ok()?;
+    Some(now.since(Instant::from_nanos(sampled_at)).as_secs_f64())
 }
 
 /// The last state of each layer's autoscaler.
@@ -141,16 +141,22 @@ impl LastStates {
         let mut new_observations = Vec::new();
         let percent_above_target = fact
             .utilization()
-            .filter(|percent| Some(*percent) > cpu_target(fact));
+            .filter(|percent| cpu_target(fact).is_none_or(|target| *percent > target));
         if let Some(percent) = percent_above_target {
-            if self.above_target.insert(layer) {
+            let has_just_risen = self.above_target.insert(layer);
+            if has_just_risen {
                 let note = format!("HorizontalPodAutoscaler {} read this percentage", fact.name);
                 new_observations.push(observe(Step::MetricVisible, percent as f64).with_note(note));
             }
         } else {
             self.above_target.remove(&layer);
         }
-        if fact.desired > 0 && self.desired_pods.insert(layer, fact.desired) != Some(fact.desired) {
+        // An autoscaler reports 0 before its first sync, which is no decision.
+        if fact.desired == 0 {
+            return new_observations;
+        }
+        let previously_desired = self.desired_pods.insert(layer, fact.desired);
+        if previously_desired != Some(fact.desired) {
             let note = format!("HorizontalPodAutoscaler {} at {} pod(s)", fact.name, fact.current);
             new_observations.push(observe(Step::Decision, f64::from(fact.desired)).with_note(note));
         }
@@ -190,9 +196,9 @@ mod tests {
     #[test]
     fn sample_age_follows_from_its_timestamp() {
         let now = Instant::from_nanos(1_795_843_310_250_000_000);
-        assert_eq!(age("2026-11-28T05:21:35Z", now), Some(15.25));
-        assert_eq!(age("2026-11-28T05:21:51Z", now), Some(0.0));
-        assert_eq!(age("yesterday", now), None);
+        assert_eq!(age_seconds("2026-11-28T05:21:35Z", now), Some(15.25));
+        assert_eq!(age_seconds("2026-11-28T05:21:51Z", now), Some(0.0));
+        assert_eq!(age_seconds("yesterday", now), None);
     }
 
     /// CPU use above the target is reported once until it has fallen below again, and before the decision that it causes.

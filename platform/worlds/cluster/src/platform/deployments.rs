@@ -21,7 +21,7 @@ const SYNC_PERIOD: Duration = Duration::from_secs(15);
 const NAME_SUFFIX_DIGITS: usize = 8;
 
 /// Sets the Deployments of workers and their autoscalers to what the experiment asks for.
-pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> Result<(), Error> {
+pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) -> Result<(), Error> {
     let bounds = options.platform.bounds;
     let pods = match options.sets {
         Sets::Managed => return Ok(()),
@@ -35,10 +35,13 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         let Some(metric) = metric(options.sets, layer) else {
             continue;
         };
-        let wanted = Autoscaler {
+        let autoscaler = Autoscaler {
             // For five minutes (its stabilisation window) the controller remembers its recommendations by the object's
             // name, even if the object was deleted. A new name keeps those for an earlier platform from having an effect.
-            name: format!("{name}-{}", cluster.get(..NAME_SUFFIX_DIGITS).unwrap_or(cluster)),
+            name: format!(
+                "{name}-{}",
+                platform_id.get(..NAME_SUFFIX_DIGITS).unwrap_or(platform_id)
+            ),
             operation: layer,
             deployment: name,
             min: bounds.min,
@@ -47,7 +50,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
             up_window: options.platform.scaling.hpa.up_window,
             down_window: options.platform.scaling.hpa.down_window,
         };
-        operator.autoscalers(async |autoscalers| autoscalers.apply(&wanted).await.map(|_| ()))?;
+        operator.autoscalers(async |autoscalers| autoscalers.apply(&autoscaler).await.map(|_| ()))?;
     }
     Ok(())
 }
@@ -135,15 +138,17 @@ pub(crate) fn await_autoscalers(operator: &Operator, options: &Options) -> Resul
         .iter()
         .map(Layer::to_string)
         .collect();
-    let all_active = operator.wait_autoscalers(SCALING_ACTIVE_TIMEOUT, |all| {
+    let all_active = operator.wait_autoscalers(SCALING_ACTIVE_TIMEOUT, |autoscalers| {
         layers.iter().all(|layer| {
-            all.iter().any(|autoscaler| {
+            autoscalers.iter().any(|autoscaler| {
                 autoscaler.operation.as_ref() == Some(layer) && autoscaler.active == Some(true)
             })
         })
     });
-    all_active.map_err(|all| {
-        let inactive = all.iter().filter(|autoscaler| autoscaler.active != Some(true));
+    all_active.map_err(|autoscalers| {
+        let inactive = autoscalers
+            .iter()
+            .filter(|autoscaler| autoscaler.active != Some(true));
         let reported: Vec<String> = inactive
             .map(|autoscaler| format!("{} ({})", autoscaler.name, autoscaler.why))
             .collect();

@@ -35,8 +35,8 @@ pub(crate) fn start<W: World>(context: &RoleContext<W>, api: ApiClient, namespac
             load(&context, &mut reconciler).await;
             while let Some(changes) = pods.next().await {
                 let observations = reconciler.apply(context.clock.now(), changes);
-                for step in &observations {
-                    context.observe(step);
+                for observation in &observations {
+                    context.observe(observation);
                 }
                 store(&context, &mut reconciler).await;
             }
@@ -68,7 +68,7 @@ async fn load<W: World>(context: &RoleContext<W>, reconciler: &mut Reconciler) {
 async fn store<W: World>(context: &RoleContext<W>, reconciler: &mut Reconciler) {
     while let Some((id, desired)) = reconciler.next_write() {
         let key = record_key(id);
-        let done = match &desired {
+        let result = match &desired {
             Some(record) => match serde_json::to_string(record) {
                 Ok(text) => context
                     .ports
@@ -76,6 +76,7 @@ async fn store<W: World>(context: &RoleContext<W>, reconciler: &mut Reconciler) 
                     .put(&key, text, Precondition::Any)
                     .await
                     .map(|_| ()),
+                // Trying again would not help, so the record counts as written.
                 Err(_) => Ok(()),
             },
             None => context
@@ -85,11 +86,11 @@ async fn store<W: World>(context: &RoleContext<W>, reconciler: &mut Reconciler) 
                 .await
                 .map(|_| ()),
         };
-        match done {
+        match result {
             Ok(()) => {
                 let now = context.clock.now();
-                if let Some(step) = reconciler.written(now, id, desired) {
-                    context.observe(&step);
+                if let Some(observation) = reconciler.mark_written(now, id, desired) {
+                    context.observe(&observation);
                 }
             }
             Err(error) => {
@@ -114,7 +115,8 @@ struct Reconciler {
 struct ObservedPod {
     pod: PodSummary,
     created: Instant,
-    ready: Option<Instant>,
+    first_ready_at: Option<Instant>,
+    /// The epoch of its set record, which grows with every change of that record.
     epoch: u32,
 }
 
@@ -168,6 +170,7 @@ impl Reconciler {
             return;
         }
         if before.is_none() {
+            // A new pod corresponds to the moment when the fleet accepts a call to create one.
             observations.push(step(Step::CallAccepted));
         }
         let was_running = before.as_ref().is_some_and(|before| before.pod.running);
@@ -178,15 +181,16 @@ impl Reconciler {
         if pod.ready && !was_ready {
             observations.push(step(Step::PodReady));
         }
+        // After a restart of this process, a pod keeps the times and the epoch of its stored record.
         let stored = self.stored.get(&id);
         let mut observed = before.unwrap_or_else(|| ObservedPod {
             pod: pod.clone(),
             created: stored.map_or(now, |record| record.created),
-            ready: stored.and_then(|record| record.ready),
+            first_ready_at: stored.and_then(|record| record.ready),
             epoch: stored.map_or(0, |record| record.epoch.0),
         });
         if pod.ready {
-            observed.ready.get_or_insert(now);
+            observed.first_ready_at.get_or_insert(now);
         }
         observed.pod = pod;
         self.update_desired(id, &mut observed);
@@ -195,7 +199,7 @@ impl Reconciler {
 
     /// A set exists once its pod was ready for the first time; while the pod is not ready, the set takes no tasks.
     fn update_desired(&mut self, id: SetId, observed: &mut ObservedPod) {
-        let (Some(ready), Some(ip)) = (observed.ready, &observed.pod.ip) else {
+        let (Some(ready), Some(ip)) = (observed.first_ready_at, &observed.pod.ip) else {
             return;
         };
         let worker = Member {
@@ -243,16 +247,16 @@ impl Reconciler {
 
     /// Notes that a record was stored, or deleted (none). Returns an observation if the set became ready or was
     /// deleted.
-    fn written(&mut self, now: Instant, id: SetId, record: Option<SetRecord>) -> Option<Observation> {
+    fn mark_written(&mut self, now: Instant, id: SetId, record: Option<SetRecord>) -> Option<Observation> {
         let was_ready = self
             .stored
             .get(&id)
             .is_some_and(|record| record.state == SetState::Ready);
         match record {
             Some(record) => {
-                let ready = record.state == SetState::Ready && !was_ready;
+                let became_ready = record.state == SetState::Ready && !was_ready;
                 self.stored.insert(id, record);
-                ready.then(|| Observation::new(now, Step::SetReady).with_set(id))
+                became_ready.then(|| Observation::new(now, Step::SetReady).with_set(id))
             }
             None => {
                 self.stored.remove(&id);
@@ -282,7 +286,7 @@ mod tests {
         while let Some((id, record)) = reconciler.next_write() {
             let state = record.as_ref().map(|record| record.state);
             written.push((state, record.as_ref().map_or(0, |record| record.epoch.0)));
-            reconciler.written(Instant::ZERO, id, record);
+            reconciler.mark_written(Instant::ZERO, id, record);
         }
         written
     }

@@ -12,6 +12,7 @@ use crate::Role;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoreConfig {
     /// Our own queue server; none for Amazon's, by region.
+    #[deprecated = "queue_url"]
     pub queue: Option<String>,
     /// The prefix of every queue's name.
     pub queue_prefix: String,
@@ -20,19 +21,22 @@ pub(crate) struct StoreConfig {
     /// A PEM file of certificate authorities for Amazon's endpoints, because the image has none.
     pub ca_bundle: Option<String>,
     /// etcd's client address.
+    #[deprecated = "etcd_url"]
     pub etcd: String,
 }
 
-/// Further settings of the cluster service.
+/// The settings of the fleet (the cluster service), the role that creates worker pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FleetConfig {
     /// Where worker pods go.
     pub namespace: String,
     /// The file with the pod template.
+    #[deprecated = "template_path"]
     pub template: String,
     /// Their image; none for the template's.
     pub image: Option<String>,
     /// Kubernetes creates the pods, by Deployments; this service only records them.
+    #[deprecated = "adopts_pods"]
     pub adopt: bool,
 }
 
@@ -42,6 +46,7 @@ pub(crate) struct Config {
     /// The platform.
     pub platform: PlatformConfig,
     /// Its name: 16 bytes that are part of everything signed.
+    #[deprecated = "platform_id"]
     pub cluster: [u8; 16],
     /// Where gRPC is served.
     pub grpc: SocketAddr,
@@ -111,7 +116,7 @@ impl Reader<'_> {
     ///
     /// The kubelet mounts a config map first and reads variables from it later. So a pod that starts while the map is
     /// rewritten can get the new name with the old configuration.
-    fn cluster(&mut self, platform_file: &str) -> Option<[u8; 16]> {
+    fn platform_id(&mut self, platform_file: &str) -> Option<[u8; 16]> {
         let name = self.optional("TALLY_CLUSTER").unwrap_or_default();
         let bytes = tally_process::cluster_bytes(&name);
         let mounted = std::fs::read_to_string(Path::new(platform_file).with_file_name("cluster"));
@@ -130,7 +135,7 @@ impl Reader<'_> {
         bytes
     }
 
-    fn adopt(&mut self) -> bool {
+    fn adopts_pods(&mut self) -> bool {
         let sets = self.text("TALLY_SETS", "make");
         if !matches!(sets.as_str(), "make" | "adopt") {
             self.problems
@@ -141,6 +146,7 @@ impl Reader<'_> {
 
     /// The node that the cluster service assigned, or the one that a pod of a Deployment derives for itself.
     fn node(&mut self) -> Option<(NodeId, u32)> {
+        // The pod of a Deployment is told only its layer.
         if let Some(layer) = self.optional("TALLY_OPERATION") {
             let Some(layer) = Layer::from_name(&layer) else {
                 self.problems.push(format!(
@@ -183,21 +189,21 @@ impl Config {
             problems: Vec::new(),
         };
 
-        let any = |port| SocketAddr::from(([0, 0, 0, 0], port));
-        let file = reader.text("TALLY_CONFIG", PLATFORM_FILE);
+        let all_interfaces = |port| SocketAddr::from(([0, 0, 0, 0], port));
+        let platform_file = reader.text("TALLY_CONFIG", PLATFORM_FILE);
         // In this order, an update of the mount between the two reads cannot hide an old configuration.
-        let cluster = reader.cluster(&file);
-        let platform = reader.file("TALLY_CONFIG", &file);
+        let cluster = reader.platform_id(&platform_file);
+        let platform = reader.file("TALLY_CONFIG", &platform_file);
         let node = if role.is_node() && reader.optional("TALLY_SPARE").is_none() {
             reader.node()
         } else {
             None
         };
 
-        let grpc = reader.address("TALLY_GRPC", any(7000));
-        let http = reader.address("TALLY_HTTP", any(8080));
-        let health = reader.address("TALLY_HEALTH", any(9090));
-        let metrics = reader.address("TALLY_METRICS", any(6443));
+        let grpc = reader.address("TALLY_GRPC", all_interfaces(7000));
+        let http = reader.address("TALLY_HTTP", all_interfaces(8080));
+        let health = reader.address("TALLY_HEALTH", all_interfaces(9090));
+        let metrics = reader.address("TALLY_METRICS", all_interfaces(6443));
 
         let stores = StoreConfig {
             queue: reader.optional("TALLY_QUEUE_URL"),
@@ -215,7 +221,7 @@ impl Config {
             namespace: reader.text("TALLY_WORKER_NAMESPACE", "tally-workers"),
             template: reader.text("TALLY_POD_TEMPLATE", "/etc/tally-pod/pod.json"),
             image: reader.optional("TALLY_IMAGE"),
-            adopt: reader.adopt(),
+            adopt: reader.adopts_pods(),
         };
         let fleet_address = reader.text("TALLY_FLEET", "fleet.tally-system.svc:7000");
 

@@ -30,7 +30,7 @@ const STREAM_EVENT_CAPACITY: usize = 16_384;
 /// Capacity of the channel for TriggerParsing calls.
 const TRIGGER_CAPACITY: usize = 64;
 /// The config map that owns every object that the fleet creates (deploy/base).
-const OWNER: &str = "tally-config";
+const OWNER_CONFIG_MAP: &str = "tally-config";
 
 /// Runs the role until SIGTERM.
 pub(crate) async fn run(role: Role, config: Config) -> Result<(), Error> {
@@ -68,12 +68,12 @@ async fn start(role: Role, config: &Config, shutdown: &CancellationToken) -> Res
         shutdown,
     };
     match role {
-        Role::Gateway => control_plane.gateway().await,
-        Role::Scheduler => control_plane.scheduler().await,
-        Role::Fleet => control_plane.fleet().await,
-        Role::Admin => control_plane.admin().await,
-        Role::Autoscaler => control_plane.autoscaler().await,
-        Role::Metrics => control_plane.metrics().await,
+        Role::Gateway => control_plane.start_gateway().await,
+        Role::Scheduler => control_plane.start_scheduler().await,
+        Role::Fleet => control_plane.start_fleet().await,
+        Role::Admin => control_plane.start_admin().await,
+        Role::Autoscaler => control_plane.start_autoscaler().await,
+        Role::Metrics => control_plane.start_metrics().await,
         Role::Worker | Role::Replica => Err(Error::Config(format!(
             "{} is not a control plane role",
             role.name()
@@ -89,6 +89,7 @@ struct ControlPlane<'a> {
 }
 
 impl ControlPlane<'_> {
+    /// Builds the context of `role`, and reports that the role has started.
     fn context<C: Cluster>(&self, role: Role, cluster: C, observer: Observer) -> RoleContext<Pods<C>> {
         let clock = SystemClock::start();
         let context = RoleContext {
@@ -124,7 +125,7 @@ impl ControlPlane<'_> {
         Ok(self.context(role, cluster, observer))
     }
 
-    async fn gateway(&self) -> Result<(), Error> {
+    async fn start_gateway(&self) -> Result<(), Error> {
         let status = Arc::new(Status::new(
             self.config.platform.clone(),
             self.config.cluster,
@@ -153,7 +154,7 @@ impl ControlPlane<'_> {
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 
-    async fn scheduler(&self) -> Result<(), Error> {
+    async fn start_scheduler(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Scheduler, to_standard_output())?;
         let (sender, events) = mpsc::channel(STREAM_EVENT_CAPACITY);
         let streams = Streams::new(
@@ -162,14 +163,20 @@ impl ControlPlane<'_> {
             context.tasks.clone(),
             context.shutdown.clone(),
         );
-        let (triggers, calls) = mpsc::channel(TRIGGER_CAPACITY);
-        scheduler::start(&context, streams, events, calls, hints::start_publisher(&context));
-        let router = grpc().add_service(SchedulerServer::service(triggers));
+        let (trigger_sender, trigger_receiver) = mpsc::channel(TRIGGER_CAPACITY);
+        scheduler::start(
+            &context,
+            streams,
+            events,
+            trigger_receiver,
+            hints::start_publisher(&context),
+        );
+        let router = grpc().add_service(SchedulerServer::service(trigger_sender));
         serve_grpc(router, self.config.grpc, self.shutdown).await
     }
 
     /// The cluster service of a platform whose pods Kubernetes makes.
-    async fn adopting_fleet(&self) -> Result<(), Error> {
+    async fn start_adopting_fleet(&self) -> Result<(), Error> {
         let client = connect(&Access::Pod).await.map_err(start_error)?;
         let context = self.client_context(Role::Fleet, to_standard_output())?;
         let (namespace, port) = (self.config.fleet.namespace.clone(), self.config.grpc.port());
@@ -177,9 +184,9 @@ impl ControlPlane<'_> {
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 
-    async fn fleet(&self) -> Result<(), Error> {
+    async fn start_fleet(&self) -> Result<(), Error> {
         if self.config.fleet.adopt {
-            return self.adopting_fleet().await;
+            return self.start_adopting_fleet().await;
         }
         let fleet_config = &self.config.fleet;
         let text = std::fs::read_to_string(&fleet_config.template).map_err(Error::system(format!(
@@ -191,7 +198,7 @@ impl ControlPlane<'_> {
             template: Template::parse(&text, fleet_config.image.as_deref())
                 .map_err(start_error)?
                 .with_min_cpu(self.config.platform.member_requests().cpu_millis),
-            owner: Some(OWNER.to_owned()),
+            owner: Some(OWNER_CONFIG_MAP.to_owned()),
             port: self.config.grpc.port(),
         };
         let client = connect(&Access::Pod).await.map_err(start_error)?;
@@ -208,24 +215,25 @@ impl ControlPlane<'_> {
                     .run_until_cancelled_owned(cluster.keep_spares()),
             );
         }
-        // Pods read their configuration from the same files as this one; the store keeps every record.
+        // Pods read their configuration from mounted files, so none is passed on. The store keeps every set record, so
+        // the callback has nothing to do.
         fleet::start(&context, String::new(), |_| {});
         let router = grpc().add_service(ClusterServer::service(Arc::clone(&context.ports.cluster)));
         serve_grpc(router, self.config.grpc, self.shutdown).await
     }
 
-    async fn admin(&self) -> Result<(), Error> {
+    async fn start_admin(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Admin, to_standard_output())?;
         hints::forward_lost_peers(&context, admin::start(&context));
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 
-    async fn metrics(&self) -> Result<(), Error> {
+    async fn start_metrics(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Metrics, to_standard_output())?;
         metrics::start(&context, self.config.metrics).await
     }
 
-    async fn autoscaler(&self) -> Result<(), Error> {
+    async fn start_autoscaler(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Autoscaler, to_standard_output())?;
         hints::forward_arrivals(&context, autoscaler::start(&context));
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await

@@ -50,20 +50,20 @@ struct LayerCounters {
 
 /// The scheduler's side: writes the hints.
 pub(crate) fn start_publisher<W: World>(context: &RoleContext<W>) -> Hints {
-    let (arrivals, changes) = watch::channel(Layers {
+    let (arrivals_sender, changes) = watch::channel(Layers {
         life: rand::random(),
         ..Layers::default()
     });
-    let depths = arrivals.clone();
-    let (lost, broken) = mpsc::channel(MAX_UNREPORTED_STREAMS);
+    let depths_sender = arrivals_sender.clone();
+    let (lost, lost_nodes) = mpsc::channel(MAX_UNREPORTED_STREAMS);
     context.tasks.spawn(publish_layers(context.clone(), changes));
-    context.tasks.spawn(publish_lost(context.clone(), broken));
+    context.tasks.spawn(publish_lost(context.clone(), lost_nodes));
     Hints {
         enqueued: Box::new(move |layer: Layer, count| {
-            arrivals.send_modify(|state| state.layers[layer].arrivals += count);
+            arrivals_sender.send_modify(|state| state.layers[layer].arrivals += count);
         }),
         depth: Box::new(move |layer: Layer, depth: Depth| {
-            depths.send_modify(|state| {
+            depths_sender.send_modify(|state| {
                 let counters = &mut state.layers[layer];
                 counters.visible = depth.visible;
                 counters.in_flight = depth.in_flight;
@@ -93,8 +93,8 @@ async fn publish_layers<W: World>(context: RoleContext<W>, mut changes: watch::R
     context.shutdown.run_until_cancelled(publishing).await;
 }
 
-async fn publish_lost<W: World>(context: RoleContext<W>, mut broken: mpsc::Receiver<NodeId>) {
-    while let Some(Some(node)) = context.shutdown.run_until_cancelled(broken.recv()).await {
+async fn publish_lost<W: World>(context: RoleContext<W>, mut lost_nodes: mpsc::Receiver<NodeId>) {
+    while let Some(Some(node)) = context.shutdown.run_until_cancelled(lost_nodes.recv()).await {
         let _published = put(&context, &format!("{LOST_PREFIX}{node}"), &()).await;
     }
 }
@@ -134,17 +134,19 @@ fn follow_layers<W: World>(
         depths: Arc::clone(&context.depths),
         last: None,
     };
-    let read = move |is_first_batch, changes: Vec<Change>| {
+    let on_changes = move |is_first_batch, changes: Vec<Change>| {
         for change in changes {
             reader
-                .read(is_first_batch, &change)
+                .apply(is_first_batch, &change)
                 .into_iter()
                 .for_each(&mut on_arrivals);
         }
         // No key is to be deleted.
         Vec::new()
     };
-    context.tasks.spawn(follow(context.clone(), LAYERS_PREFIX, read));
+    context
+        .tasks
+        .spawn(follow(context.clone(), LAYERS_PREFIX, on_changes));
 }
 
 #[derive(Debug, Default)]
@@ -155,15 +157,16 @@ struct LayersReader {
 
 impl LayersReader {
     /// Takes over the depths, and returns the arrivals since the last value.
-    fn read(&mut self, is_first_batch: bool, change: &Change) -> Vec<autoscaler::Event> {
+    fn apply(&mut self, is_first_batch: bool, change: &Change) -> Vec<autoscaler::Event> {
         let stored = change.value.as_ref();
         let Some(current) = stored.and_then(|stored| serde_json::from_str::<Layers>(&stored.value).ok())
         else {
             return Vec::new();
         };
         let before = match self.last.replace(current.clone()) {
+            // The same scheduler process as last time.
             Some(before) if before.life == current.life => before,
-            // Earlier tasks are part of the depth already.
+            // This reader has just started. Earlier tasks are part of the depth, and do not count as arrivals.
             None if is_first_batch => current.clone(),
             _ => {
                 // A new scheduler has no counters yet for some layers of its predecessor.
@@ -191,7 +194,7 @@ impl LayersReader {
 
 /// The admin's side: reads the hints about broken streams.
 pub(crate) fn forward_lost_peers<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::Event>) {
-    let read = move |_, changes: Vec<Change>| {
+    let on_changes = move |_, changes: Vec<Change>| {
         let reported = changes.into_iter().filter(|change| change.value.is_some());
         let keys: Vec<String> = reported.map(|change| change.key).collect();
         for node in keys
@@ -202,15 +205,17 @@ pub(crate) fn forward_lost_peers<W: World>(context: &RoleContext<W>, inbox: Inbo
         }
         keys
     };
-    context.tasks.spawn(follow(context.clone(), LOST_PREFIX, read));
+    context
+        .tasks
+        .spawn(follow(context.clone(), LOST_PREFIX, on_changes));
 }
 
-/// Calls `read` for every change of keys with the prefix; deletes the keys it returns. Its flag is true
+/// Calls `on_changes` for every change of keys with the prefix; deletes the keys it returns. Its flag is true
 /// only in the first call.
 async fn follow<W: World>(
     context: RoleContext<W>,
     prefix: &'static str,
-    mut read: impl FnMut(bool, Vec<Change>) -> Vec<String> + Send,
+    mut on_changes: impl FnMut(bool, Vec<Change>) -> Vec<String> + Send,
 ) {
     let shutdown = context.shutdown.clone();
     let work = async {
@@ -218,7 +223,9 @@ async fn follow<W: World>(
         loop {
             if let Ok(mut watch) = context.ports.metadata.watch(prefix).await {
                 while let Ok(changes) = watch.next().await {
-                    for key in read(std::mem::take(&mut is_first_batch), changes) {
+                    let keys_to_delete = on_changes(is_first_batch, changes);
+                    is_first_batch = false;
+                    for key in keys_to_delete {
                         let _deleted = context.ports.metadata.delete(&key, Precondition::Any).await;
                     }
                 }
@@ -264,18 +271,18 @@ mod tests {
                 count,
             }]
         };
-        assert_eq!(reader.read(true, &change(1, 100)), []);
-        assert_eq!(reader.read(false, &change(1, 107)), arrived(7));
-        assert_eq!(reader.read(false, &change(1, 107)), []);
-        assert_eq!(reader.read(false, &change(2, 3)), arrived(3));
-        assert_eq!(LayersReader::default().read(false, &change(5, 2)), arrived(2));
+        assert_eq!(reader.apply(true, &change(1, 100)), []);
+        assert_eq!(reader.apply(false, &change(1, 107)), arrived(7));
+        assert_eq!(reader.apply(false, &change(1, 107)), []);
+        assert_eq!(reader.apply(false, &change(2, 3)), arrived(3));
+        assert_eq!(LayersReader::default().apply(false, &change(5, 2)), arrived(2));
     }
 
     #[test]
     fn depths_are_the_newest_values() {
         let mut reader = LayersReader::default();
         for (is_first_batch, arrivals) in [(true, 100), (false, 6)] {
-            reader.read(is_first_batch, &change(arrivals, arrivals));
+            reader.apply(is_first_batch, &change(arrivals, arrivals));
             let depth = Depth {
                 visible: arrivals / 2,
                 in_flight: 1,

@@ -1,4 +1,5 @@
-//! Makes workers in pods compute wrong results. A signal turns that on and off, and the process name shows it.
+//! Makes workers in pods compute wrong results. `SIGUSR1` turns that on, `SIGUSR2` turns it off, and the process name
+//! shows which state a worker is in.
 
 use std::ffi::CStr;
 
@@ -9,6 +10,7 @@ use tally_supervisor::has_name;
 
 use super::process::{container, process, spawn_detached};
 
+/// The process name of a worker while it computes wrong results.
 const CORRUPT_NAME: &CStr = c"tally-corrupt";
 
 /// The pod name and process id of each worker that confirmed the fault.
@@ -17,8 +19,10 @@ pub(super) struct Workers(Vec<(String, u32)>);
 
 impl Workers {
     /// Corrupts the worker in `pod`, and waits for its confirmation at once: the platform may replace it within moments.
+    #[deprecated = "corrupt"]
     pub(super) fn add(&mut self, pod: &PodSummary, injection: Injection<'_>) -> Result<(), FaultError> {
-        let (container, process) = (container(pod), process(pod)?);
+        let container = container(pod);
+        let process = process(pod)?;
         // After the sleep the process id may belong to another process, which the signal would terminate. So the script
         // checks the process name first.
         spawn_detached(&format!(
@@ -28,6 +32,7 @@ impl Workers {
             container.signal_script(process, Signal::USR2)
         ))?;
         container.signal(process, Signal::USR1).map_err(FaultError::of)?;
+        // Any `Some` ends the polling; the evidence is worded later.
         injection.poll(injection.duration, || {
             Ok(has_name(process, CORRUPT_NAME).then(String::new))
         })?;
@@ -35,21 +40,23 @@ impl Workers {
         Ok(())
     }
 
+    #[deprecated = "effect_evidence"]
     pub(super) fn effect(&self) -> String {
         self.describe("confirmed that it lies")
     }
 
     /// Evidence that none of them lies any more.
+    #[deprecated = "recovery_evidence"]
     pub(super) fn recovery(&self) -> Option<String> {
         let is_over = self.0.iter().all(|(_, pid)| !has_name(*pid, CORRUPT_NAME));
         is_over.then(|| self.describe("has exited or is correct again"))
     }
 
     fn describe(&self, state: &str) -> String {
-        let each = self
+        let descriptions = self
             .0
             .iter()
             .map(|(pod, _)| format!("the process of {pod} {state}"));
-        each.collect::<Vec<_>>().join(", ")
+        descriptions.collect::<Vec<_>>().join(", ")
     }
 }

@@ -24,14 +24,14 @@ const PORT_FORWARD_SCRIPT: &str = "{ kubectl \"$@\" & forward=$!; cat >/dev/null
 /// A local port that is forwarded to a pod until this value is dropped.
 #[derive(Debug)]
 struct Tunnel {
-    forward: Child,
+    script: Child,
     address: String,
 }
 
 impl Tunnel {
     fn open(context: &str, pod: &PodSummary) -> Result<Self, FaultError> {
         let failed = |reason: String| FaultError(format!("no way to pod {}: {reason}", pod.name));
-        let mut forward = Command::new("sh")
+        let mut script = Command::new("sh")
             .args(["-c", PORT_FORWARD_SCRIPT, "sh", "--context", context])
             .args(["--namespace", &pod.namespace, "port-forward"])
             .arg("--pod-running-timeout=5s")
@@ -43,10 +43,11 @@ impl Tunnel {
             .spawn()
             .map_err(|error| failed(error.to_string()))?;
         let mut line = String::new();
-        let output = forward.stdout.take().map(BufReader::new);
+        let output = script.stdout.take().map(BufReader::new);
         let read = output.map(|mut output| output.read_line(&mut line));
+        // Built before the check, so that dropping it ends the script after a failure too.
         let tunnel = Self {
-            forward,
+            script,
             address: parse_local_address(&line).unwrap_or_default().to_owned(),
         };
         match read {
@@ -58,9 +59,9 @@ impl Tunnel {
 
 impl Drop for Tunnel {
     fn drop(&mut self) {
-        drop(self.forward.stdin.take());
+        drop(self.script.stdin.take());
         // It ends as soon as its standard input is closed.
-        let _ended = self.forward.wait();
+        let _ended = self.script.wait();
     }
 }
 
@@ -74,6 +75,7 @@ fn parse_local_address(line: &str) -> Option<&str> {
 pub(in crate::fault) struct ClusterMembers<'a> {
     operator: &'a Operator,
     gateway: SocketAddr,
+    /// The open tunnels by pod uid.
     tunnels: BTreeMap<String, Tunnel>,
 }
 
@@ -98,6 +100,7 @@ impl Members for ClusterMembers<'_> {
         faults: Vec<MemberHarm>,
     ) -> Result<Vec<HarmCount>, FaultError> {
         let pods = self.operator.pods();
+        // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_match = |pod: &&PodSummary| {
             pod.namespace == WORKERS && (pod.name == victim.pod || has_address(pod, &victim.address))
         };
@@ -108,12 +111,12 @@ impl Members for ClusterMembers<'_> {
             self.tunnels.insert(pod.uid.clone(), tunnel);
         }
         let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
-        let reported = inject_into_member(address.unwrap_or_default(), faults);
-        if reported.is_err() {
+        let counts = inject_into_member(address.unwrap_or_default(), faults);
+        if counts.is_err() {
             // A tunnel dies with its pod, so a retry needs a new one.
             self.tunnels.remove(&pod.uid);
         }
-        reported.map_err(|reason| FaultError(format!("{}: {reason}", pod.name)))
+        counts.map_err(|reason| FaultError(format!("{}: {reason}", pod.name)))
     }
 }
 

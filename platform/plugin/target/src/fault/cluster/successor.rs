@@ -14,6 +14,7 @@ pub(super) fn has_address(pod: &PodSummary, address: &str) -> bool {
 }
 
 /// Whether tasks are sent to that pod.
+#[deprecated = "is_in_ready_set"]
 pub(super) fn serves(sets: &[SetRecord], pod: &PodSummary) -> bool {
     let mut ready = sets.iter().filter(|set| set.state == SetState::Ready);
     ready.any(|set| set.members().any(|member| has_address(pod, &member.address)))
@@ -21,6 +22,7 @@ pub(super) fn serves(sets: &[SetRecord], pod: &PodSummary) -> bool {
 
 /// Finds the ready replacement of `victim`: the same pod after a restart or, if that pod is gone, a pod of the same
 /// kind that is not in `existing_uids`. Removes it from `pods`, so that it cannot replace a second victim.
+#[deprecated = "take_successor"]
 pub(super) fn successor(
     pods: &mut Vec<PodSummary>,
     victim: &PodSummary,
@@ -34,7 +36,7 @@ pub(super) fn successor(
         )
     };
     let still_exists = pods.iter().any(|pod| pod.uid == victim.uid && !pod.gone);
-    let next = pods.iter().position(|pod| {
+    let index = pods.iter().position(|pod| {
         let is_replacement = if still_exists {
             pod.uid == victim.uid && pod.restarts > victim.restarts
         } else {
@@ -42,14 +44,15 @@ pub(super) fn successor(
         };
         pod.ready && is_replacement && kind(pod) == kind(victim)
     })?;
-    Some(pods.swap_remove(next))
+    Some(pods.swap_remove(index))
 }
 
 /// Describes a successor for the fault log.
-pub(super) fn describe(next: &PodSummary) -> String {
+#[deprecated = "describe_successor"]
+pub(super) fn describe(pod: &PodSummary) -> String {
     format!(
         "{} serves as {} (restarts: {})",
-        next.name, next.component, next.restarts
+        pod.name, pod.component, pod.restarts
     )
 }
 
