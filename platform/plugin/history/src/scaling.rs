@@ -36,20 +36,26 @@ impl PlatformScaling {
         )
     }
 
-    /// For a trial that lasted until `end`, with `members` pods in each worker set.
+    /// For a trial that lasted until `end`, with `pods_per_set` pods in each worker set.
     pub fn new(
         samples: Vec<LayerSample>,
         scale_ups: Vec<ScaleUp>,
         events: &[Observation],
-        members: Option<u32>,
+        pods_per_set: Option<u32>,
         end: u64,
     ) -> Self {
         let spares_event = events.iter().rfind(|event| event.step == Step::SparesKept);
-        let spares = spares_event.and_then(|event| event.value).unwrap_or(0.0);
-        let pods = match members {
-            Some(members) if samples.len() > 1 => samples
+        let spare_pods = spares_event.and_then(|event| event.value).unwrap_or(0.0);
+        // The number of pods over time. A single sample spans no time, so it gives no cost.
+        let pods = match pods_per_set {
+            Some(pods_per_set) if samples.len() > 1 => samples
                 .iter()
-                .map(|sample| (sample.at, sample.sets().mul_add(f64::from(members), spares)))
+                .map(|sample| {
+                    (
+                        sample.at,
+                        sample.sets().mul_add(f64::from(pods_per_set), spare_pods),
+                    )
+                })
                 .collect(),
             _ => Vec::new(),
         };
@@ -69,13 +75,17 @@ impl PlatformScaling {
     /// Like [`Scaling::number`], and also for the platform's own scaling metrics.
     pub fn number(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
         if metric == BACKLOG_TIME {
-            self.backlog(spans)
+            self.backlog_time(spans)
         } else if metric == QUEUE_DEPTH {
-            let inside = self
+            let samples_in_spans = self
                 .samples
                 .iter()
                 .filter(|sample| Window::any_contains(spans, sample.at));
-            function.of_values(inside.map(|sample| sample.visible.iter().sum()).collect())
+            function.of_values(
+                samples_in_spans
+                    .map(|sample| sample.visible.iter().sum())
+                    .collect(),
+            )
         } else if metric == SET_SECONDS {
             let sets: Vec<_> = self
                 .samples
@@ -95,16 +105,16 @@ impl PlatformScaling {
 
     /// The time with queued tasks, summed over all overloads. A median over overloads would
     /// improve with every further short one.
-    fn backlog(&self, spans: &[Window]) -> Option<f64> {
+    fn backlog_time(&self, spans: &[Window]) -> Option<f64> {
         // The platform reported no events, so the backlog is unknown rather than zero.
         if self.common.reversals.is_none() && self.scale_ups.is_empty() {
             return None;
         }
-        let inside = self
+        let overloads = self
             .scale_ups
             .iter()
             .filter(|overload| Window::any_contains(spans, overload.begin()));
-        let periods = inside.flat_map(|overload| self.backlogs_of(overload, self.common.end_of(spans)));
+        let periods = overloads.flat_map(|overload| self.backlogs_of(overload, self.common.end_of(spans)));
         Some(periods.map(|period| period.to - period.from).sum::<u64>() as f64)
     }
 
@@ -123,6 +133,7 @@ impl PlatformScaling {
         while from < end {
             let next = samples.next();
             let to = next.map_or(end, |sample| sample.at.clamp(from, end));
+            // After the last sample, its state holds. Without any sample, the whole overload counts.
             let has_queued_tasks = next
                 .or(self.samples.last())
                 .is_none_or(|sample| sample.visible[LayerSample::position(overload.operation)] > 0);

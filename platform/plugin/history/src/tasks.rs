@@ -59,47 +59,50 @@ impl PartialTimes {
 pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<Waits>)> {
     let mut total = PartialTimes::new();
     if path.exists() {
-        let (parts, _) = fold_frames(path, threads, PartialTimes::new, |part, line, frame| {
-            let head = read_tasks(line, &mut part.tasks, frame, path)?;
-            if part.tasks.iter().any(|task| task.whole) {
-                for (sum, count) in part.operations.iter_mut().zip(operations(&head.expression)) {
+        let (partials, _) = fold_frames(path, threads, PartialTimes::new, |partial, line, frame| {
+            let head = read_tasks(line, &mut partial.tasks, frame, path)?;
+            if partial.tasks.iter().any(|task| task.whole) {
+                for (sum, count) in partial.operations.iter_mut().zip(operations(&head.expression)) {
                     *sum += count;
                 }
             }
 
-            for task in &part.tasks {
-                let Some([queue_wait, service_time]) = part.layers.get_mut(task.layer.index()) else {
+            for task in &partial.tasks {
+                // Only the named layers have histograms.
+                let Some([queue_wait, service_time]) = partial.layers.get_mut(task.layer.index()) else {
                     continue;
                 };
                 queue_wait.saturating_record(task.wait());
                 service_time.saturating_record(task.service());
             }
-            part.waits.extend(Waits::of(&head, &part.tasks));
+            partial.waits.extend(Waits::of(&head, &partial.tasks));
             Ok(())
         })?;
 
-        for part in parts {
-            for (sum, partial) in total
+        for partial in partials {
+            for (sum, addend) in total
                 .layers
                 .iter_mut()
                 .flatten()
-                .zip(part.layers.iter().flatten())
+                .zip(partial.layers.iter().flatten())
             {
                 // All histograms have the same bounds, so adding cannot fail.
-                let _ = sum.add(partial);
+                let _ = sum.add(addend);
             }
-            for (sum, count) in total.operations.iter_mut().zip(part.operations) {
+            for (sum, count) in total.operations.iter_mut().zip(partial.operations) {
                 *sum += count;
             }
+            // Moving the first vector saves a copy.
             if total.waits.is_empty() {
-                total.waits = part.waits;
+                total.waits = partial.waits;
             } else {
-                total.waits.extend(part.waits);
+                total.waits.extend(partial.waits);
             }
         }
     }
 
     let has_unsplit_expressions = total.operations != [0; 4];
+    // The layers of the four operators are always listed; the others only if they had tasks.
     let layers = Layer::NAMED
         .into_iter()
         .zip(&total.layers)

@@ -13,6 +13,7 @@ use crate::settings::StoredSettings;
 pub fn scaler_name(value: &Value) -> String {
     match value {
         Value::String(name) => name.clone(),
+        // A scaler with a parameter is stored as `{"fixed": 4}`.
         Value::Object(fields) => match fields.iter().next() {
             Some((name, Value::Number(number))) => format!("{name}-{number}"),
             Some((name, _)) => name.clone(),
@@ -54,6 +55,7 @@ impl LiveBaseline {
 /// The Kubernetes baseline that `arm` ran, if any. The platform's own scaler is idle then, and its setting (`fixed-1`)
 /// says nothing about the arm.
 fn live_baseline(arm: &Arm) -> Option<LiveBaseline> {
+    // A simulation has only models, and the label of a user's service selects no baseline.
     if arm.is_simulated()
         || arm
             .runs
@@ -92,29 +94,31 @@ pub(crate) fn add_tolerated_faults(settings: &mut Value) {
         3
     };
     platform["replicas_that_may_fail"] = (replicas.saturating_sub(1) / replicas_per_fault).into();
+    // Without a protocol no replicas run, whatever the setting says.
     if protocol == Some(Protocol::None) {
         platform["replicas"] = 0.into();
     }
 }
 
 /// Stores the scaler of each arm, and marks models and live objects in the title and the notes.
+#[deprecated = "label_scalers"]
 pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
     let (mut labels, mut has_models) = (Vec::new(), false);
     for (result, ArmTrials { arm, .. }) in comparison.arms.iter_mut().zip(arms) {
-        let configured = arm
+        let configured_scaler = arm
             .runs
             .first()
             .map(|run| StoredSettings::decode(&run.settings).scaler);
         let scaler = live_baseline(arm)
             .map(|baseline| baseline.name().to_owned())
-            .or(configured)
+            .or(configured_scaler)
             .unwrap_or_default();
         result.extra.set("scaler", &scaler);
-        let mark = match Scaler::from_name(&scaler).and_then(|scaler| scaler.model_of()) {
-            Some(what) => {
+        let label_suffix = match Scaler::from_name(&scaler).and_then(|scaler| scaler.model_of()) {
+            Some(modelled) => {
                 has_models = true;
                 comparison.notes.push(format!(
-                    "{} is Tally's model of {what}, not a live object.",
+                    "{} is Tally's model of {modelled}, not a live object.",
                     arm.label
                 ));
                 " (a model)"
@@ -123,7 +127,7 @@ pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
             None if arm.is_simulated() => " (virtual time)",
             None => "",
         };
-        labels.push(format!("{}{mark}", arm.label));
+        labels.push(format!("{}{label_suffix}", arm.label));
     }
     if let Some(first) = arms.first() {
         comparison.title = tally_reports::title(first.arm, &labels);

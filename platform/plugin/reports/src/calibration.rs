@@ -21,6 +21,7 @@ const COMPARED_DURATIONS: [(Function, Metric, Option<f64>); 7] = [
     (P50, QUEUE_WAIT, None),
     (Function::P99, QUEUE_WAIT, None),
 ];
+/// Percentiles are in hundredths of a percent.
 const P50: Function = Function::Percentile(5_000);
 
 /// A simulated arm compared with its real counterpart.
@@ -34,7 +35,7 @@ pub struct Calibration {
     pub errors: Vec<CalibrationError>,
 }
 
-/// One duration both ways: medians over the trials.
+/// One duration, measured and simulated. Both are medians over the trials.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CalibrationError {
     /// `p99 latency`.
@@ -51,25 +52,26 @@ pub struct CalibrationError {
 
 impl CalibrationError {
     /// Whether the error is within its target; none if there is no target.
+    #[deprecated = "is_within_target"]
     pub fn is_within(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
     }
 }
 
-/// Every simulated arm against every arm with the same settings that ran elsewhere.
+/// Every simulated arm against every arm with the same settings that ran in real time.
 pub(crate) fn calibrations(arms: &[ArmTrials<'_>]) -> Vec<Calibration> {
-    let mut found = Vec::new();
+    let mut calibrations = Vec::new();
     for simulated in arms.iter().filter(|trials| trials.arm.is_simulated()) {
-        let real = arms
+        let counterparts = arms
             .iter()
             .filter(|trials| !trials.arm.is_simulated() && have_same_platform(trials.arm, simulated.arm));
-        found.extend(real.map(|measured| Calibration {
+        calibrations.extend(counterparts.map(|measured| Calibration {
             simulated: simulated.arm.label.clone(),
             measured: measured.arm.label.clone(),
             errors: simulation_errors(simulated, measured),
         }));
     }
-    found
+    calibrations
 }
 
 /// Whether the first runs of two arms had the same platform settings.
@@ -104,8 +106,8 @@ fn simulation_errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec
 /// One row per duration that a simulated arm and its real counterpart both have.
 pub(crate) fn section(doc: &mut Document, comparison: &Comparison) {
     let calibrations: Vec<Calibration> = comparison.extra.get("calibrations");
-    let rows = calibrations.iter().flat_map(|found| {
-        found.errors.iter().map(move |duration| {
+    let rows = calibrations.iter().flat_map(|calibration| {
+        calibration.errors.iter().map(move |duration| {
             let side = if duration.is_within() == Some(true) {
                 "within"
             } else {
@@ -113,7 +115,7 @@ pub(crate) fn section(doc: &mut Document, comparison: &Comparison) {
             };
             [
                 duration.name.clone(),
-                format!("{} by {}", found.measured, found.simulated),
+                format!("{} by {}", calibration.measured, calibration.simulated),
                 unit::nanos(duration.measured as u64),
                 unit::nanos(duration.simulated as u64),
                 format!("{:+.1} %", duration.error * 100.0),

@@ -10,6 +10,7 @@ use tally_platform_history::Audit;
 use tally_reports::{Correctness, Detail, Document, Layout, Table, Text, Tone, unit, violation_row};
 
 /// Stores the results of the audit.
+#[deprecated = "store_audit"]
 pub(crate) fn complete(correctness: &mut Correctness, check: &Extra) {
     let audit = Audit::of(check);
     let flaws = audit.flaws.iter().map(|(name, finding)| (name, finding.count));
@@ -22,7 +23,7 @@ pub(crate) fn complete(correctness: &mut Correctness, check: &Extra) {
 
 pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
     // Each kind of violation: its count, its name and its meaning.
-    let mut kinds = vec![
+    let mut violation_kinds = vec![
         (correctness.lost, "lost", "accepted, but without an outcome"),
         (correctness.wrong, "wrong", "differs from the reference evaluator"),
         (
@@ -47,7 +48,7 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
         ),
     ];
     if correctness.overdue > 0 {
-        kinds.push((
+        violation_kinds.push((
             correctness.overdue,
             "overdue",
             "still in progress when Tally stopped waiting",
@@ -55,22 +56,25 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
     }
 
     let flaws: BTreeMap<String, u64> = correctness.extra.get("flaws");
-    let invalid: u64 = flaws.values().sum();
-    let violations = invalid + kinds.iter().map(|(count, ..)| *count).sum::<u64>();
+    let flaw_count: u64 = flaws.values().sum();
+    let violations = flaw_count + violation_kinds.iter().map(|(count, ..)| *count).sum::<u64>();
     doc.paragraph(correctness.summary(
         violations,
         "accepted",
-        kinds.iter().map(|(count, name, _)| (*count, *name)),
+        violation_kinds.iter().map(|(count, name, _)| (*count, *name)),
     ));
 
     let audited = correctness.extra.get::<u64>("certificates_audited");
     let total = correctness.extra.get::<u64>("certificates_total");
-    doc.paragraph(if total + invalid == 0 {
+    doc.paragraph(if total + flaw_count == 0 {
         Text::badge(Tone::Doubtful, "certificates").then("no answer has one")
     } else {
-        let badge = Text::badge(if invalid > 0 { Tone::Bad } else { Tone::Good }, "certificates");
-        // One wrong answer has several flaws, and has them also without a certificate.
-        let result = match invalid {
+        let badge = Text::badge(
+            if flaw_count > 0 { Tone::Bad } else { Tone::Good },
+            "certificates",
+        );
+        // This counts flaws, not certificates: one answer can have several, even if it has no certificate.
+        let result = match flaw_count {
             0 => "0 invalid".to_owned(),
             flaws => format!(
                 "{} flaw(s) in the answers' tasks or certificates",
@@ -84,16 +88,16 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
     });
 
     if doc.shows(Detail::Full) {
-        let rows = kinds
+        let rows = violation_kinds
             .iter()
             .map(|(count, name, meaning)| violation_row(name, *count, meaning));
-        let flaws = flaws.iter().map(|(name, count)| {
+        let flaw_rows = flaws.iter().map(|(name, count)| {
             violation_row(
                 &format!("certificate: {name}"),
                 *count,
                 "a flaw that the audit found",
             )
         });
-        doc.table(Table::new(["result", "check", "details"], rows.chain(flaws)).layout(Layout::Words));
+        doc.table(Table::new(["result", "check", "details"], rows.chain(flaw_rows)).layout(Layout::Words));
     }
 }

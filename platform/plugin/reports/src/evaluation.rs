@@ -105,6 +105,7 @@ impl Evaluation {
 
         for section in &self.sections {
             doc.section(Detail::Brief, section.title, |doc| {
+                // A section that ran elsewhere was simulated, so it needs its own caveat.
                 if section.venue != self.venue {
                     doc.paragraph(SimulationError::ClusterModel.to_string());
                 }
@@ -122,16 +123,16 @@ impl Evaluation {
             .flat_map(|arm| &arm.runs);
         let mut builds: Vec<String> = runs
             .map(|run| {
-                let build = &run.environment;
-                let commit = build
+                let environment = &run.environment;
+                let commit = environment
                     .commit
                     .as_deref()
                     .map(|commit| format!(" at {}", commit.get(..7).unwrap_or(commit)));
                 let machine = (self.venue != Venue::Simulation)
-                    .then(|| format!(", {} build, {} CPU cores", build.profile, build.cores));
+                    .then(|| format!(", {} build, {} CPU cores", environment.profile, environment.cores));
                 format!(
                     "Tally {}{}{}",
-                    build.tally,
+                    environment.tally,
                     commit.unwrap_or_default(),
                     machine.unwrap_or_default()
                 )

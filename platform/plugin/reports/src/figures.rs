@@ -13,14 +13,14 @@ use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport,
 use crate::metrics::{events, scaling};
 use crate::settings::StoredSettings;
 
-/// How long a function must have had no call for the next one to follow a quiet time, in nanoseconds. Knative removes its
+/// The time without calls after which a function counts as quiet, in nanoseconds. Knative removes its
 /// last pod after that long.
 const QUIET_TIME: u64 = 60_000_000_000;
 
-type Figure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
+type ComputeFigure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
 
 /// Each metric: its key in JSON, its name in tables, its unit, and how it is computed.
-const FIGURES: [(&str, &str, Unit, Figure); 8] = [
+const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
     ("pod_seconds", "pod-seconds", Unit::SetSeconds, pod_seconds),
     (
         "requested_cpu",
@@ -53,24 +53,31 @@ const FIGURES: [(&str, &str, Unit, Figure); 8] = [
 
 /// The costs, the first reaction and the longest waits of arms whose runs have one trial each, in the order of their pairs.
 pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 8] {
-    FIGURES.map(|(key, name, unit, figure)| {
-        let of_run = |run: &ComparedRun| {
-            figure(
-                run,
-                run.report
-                    .trials
-                    .first()
-                    .filter(|trial| trial.validity().is_valid())?,
-            )
+    FIGURES.map(|(key, name, unit, compute)| {
+        let value_of_run = |run: &ComparedRun| {
+            let valid_trial = run
+                .report
+                .trials
+                .first()
+                .filter(|trial| trial.validity().is_valid())?;
+            compute(run, valid_trial)
         };
-        let values = arms.iter().map(|arm| arm.runs.iter().map(of_run).collect());
-        MetricResult::of(
-            &ComparedMetric::new(key, name, unit, |_| None),
-            values.collect(),
-            true,
-            &[],
-        )
+        let values = arms.iter().map(|arm| arm.runs.iter().map(value_of_run).collect());
+        compare_paired(key, name, unit, values.collect())
     })
+}
+
+/// Compares the values of each arm with those of the first, trial by trial.
+pub(crate) fn compare_paired(
+    key: &'static str,
+    name: &'static str,
+    unit: Unit,
+    values_per_arm: Vec<Vec<Option<f64>>>,
+) -> MetricResult {
+    // The values are already known, so the metric needs no function that reads them from a trial.
+    let metric = ComparedMetric::new(key, name, unit, |_| None);
+    let is_paired = true;
+    MetricResult::of(&metric, values_per_arm, is_paired, &[])
 }
 
 /// States a metric whose first arm is the baseline, and whose second is the platform.
@@ -118,9 +125,9 @@ fn cpu_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let nanos = if run.target == "kind" {
         trial.host?.other_cpu
     } else {
-        let mut times = trial.samples.iter().filter_map(LayerSample::cpu_time);
-        let first = times.next()?;
-        times.next_back()?.checked_sub(first)?
+        let mut cumulative_times = trial.samples.iter().filter_map(LayerSample::cpu_time);
+        let first = cumulative_times.next()?;
+        cumulative_times.next_back()?.checked_sub(first)?
     };
     Some(nanos as f64 / 1e9)
 }
@@ -147,8 +154,8 @@ fn quiet_p99(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
         .ok()?
         .trials()
         .ok()?;
-    let lines = PlatformHistory::lines(readers.first()?).ok()?.0.into_iter();
-    let requests = lines.filter_map(|line| match line {
+    let (lines, _) = PlatformHistory::lines(readers.first()?).ok()?;
+    let requests = lines.into_iter().filter_map(|line| match line {
         HistoryLine::Op(request) => Some(request),
         _ => None,
     });

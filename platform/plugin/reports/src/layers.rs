@@ -27,6 +27,7 @@ pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> 
 }
 
 /// The name of a layer, with the symbol of its operator if it has one: `+ add`.
+#[deprecated = "layer_label"]
 pub(crate) fn label(layer: Layer) -> String {
     match layer.operation() {
         Some(operator) if Layer::OPERATORS.contains(&layer) => format!("{} {layer}", operator.symbol()),
@@ -34,6 +35,7 @@ pub(crate) fn label(layer: Layer) -> String {
     }
 }
 
+#[deprecated = "write_queues"]
 pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
     let samples = samples(trial);
     doc.sparkline(
@@ -48,8 +50,9 @@ pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
     }
 }
 
-fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error> {
+fn depth_chart(timeline: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error> {
     let is_used = |layer: &Layer| samples.iter().any(|sample| sample.is_in_use(*layer));
+    // A shared pool replaces all other layers. The layer for calls is shown only if it was used.
     let shown: Vec<Layer> = if is_used(&Layer::Shared) {
         vec![Layer::Shared]
     } else if is_used(&Layer::Call) {
@@ -80,15 +83,15 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
         _ => "Tasks waiting in each layer. Every sample found the queues empty.".into(),
     };
 
-    let panel = time.panel(
+    let panel = timeline.panel(
         "",
         [220, 200],
-        &Axis::counts(deepest.map_or(0.0, |peak| peak.0 as f64)),
+        &Axis::counts(deepest.map_or(0.0, |(depth, ..)| depth as f64)),
         &lines.collect::<Vec<_>>(),
         &[],
     )?;
     let legend =
-        time.legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
+        timeline.legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
 
     let samples_per_row = per_row(samples.len(), ROWS);
     let rows = samples.chunks(samples_per_row).map(|group| {
@@ -107,6 +110,7 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
     Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).data(table, note))
 }
 
+#[deprecated = "write_sets"]
 pub(crate) fn sets(doc: &mut Document, trial: &TrialReport) {
     if !doc.chart(|| sets_chart(&Timeline::of(trial), &samples(trial), events(trial))) {
         doc.note("No sample shows a worker set.");
@@ -115,17 +119,17 @@ pub(crate) fn sets(doc: &mut Document, trial: &TrialReport) {
 
 /// One panel per layer that ever had a set; none without samples.
 fn sets_chart(
-    time: &Timeline,
+    timeline: &Timeline,
     samples: &[LayerSample],
     events: &[Observation],
 ) -> Result<Option<Chart>, Error> {
-    let used = |layer: &Layer| {
-        let at = layer.index();
+    let ever_had_a_set = |layer: &Layer| {
+        let layer_index = layer.index();
         samples
             .iter()
-            .any(|sample| sample.ready[at] + sample.starting[at] > 0)
+            .any(|sample| sample.ready[layer_index] + sample.starting[layer_index] > 0)
     };
-    let layers: Vec<Layer> = Layer::NAMED.into_iter().filter(used).collect();
+    let layers: Vec<Layer> = Layer::NAMED.into_iter().filter(ever_had_a_set).collect();
     if layers.is_empty() {
         return Ok(None);
     }
@@ -146,28 +150,34 @@ fn sets_chart(
         .max()
         .unwrap_or(1);
     // Half a set of room above, for the marks.
-    let y = Axis::counts(f64::from(highest) + 0.5);
+    let y_axis = Axis::counts(f64::from(highest) + 0.5);
 
     let panel = |layer: &Layer| -> Result<Panel, Error> {
-        let line = |style, of: fn(&LayerSample, usize) -> u32| {
-            let point =
-                |sample: &LayerSample| (sample.at as f64 / 1e9, Some(f64::from(of(sample, layer.index()))));
+        let line = |style, count_sets: fn(&LayerSample, usize) -> u32| {
+            let point = |sample: &LayerSample| {
+                (
+                    sample.at as f64 / 1e9,
+                    Some(f64::from(count_sets(sample, layer.index()))),
+                )
+            };
             Line::stepped(style, samples.iter().map(point).collect())
         };
         let lines = [
-            line(Style::Series(0), |sample, at| sample.ready[at]),
-            line(Style::Series(1), |sample, at| sample.starting[at]),
+            line(Style::Series(0), |sample, layer_index| sample.ready[layer_index]),
+            line(Style::Series(1), |sample, layer_index| {
+                sample.starting[layer_index]
+            }),
         ];
-        time.panel(
+        timeline.panel(
             &label(*layer),
             [130, 130],
-            &y,
+            &y_axis,
             &lines,
             &marks(*layer, samples, events),
         )
     };
 
-    let legend = time.legend([
+    let legend = timeline.legend([
         LegendEntry::line(Style::Series(0), "ready sets"),
         LegendEntry::line(Style::Series(1), "starting sets"),
         LegendEntry::filled(Style::Decision, "triangle", "decision, at the desired number"),
@@ -202,8 +212,8 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
             .collect::<Vec<_>>()
     };
     let thinned = |marks: Vec<(u64, Option<f64>)>| {
-        let every = per_row(marks.len(), MAX_MARKS);
-        marks.into_iter().step_by(every)
+        let stride = per_row(marks.len(), MAX_MARKS);
+        marks.into_iter().step_by(stride)
     };
     let decision_marks = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
         style: Style::Decision,
@@ -217,12 +227,12 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
             .min(samples.len().saturating_sub(1));
         samples.get(next).map_or(0, |sample| sample.ready[layer.index()])
     };
-    let ready = thinned(events_of(Step::SetReady)).map(|(at, _)| Mark {
+    let ready_marks = thinned(events_of(Step::SetReady)).map(|(at, _)| Mark {
         style: Style::Ready,
         at: at as f64 / 1e9,
         value: f64::from(ready_at(at)),
     });
-    decision_marks.chain(ready).collect()
+    decision_marks.chain(ready_marks).collect()
 }
 
 fn format_range(low: u32, high: u32) -> String {
@@ -234,17 +244,17 @@ fn format_range(low: u32, high: u32) -> String {
 }
 
 fn describe_sets(layers: &[Layer], samples: &[LayerSample], events: &[Observation]) -> String {
-    let part = |layer: &Layer| {
+    let ready_range = |layer: &Layer| {
         let ready = || samples.iter().map(|sample| sample.ready[layer.index()]);
         format!(
             "{layer} {}",
             format_range(ready().min().unwrap_or(0), ready().max().unwrap_or(0))
         )
     };
-    let parts: Vec<String> = layers.iter().map(part).collect();
+    let ranges: Vec<String> = layers.iter().map(ready_range).collect();
     format!(
         "Ready sets: {}. {} scaling decisions.",
-        parts.join(", "),
+        ranges.join(", "),
         unit::count(decisions(events).count() as u64)
     )
 }
@@ -270,6 +280,7 @@ fn sets_table(layers: &[Layer], samples: &[LayerSample], samples_per_row: usize)
 }
 
 /// The queue wait and the compute time of the layers that had tasks.
+#[deprecated = "write_task_times"]
 pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
     let mut layers = layers(&trial.summary);
     layers.retain(|layer| layer.compute.count > 0);
@@ -320,6 +331,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
 }
 
 /// Worker sets against demand over time, one panel per arm.
+#[deprecated = "write_workers"]
 pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
     if arms
         .iter()
@@ -342,7 +354,7 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
     };
     let lines: Vec<[Line; 2]> = arms.iter().map(lines).collect();
     // Half a set of room above, so that no line runs along the frame.
-    let y = Axis::counts(chart::values(lines.as_flattened()).fold(1.0, f64::max) + 0.5);
+    let y_axis = Axis::counts(chart::values(lines.as_flattened()).fold(1.0, f64::max) + 0.5);
 
     let mut legend = vec![LegendEntry::line(
         Style::series(0),
@@ -350,7 +362,7 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
     )];
     if lines
         .iter()
-        .any(|lines| chart::values(&lines[1..]).next().is_some())
+        .any(|[_, demand]| chart::values(std::slice::from_ref(demand)).next().is_some())
     {
         legend.push(LegendEntry::line(
             Style::series(1),
@@ -360,25 +372,25 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
 
     let description = "Where demand is above the sets, tasks wait; where it is below, sets idle. Demand is the request rate times the mean \
                        service time of a request's tasks. Each point is the median over the trials.";
-    let empty = Chart::new(
+    let chart_without_panels = Chart::new(
         "Workers against demand over time",
         description,
         Vec::new(),
         legend,
     );
-    doc.chart(|| chart::per_arm(empty, arms, &lines, &y, "sets", unit::digits));
+    doc.chart(|| chart::per_arm(chart_without_panels, arms, &lines, &y_axis, "sets", unit::digits));
 }
 
 /// Sets that the requests of each second keep busy: requests, times operations of a kind per request, times the mean service
 /// time of that kind (Little's law). Empty without a service time.
 fn demand(trials: &[ComparedTrial<'_>]) -> Vec<Point> {
-    let Some(per_request) = trials.first().and_then(|entry| work_per_request(entry)) else {
+    let Some(seconds_per_request) = trials.first().and_then(|entry| work_per_request(entry)) else {
         return Vec::new();
     };
     let points = chart::median_per_second(trials, |second| second.offered);
     // The points are in the middle of their seconds, but a step begins at the start of its second.
-    let busy = |(at, offered): Point| (at - 0.5, Some(offered.unwrap_or(0.0) * per_request));
-    points.into_iter().map(busy).collect()
+    let busy_sets = |(at, offered): Point| (at - 0.5, Some(offered.unwrap_or(0.0) * seconds_per_request));
+    points.into_iter().map(busy_sets).collect()
 }
 
 /// Seconds of a set's time that one request takes on average; none if no task has a service time.

@@ -74,8 +74,12 @@ impl std::iter::Sum for Agreement {
 impl LiveAutoscaler {
     /// Counts its reconciles by whether the model agrees.
     pub fn agreement(&self) -> Agreement {
-        let count =
-            |of: fn(&LiveReconcile) -> bool| self.reconciles.iter().filter(|reconcile| of(reconcile)).count();
+        let count = |predicate: fn(&LiveReconcile) -> bool| {
+            self.reconciles
+                .iter()
+                .filter(|reconcile| predicate(reconcile))
+                .count()
+        };
         Agreement {
             matching: count(|reconcile| reconcile.mismatches.as_ref().is_some_and(Vec::is_empty)),
             differing: count(LiveReconcile::differs),
@@ -87,9 +91,14 @@ impl LiveAutoscaler {
 impl LiveReconcile {
     /// Whether both are known to have decided differently.
     pub fn differs(&self) -> bool {
-        self.mismatches.as_ref().is_some_and(|found| !found.is_empty())
+        self.mismatches
+            .as_ref()
+            .is_some_and(|mismatches| !mismatches.is_empty())
     }
 }
+
+/// The most differing reconciles that a summary lists for one autoscaler.
+const MAX_DIFFERING_ROWS: usize = 8;
 
 /// The columns of [`LiveReconcile::row`].
 const COLUMNS: [&str; 7] = [
@@ -105,9 +114,9 @@ const COLUMNS: [&str; 7] = [
 impl LiveAutoscaler {
     /// The result in one sentence.
     fn summary(&self) -> String {
-        let of = format!("{} of Kubernetes {}", self.name, self.version);
+        let subject = format!("{} of Kubernetes {}", self.name, self.version);
         if !self.problem.is_empty() {
-            return format!("{of} cannot be replayed: {}.", self.problem);
+            return format!("{subject} cannot be replayed: {}.", self.problem);
         }
         let Agreement {
             matching,
@@ -119,7 +128,7 @@ impl LiveAutoscaler {
             unknown => format!("; {unknown} more could not be compared"),
         };
         format!(
-            "{of}: the model matches {matching} of {} HPA decisions{unknown}.",
+            "{subject}: the model matches {matching} of {} HPA decisions{unknown}.",
             matching + differing
         )
     }
@@ -131,15 +140,17 @@ fn select_reconciles<'a>(
     reconciles: impl Iterator<Item = &'a LiveReconcile>,
     limit: usize,
 ) -> (Vec<&'a LiveReconcile>, String) {
-    let (mut listed, matching): (Vec<&LiveReconcile>, Vec<&LiveReconcile>) =
+    let (mut listed, others): (Vec<&LiveReconcile>, Vec<&LiveReconcile>) =
         reconciles.partition(|reconcile| reconcile.differs());
-    listed.extend(matching);
-    let rest = listed.split_off(listed.len().min(limit));
+    listed.extend(others);
+    let unlisted = listed.split_off(listed.len().min(limit));
     listed.sort_by_key(|reconcile| reconcile.at);
-    let differ = rest.iter().filter(|reconcile| reconcile.differs()).count();
-    let omitted = match rest.len() {
+    let differing_count = unlisted.iter().filter(|reconcile| reconcile.differs()).count();
+    let omitted = match unlisted.len() {
         0 => String::new(),
-        omitted => format!("{omitted} more, {differ} of which differ, are listed by `tally hpa-replay`."),
+        omitted => {
+            format!("{omitted} more, {differing_count} of which differ, are listed by `tally hpa-replay`.")
+        }
     };
     (listed, omitted)
 }
@@ -157,8 +168,8 @@ impl LiveReconcile {
             pods(self.model),
             match &self.mismatches {
                 None => "unknown".to_owned(),
-                Some(found) if found.is_empty() => "none".to_owned(),
-                Some(found) => found.join("; "),
+                Some(mismatches) if mismatches.is_empty() => "none".to_owned(),
+                Some(mismatches) => mismatches.join("; "),
             },
         ]
     }
@@ -180,7 +191,8 @@ pub fn hpa_text(autoscalers: &[LiveAutoscaler]) -> Vec<String> {
         let mut rows: Vec<Vec<String>> = autoscaler.reconciles.iter().map(LiveReconcile::row).collect();
         if !rows.is_empty() {
             rows.insert(0, COLUMNS.map(str::to_owned).to_vec());
-            lines.extend(grid(&rows, &[0, 1, 2, 3, 4, 5]));
+            let numeric_columns = [0, 1, 2, 3, 4, 5];
+            lines.extend(grid(&rows, &numeric_columns));
         }
     }
     lines
@@ -204,7 +216,7 @@ pub(crate) fn section(doc: &mut Document, trial: &TrialReport) {
                     .reconciles
                     .iter()
                     .filter(|reconcile| reconcile.differs()),
-                8,
+                MAX_DIFFERING_ROWS,
             );
             doc.table(table(differing));
             doc.paragraph(omitted);
@@ -219,27 +231,27 @@ pub(crate) fn section(doc: &mut Document, trial: &TrialReport) {
 }
 
 /// Desired pods over time; none if the autoscaler never reconciled.
-fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, Error> {
+fn chart(timeline: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, Error> {
     // The chart starts with the last reconcile before the trial.
-    let before = autoscaler
+    let count_before_trial = autoscaler
         .reconciles
         .iter()
         .take_while(|reconcile| reconcile.at < 0)
         .count();
-    let reconciles = &autoscaler.reconciles[before.saturating_sub(1)..];
+    let reconciles = &autoscaler.reconciles[count_before_trial.saturating_sub(1)..];
     if reconciles.is_empty() {
         return Ok(None);
     }
 
-    let seconds = |reconcile: &LiveReconcile| (reconcile.at.max(0) as f64 / 1e9).min(time.end);
-    let line = |style, of: fn(&LiveReconcile) -> Option<i32>| {
+    let seconds = |reconcile: &LiveReconcile| (reconcile.at.max(0) as f64 / 1e9).min(timeline.end);
+    let line = |style, wanted_pods: fn(&LiveReconcile) -> Option<i32>| {
         let mut points: Vec<_> = reconciles
             .iter()
-            .map(|reconcile| (seconds(reconcile), of(reconcile).map(f64::from)))
+            .map(|reconcile| (seconds(reconcile), wanted_pods(reconcile).map(f64::from)))
             .collect();
         // The last desired count holds until the end.
         if let Some(last) = reconciles.last() {
-            points.push((time.end, of(last).map(f64::from)));
+            points.push((timeline.end, wanted_pods(last).map(f64::from)));
         }
         Line::stepped(style, points)
     };
@@ -263,8 +275,9 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
         .flat_map(|reconcile| [reconcile.live, reconcile.model])
         .flatten()
         .max();
-    let y = Axis::counts(f64::from(peak.unwrap_or(1)) + 0.5);
-    let legend = time.legend([
+    // Half a pod of room above, for the marks.
+    let y_axis = Axis::counts(f64::from(peak.unwrap_or(1)) + 0.5);
+    let legend = timeline.legend([
         LegendEntry::line(Style::Series(0), "live"),
         LegendEntry::line(Style::Series(1), "model"),
         LegendEntry::filled(Style::Decision, "triangle", "a reconcile in which they differ"),
@@ -274,7 +287,7 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
         "{}: desired pods of the live HPA and of the model",
         label(autoscaler.operation)
     );
-    let panel = time.panel("", [130, 130], &y, &lines, &marks)?;
+    let panel = timeline.panel("", [130, 130], &y_axis, &lines, &marks)?;
     let (shown, omitted) = select_reconciles(autoscaler.reconciles.iter(), ROWS);
     let chart = Chart::new(
         title,

@@ -65,20 +65,20 @@ fn scale_up_delay(trial: &TrialReport) -> Option<f64> {
     )
 }
 
-/// How long in the measure phase at least one overloaded layer had queued tasks. Arms without any are not
-/// compared by it.
+/// How long in the measure phase at least one overloaded layer had queued tasks. None if that never
+/// happened, so that such arms are not compared by this metric.
 fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
     let window = trial.measure_phase()?;
     let scaling = scaling(trial);
-    let mut overloads: Vec<(u64, u64)> = scale_ups_of(&trial.summary)
+    let mut backlogs: Vec<(u64, u64)> = scale_ups_of(&trial.summary)
         .iter()
         .flat_map(|scale_up| scaling.backlogs_of(scale_up, window.to))
         .map(|period| (period.from, period.to))
         .collect();
-    overloads.sort_unstable();
+    backlogs.sort_unstable();
     // Backlogs of several layers can overlap, and that time counts once.
     let (mut total, mut counted_until) = (0, window.from);
-    for (from, to) in overloads {
+    for (from, to) in backlogs {
         let to = to.min(window.to);
         total += to.saturating_sub(from.max(counted_until));
         counted_until = counted_until.max(to);

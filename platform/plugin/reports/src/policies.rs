@@ -21,7 +21,7 @@ pub use report::{policies_html, policies_text};
 pub struct PolicyRun {
     /// The seed.
     pub seed: u64,
-    /// Of all layers that had tasks.
+    /// The combined scores of all layers that had tasks.
     pub scores: Scores,
     /// Requests that were accepted and have no answer.
     pub unanswered: u64,
@@ -52,7 +52,7 @@ pub struct PolicyArm {
     pub policy: String,
     /// Seed by seed, the same seeds in every arm.
     pub runs: Vec<PolicyRun>,
-    /// Of the first seed.
+    /// Supply and demand with the first seed.
     pub curves: Curves,
 }
 
@@ -74,7 +74,7 @@ pub struct PolicyCase {
 pub struct PolicyComparison {
     /// Format of this document: 1.
     pub schema_version: u32,
-    /// At least one.
+    /// The experiments; there is at least one.
     pub cases: Vec<PolicyCase>,
     /// The resources used, in words.
     pub effort: String,
@@ -96,13 +96,14 @@ struct Measure {
     /// What it is, for the page.
     meaning: &'static str,
     /// Computes the value from a policy's scores and the clairvoyant policy's; none if it needs those and there are none.
-    of: fn(&Scores, Option<&Scores>) -> Option<f64>,
+    compute: fn(&Scores, Option<&Scores>) -> Option<f64>,
 }
 
 /// Indices into [`MEASURES`] of a policy's main scores.
 const MISSED: usize = 0;
 const COST: usize = 1;
 /// The cost divided by that of the clairvoyant policy.
+#[deprecated = "COST_RATIO"]
 const RATIO: usize = 3;
 
 /// The columns of every table, the two main scores first.
@@ -110,57 +111,57 @@ const MEASURES: [Measure; 11] = [
     Measure {
         name: "target missed, % of windows",
         meaning: "V: share of the 5 s windows with tasks in which more than 5 % of the tasks took longer than the objective; mean over layers and cases.",
-        of: |scores, _| Some(scores.violations),
+        compute: |scores, _| Some(scores.violations),
     },
     Measure {
         name: "cost, set-seconds",
         meaning: "K: replica-seconds, which are how long sets existed, starting and ending ones included; sum over layers and cases.",
-        of: |scores, _| Some(scores.cost),
+        compute: |scores, _| Some(scores.cost),
     },
     Measure {
         name: "missed more than the ideal, points",
         meaning: "Regret: the share of missed windows minus what the ideal, the policy `clairvoyant`, missed on the same seed; at least 0.",
-        of: |scores, ideal| Some(regret_against(scores, ideal?).violations),
+        compute: |scores, ideal| Some(regret_against(scores, ideal?).violations),
     },
     Measure {
         name: "cost, times the ideal",
         meaning: "The cost divided by that of the ideal on the same seed.",
-        of: |scores, ideal| Some(regret_against(scores, ideal?).cost).filter(|ratio| ratio.is_finite()),
+        compute: |scores, ideal| Some(regret_against(scores, ideal?).cost).filter(|ratio| ratio.is_finite()),
     },
     Measure {
         name: "sets missing, %",
         meaning: "SPEC accuracy, under-provisioned: sets that were missing as a share of those needed, averaged over time.",
-        of: |scores, _| Some(scores.elasticity.under_accuracy),
+        compute: |scores, _| Some(scores.elasticity.under_accuracy),
     },
     Measure {
         name: "excess sets, %",
         meaning: "SPEC accuracy, over-provisioned: sets beyond those needed as a share of those needed, averaged over time.",
-        of: |scores, _| Some(scores.elasticity.over_accuracy),
+        compute: |scores, _| Some(scores.elasticity.over_accuracy),
     },
     Measure {
         name: "time with too few, %",
         meaning: "SPEC timeshare, under-provisioned: the time with too few sets.",
-        of: |scores, _| Some(scores.elasticity.under_time),
+        compute: |scores, _| Some(scores.elasticity.under_time),
     },
     Measure {
         name: "time with too many, %",
         meaning: "SPEC timeshare, over-provisioned: the time with too many sets.",
-        of: |scores, _| Some(scores.elasticity.over_time),
+        compute: |scores, _| Some(scores.elasticity.over_time),
     },
     Measure {
         name: "instability, %",
         meaning: "SPEC instability: windows in which supply and demand did not move the same way.",
-        of: |scores, _| Some(scores.elasticity.instability),
+        compute: |scores, _| Some(scores.elasticity.instability),
     },
     Measure {
         name: "changes of direction",
         meaning: "How often the desired number changed direction; sum over layers and cases.",
-        of: |scores, _| Some(scores.flaps),
+        compute: |scores, _| Some(scores.flaps),
     },
     Measure {
         name: "p99 task latency, s",
         meaning: "From ready to answered; the maximum over layers and cases.",
-        of: |scores, _| Some(scores.p99),
+        compute: |scores, _| Some(scores.p99),
     },
 ];
 
@@ -186,7 +187,7 @@ fn rows(policies: &PerSeed) -> Vec<PolicyRow> {
             .iter()
             .map(|measure| {
                 let value = |(index, scores): (usize, &Scores)| {
-                    (measure.of)(scores, ideal.and_then(|(_, seeds)| seeds.get(index)))
+                    (measure.compute)(scores, ideal.and_then(|(_, seeds)| seeds.get(index)))
                 };
                 Estimate::of(seeds.iter().enumerate().map(value).collect())
             })
@@ -216,8 +217,11 @@ impl PolicyComparison {
             return Vec::new();
         };
         let combine = |arm: usize, seed: usize| {
-            let of = |case: &PerSeed| case.get(arm)?.1.get(seed).copied();
-            Scores::combine(&cases.iter().filter_map(of).collect::<Vec<_>>())
+            let scores_in = |case: &PerSeed| {
+                let (_, seeds) = case.get(arm)?;
+                seeds.get(seed).copied()
+            };
+            Scores::combine(&cases.iter().filter_map(scores_in).collect::<Vec<_>>())
         };
         let policy = |(arm, (policy, seeds)): (usize, &(String, Vec<Scores>))| {
             let seeds = (0..seeds.len()).map(|seed| combine(arm, seed)).collect();
@@ -232,6 +236,7 @@ impl PolicyComparison {
     }
 
     /// How many seeds each case ran with.
+    #[deprecated = "seed_count"]
     fn seeds(&self) -> usize {
         let arm = self.cases.first().and_then(|case| case.arms.first());
         arm.map_or(0, |arm| arm.runs.len())
@@ -240,15 +245,16 @@ impl PolicyComparison {
     /// Accepted requests without an answer, wrong answers, requests that were not accepted, and those that ended by their
     /// deadline.
     pub fn error_counts(&self) -> [u64; 4] {
-        let runs = self.cases.iter().flat_map(|case| &case.arms);
-        runs.flat_map(|arm| &arm.runs).fold([0; 4], |sums, run| {
-            [
-                sums[0] + run.unanswered,
-                sums[1] + run.wrong,
-                sums[2] + run.refused,
-                sums[3] + run.failed,
-            ]
-        })
+        let arms = self.cases.iter().flat_map(|case| &case.arms);
+        arms.flat_map(|arm| &arm.runs)
+            .fold([0; 4], |[unanswered, wrong, refused, failed], run| {
+                [
+                    unanswered + run.unanswered,
+                    wrong + run.wrong,
+                    refused + run.refused,
+                    failed + run.failed,
+                ]
+            })
     }
 
     /// What stands out, losses included; the numbers are those of the tables.
@@ -259,10 +265,10 @@ impl PolicyComparison {
             plural(self.seeds(), "seed"),
             plural(self.cases.first().map_or(0, |case| case.arms.len()), "policy")
         )];
-        let all = self.rows();
-        let runnable = all.iter().filter(|row| !ORACLES.contains(&row.policy.as_str()));
+        let rows = self.rows();
+        let runnable = rows.iter().filter(|row| !ORACLES.contains(&row.policy.as_str()));
         let scored = runnable.filter_map(|row| Some((row, row.median(MISSED)?)));
-        if let Some((best, missed)) = scored.min_by(|a, b| a.1.total_cmp(&b.1)) {
+        if let Some((best, missed)) = scored.min_by(|(_, left), (_, right)| left.total_cmp(right)) {
             sentences.push(format!(
                 "Of the policies that do not know the plan, {} missed the target least: in {} % of windows{}.{}",
                 best.policy,
@@ -272,7 +278,7 @@ impl PolicyComparison {
                     .map_or("", |_| " The ideal is the policy `clairvoyant`, which knows it.")
             ));
         }
-        sentences.extend(self.gap_sentence("kalman", &all));
+        sentences.extend(self.gap_sentence("kalman", &rows));
         sentences.extend(self.identical_policies());
         let [unanswered, wrong, refused, failed] = self.error_counts();
         sentences.push(format!(
@@ -282,63 +288,66 @@ impl PolicyComparison {
     }
 
     /// Which share of the gap between the best baseline and the ideal a policy closes, and every case in which it loses.
-    fn gap_sentence(&self, policy: &str, all: &[PolicyRow]) -> Option<String> {
-        let missed = |all: &[PolicyRow], name: &str| {
-            let found = all.iter().find(|row| row.policy == name);
+    fn gap_sentence(&self, policy: &str, rows: &[PolicyRow]) -> Option<String> {
+        let missed = |rows: &[PolicyRow], name: &str| {
+            let found = rows.iter().find(|row| row.policy == name);
             found.and_then(|row| row.median(MISSED))
         };
-        let best = |all: &[PolicyRow]| {
+        let best_baseline = |rows: &[PolicyRow]| {
             let known = BASELINES
                 .iter()
-                .filter_map(|name| Some((*name, missed(all, name)?)));
-            known.min_by(|a, b| a.1.total_cmp(&b.1))
+                .filter_map(|name| Some((*name, missed(rows, name)?)));
+            known.min_by(|(_, left), (_, right)| left.total_cmp(right))
         };
-        let (policy_missed, ideal, (name, baseline)) =
-            (missed(all, policy)?, missed(all, IDEAL_POLICY)?, best(all)?);
-        let share = gap_closed(policy_missed, baseline, ideal)?;
-        let lost: Vec<String> = self
+        let policy_missed = missed(rows, policy)?;
+        let ideal_missed = missed(rows, IDEAL_POLICY)?;
+        let (name, baseline_missed) = best_baseline(rows)?;
+        let closed_share = gap_closed(policy_missed, baseline_missed, ideal_missed)?;
+        let losses: Vec<String> = self
             .cases
             .iter()
             .filter_map(|case| {
-                let all = case.rows();
-                let (policy_missed, (name, other)) = (missed(&all, policy)?, best(&all)?);
-                (policy_missed > other).then(|| {
-                    let (policy_missed, other) = (unit::digits(policy_missed), unit::digits(other));
+                let rows = case.rows();
+                let policy_missed = missed(&rows, policy)?;
+                let (name, baseline_missed) = best_baseline(&rows)?;
+                (policy_missed > baseline_missed).then(|| {
+                    let (policy_missed, baseline_missed) =
+                        (unit::digits(policy_missed), unit::digits(baseline_missed));
                     format!(
-                        "{} ({policy_missed} % of windows against {other} % of {name})",
+                        "{} ({policy_missed} % of windows against {baseline_missed} % of {name})",
                         case.name
                     )
                 })
             })
             .collect();
-        let lost = if lost.is_empty() {
+        let losses = if losses.is_empty() {
             "It loses to none of the three in any case.".to_owned()
         } else {
-            format!("It loses in {}.", lost.join(", "))
+            format!("It loses in {}.", losses.join(", "))
         };
-        let cost_clause = all.iter().find(|row| row.policy == policy)?.cost_clause();
+        let cost_clause = rows.iter().find(|row| row.policy == policy)?.cost_clause();
         Some(format!(
-            "{policy} closes {} % of the gap between the best of three autoscaler configurations ({name}) and the ideal{cost_clause}. {lost}",
-            unit::digits(share * 100.0),
+            "{policy} closes {} % of the gap between the best of three autoscaler configurations ({name}) and the ideal{cost_clause}. {losses}",
+            unit::digits(closed_share * 100.0),
         ))
     }
 
     /// Policies that did the same in every run, and why.
     fn identical_policies(&self) -> Vec<String> {
-        let policies = self.cases.first().map_or(0, |case| case.arms.len());
+        let policy_count = self.cases.first().map_or(0, |case| case.arms.len());
         let name = |arm: usize| self.cases[0].arms[arm].policy.as_str();
-        let equal = |arm: usize, other: usize| {
+        let have_equal_runs = |arm: usize, other: usize| {
             let mut cases = self.cases.iter();
             cases.all(|case| case.arms[arm].runs == case.arms[other].runs)
         };
         let mut sentences = Vec::new();
-        for arm in 0..policies {
+        for arm in 0..policy_count {
             // A group of equal policies is reported once, at its first member.
-            if (0..arm).any(|earlier| equal(earlier, arm)) {
+            if (0..arm).any(|earlier| have_equal_runs(earlier, arm)) {
                 continue;
             }
-            let others: Vec<&str> = (arm + 1..policies)
-                .filter(|other| equal(arm, *other))
+            let others: Vec<&str> = (arm + 1..policy_count)
+                .filter(|other| have_equal_runs(arm, *other))
                 .map(name)
                 .collect();
             if others.is_empty() {

@@ -71,12 +71,13 @@ impl Part {
     }
 
     /// The part's duration in nanoseconds; none unless both of its ends were observed.
+    #[deprecated = "duration_in"]
     fn of(self, episode: &ScaleUp) -> Option<u64> {
         let between = |from, to| Some(episode.at(to)?.saturating_sub(episode.at(from)?));
         match self {
             Self::Measured => {
-                let seen = between(Stage::OverThreshold, Stage::MetricVisible)?;
-                Some(seen.saturating_sub(episode.metric_age.unwrap_or(0)))
+                let until_visible = between(Stage::OverThreshold, Stage::MetricVisible)?;
+                Some(until_visible.saturating_sub(episode.metric_age.unwrap_or(0)))
             }
             Self::Age => episode.at(Stage::MetricVisible).and(episode.metric_age),
             Self::Decision => between(Stage::MetricVisible, Stage::CallAccepted),
@@ -149,6 +150,7 @@ impl Reaction {
     }
 
     /// The median; with the number of scale-ups that show it, if not all do.
+    #[deprecated = "format_median"]
     fn show(&self, reached: Option<Reached>) -> String {
         match reached.map(|reached| (unit::nanos(reached.median as u64), reached.count)) {
             None => "-".to_owned(),
@@ -158,6 +160,7 @@ impl Reaction {
     }
 
     /// What the times are computed from.
+    #[deprecated = "describe_basis"]
     fn basis(&self) -> String {
         let Self {
             episodes,
@@ -199,13 +202,17 @@ const CAUSAL_STAGES: [Stage; 7] = [
 /// The scale-ups with the most complete set of stages. If each stage had its median over whichever scale-ups reached it, an earlier
 /// stage could show a later time.
 fn most_complete_scale_ups<'a>(episodes: &[&'a ScaleUp]) -> Vec<&'a ScaleUp> {
-    let seen = |episode: &ScaleUp| CAUSAL_STAGES.map(|stage| episode.at(stage).is_some());
+    let observed_stages = |episode: &ScaleUp| CAUSAL_STAGES.map(|stage| episode.at(stage).is_some());
     let scale_ups = episodes.iter().copied().filter(|episode| episode.is_answered());
-    let all = scale_ups.clone().map(seen);
     // An observed onset ranks first, because all times count from it; then the number of stages; then the earlier stages.
-    match all.max_by_key(|seen| (seen[0], seen.iter().filter(|is_seen| **is_seen).count(), *seen)) {
-        Some(most_complete) => scale_ups
-            .filter(|episode| seen(episode) == most_complete)
+    let most_complete = scale_ups.clone().map(observed_stages).max_by_key(|observed| {
+        let has_onset = observed[0];
+        let stage_count = observed.iter().filter(|is_observed| **is_observed).count();
+        (has_onset, stage_count, *observed)
+    });
+    match most_complete {
+        Some(stages) => scale_ups
+            .filter(|episode| observed_stages(episode) == stages)
             .collect(),
         None => episodes.to_vec(),
     }
@@ -218,18 +225,21 @@ fn stages_after_onset() -> impl Iterator<Item = Stage> {
 
 /// One row per scale-up, each stage counted from the onset.
 pub(crate) fn trial_section(doc: &mut Document, trial: &TrialReport) {
-    let all = scale_ups_of(&trial.summary);
-    if all.is_empty() {
+    let scale_ups = scale_ups_of(&trial.summary);
+    if scale_ups.is_empty() {
         doc.note("No layer was overloaded, and the policy never scaled up.");
-    } else if let Some(sentence) = no_reaction_summary(&all) {
+    } else if let Some(sentence) = no_reaction_summary(&scale_ups) {
         doc.paragraph(sentence);
     } else {
-        let shown = doc.limit(12, 100);
+        let max_rows = doc.limit(12, 100);
         let head = ["layer", "sets", "onset at"]
             .into_iter()
             .chain(stages_after_onset().map(Stage::label));
-        doc.table(Table::new(head, all.iter().take(shown).map(scale_up_row)));
-        doc.omitted(all.len().saturating_sub(shown), "results.json");
+        doc.table(Table::new(
+            head,
+            scale_ups.iter().take(max_rows).map(scale_up_row),
+        ));
+        doc.omitted(scale_ups.len().saturating_sub(max_rows), "results.json");
         doc.note("Times count from the onset, the first task of the busy period, and follow the set that answered first; \u{201c}-\u{201d} was not observed.");
     }
 }
@@ -248,6 +258,7 @@ fn scale_up_row(scale_up: &ScaleUp) -> Vec<String> {
     cells.extend(stages_after_onset().map(|stage| {
         match scale_up.since_onset(stage) {
             Some(nanos) => unit::nanos(nanos),
+            // Without a time since the onset, the cell shows the time in the trial.
             None => scale_up
                 .at(stage)
                 .map_or_else(|| "-".into(), |at| format!("at {}", unit::moment(at))),
@@ -261,16 +272,16 @@ fn no_reaction_summary(overloads: &[ScaleUp]) -> Option<String> {
     if overloads.is_empty() || overloads.iter().any(ScaleUp::is_answered) {
         return None;
     }
-    let layer = |operation: Layer| {
+    let layer_with_count = |operation: Layer| {
         let of_layer = overloads.iter().filter(|episode| episode.operation == operation);
         format!("{operation} {}", of_layer.count())
     };
     let overloaded: BTreeSet<Layer> = overloads.iter().map(|episode| episode.operation).collect();
-    let layers: Vec<String> = overloaded.into_iter().map(layer).collect();
+    let layers: Vec<String> = overloaded.into_iter().map(layer_with_count).collect();
     let count = unit::plural(overloads.len(), "overload");
     let durations = overloads.iter().filter_map(|episode| {
-        let over = episode.at(Stage::OverThreshold)?;
-        Some(episode.at(Stage::BacklogDrained)?.saturating_sub(over))
+        let overloaded_at = episode.at(Stage::OverThreshold)?;
+        Some(episode.at(Stage::BacklogDrained)?.saturating_sub(overloaded_at))
     });
     let longest = durations.max().map_or_else(String::new, |nanos| {
         format!(" The longest that drained took {}.", unit::nanos(nanos))
@@ -329,6 +340,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
         let mut bars = Vec::new();
         for (stage, style) in stages() {
             if let Some(reached) = reaction.at(stage) {
+                // A policy can act before the threshold is passed, but a bar must not run backwards.
                 let to = (reached.median / 1e9).max(from);
                 bars.push((from, to, style));
                 from = to;
@@ -352,18 +364,20 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
     let ends = rows.iter().flat_map(|row| {
         row.bars
             .iter()
-            .map(|bar| bar.1)
-            .chain(row.dots.iter().map(|dot| dot.0))
+            .map(|(_, to, _)| *to)
+            .chain(row.dots.iter().map(|(at, _)| *at))
     });
     let end = ends.fold(0.0, f64::max);
     if end <= 0.0 {
         return Ok(None);
     }
 
-    let x = [Axis::span(end * 1.04, 8), Axis::span(end * 1.04, 3)];
+    let end_with_margin = end * 1.04;
+    let wide_axis = Axis::span(end_with_margin, 8);
+    let narrow_axis = Axis::span(end_with_margin, 3);
     let panel = Rows {
         rows: &rows,
-        x: [&x[0], &x[1]],
+        x: [&wide_axis, &narrow_axis],
         shaded: None,
         upright: None,
     }

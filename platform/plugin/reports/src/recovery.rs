@@ -7,11 +7,9 @@
 mod trial;
 
 use serde::Serialize;
-use tally_reports::{
-    Arm, ComparedMetric, Comparison, Document, MetricResult, Table, Text, Unit, named_row, unit,
-};
+use tally_reports::{Arm, Comparison, Document, MetricResult, Table, Text, Unit, named_row, unit};
 
-use crate::figures::metric_sentence;
+use crate::figures::{compare_paired, metric_sentence};
 use crate::settings::StoredSettings;
 use trial::{Trial, WindowResult};
 
@@ -23,6 +21,10 @@ const PAUSE: Measure = ("pause", "pause in responses", |window| window.pause);
 const REDUNDANCY: Measure = ("time_to_redundancy", "time to full redundancy", |window| {
     window.time_to_redundancy
 });
+
+/// Indices of windows.
+const CONTROL: usize = 0;
+const FIRST_FAULT: usize = 1;
 
 const DEFINITIONS: [&str; 4] = [
     "The longest wait is that of the slowest request of the window; in the control, that is ordinary latency. ",
@@ -50,31 +52,18 @@ struct ComparedWindow {
     time_to_redundancy: MetricResult,
     /// For each arm, outage and pause compared with its own control.
     against_control: [[MetricResult; 2]; 2],
+    /// The number of trials in which the fault took effect.
     victims: [usize; 2],
+    /// The number of those in which the victim was replaced within the window.
     replaced: [usize; 2],
     wrong: [u64; 2],
     #[serde(skip)]
     has_liar: bool,
 }
 
-/// Compares two series of values, trial by trial.
-fn compare_paired(
-    key: &'static str,
-    name: &'static str,
-    unit: Unit,
-    values: [Vec<Option<f64>>; 2],
-) -> MetricResult {
-    MetricResult::of(
-        &ComparedMetric::new(key, name, unit, |_| None),
-        values.into(),
-        true,
-        &[],
-    )
-}
-
 /// Compares two windows, each given by the trials of an arm and its index.
 fn compare_windows((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> MetricResult {
-    let values = sides.map(|(trials, index)| {
+    let values: [Vec<Option<f64>>; 2] = sides.map(|(trials, index)| {
         let valid_value = |trial: &Trial| {
             if !trial.is_valid {
                 return None;
@@ -83,7 +72,7 @@ fn compare_windows((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -
         };
         trials.iter().map(valid_value).collect()
     });
-    compare_paired(key, name, Unit::Nanoseconds, values)
+    compare_paired(key, name, Unit::Nanoseconds, values.into())
 }
 
 fn metric_row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
@@ -111,7 +100,7 @@ impl ComparedWindow {
             pause: between_arms(PAUSE),
             time_to_redundancy: between_arms(REDUNDANCY),
             against_control: arms.map(|trials| {
-                [OUTAGE, PAUSE].map(|measure| compare_windows(measure, [(trials, 0), (trials, index)]))
+                [OUTAGE, PAUSE].map(|measure| compare_windows(measure, [(trials, CONTROL), (trials, index)]))
             }),
             victims: count(|window| window.fault.is_some()),
             replaced: count(|window| window.time_to_redundancy.is_some()),
@@ -136,12 +125,12 @@ impl ComparedWindow {
             rows.push(total_row(prefix, "victims replaced", shares));
         }
         if !is_summarized {
-            rows.extend(self.wrong_answers(prefix));
+            rows.extend(self.wrong_answers_row(prefix));
         }
         rows
     }
 
-    fn wrong_answers(&self, prefix: &str) -> Option<Vec<Text>> {
+    fn wrong_answers_row(&self, prefix: &str) -> Option<Vec<Text>> {
         (self.has_liar || self.wrong != [0; 2])
             .then(|| total_row(prefix, "wrong answers", self.wrong.map(unit::count)))
     }
@@ -170,10 +159,16 @@ impl Recovery {
         let trials = [read(baseline)?, read(platform)?];
         let trials = trials.each_ref().map(Vec::as_slice);
         let names = std::iter::once("no fault").chain(faults.iter().map(String::as_str));
-        let costs = trials.map(|trials| trials.iter().map(|trial| trial.pod_seconds).collect());
+        let costs: [Vec<Option<f64>>; 2] =
+            trials.map(|trials| trials.iter().map(|trial| trial.pod_seconds).collect());
         Ok(Self {
             arms: [baseline.label.clone(), platform.label.clone()],
-            pod_seconds: compare_paired("pod_seconds", "pod-seconds, with spares", Unit::SetSeconds, costs),
+            pod_seconds: compare_paired(
+                "pod_seconds",
+                "pod-seconds, with spares",
+                Unit::SetSeconds,
+                costs.into(),
+            ),
             windows: names
                 .enumerate()
                 .map(|(index, name)| ComparedWindow::of(name, index, trials))
@@ -193,10 +188,10 @@ impl Recovery {
 
     /// What clients saw of the first fault, and of all of them, in plain sentences.
     pub(crate) fn finding(&self, situation: &str, baseline: &str) -> Option<String> {
-        let [theirs, ours] = self.wrong_answers();
-        let first = metric_sentence(situation, &self.windows.get(1)?.outage, baseline);
+        let [baseline_wrong, platform_wrong] = self.wrong_answers();
+        let first = metric_sentence(situation, &self.windows.get(FIRST_FAULT)?.outage, baseline);
         Some(format!(
-            "{first} Under all faults together, clients got {ours} wrong answers against {theirs}."
+            "{first} Under all faults together, clients got {platform_wrong} wrong answers against {baseline_wrong}."
         ))
     }
 
@@ -206,7 +201,7 @@ impl Recovery {
 
     /// Its rows in the summary of an evaluation.
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
-        let faults = self.windows.iter().skip(1);
+        let faults = self.windows.iter().skip(FIRST_FAULT);
         let mut rows: Vec<_> = faults
             .filter_map(|window| metric_row(&format!("{title}, {}", window.name), &window.outage))
             .collect();
@@ -232,7 +227,7 @@ impl Recovery {
             .windows
             .iter()
             .enumerate()
-            .flat_map(|(index, window)| window.rows(is_first && index > 0));
+            .flat_map(|(index, window)| window.rows(is_first && index != CONTROL));
         doc.table(Comparison::differences_table(&self.arms[0], &self.arms[1], rows));
 
         for (arm, label) in self.arms.iter().enumerate().skip(usize::from(!is_first)) {
@@ -241,12 +236,11 @@ impl Recovery {
             ));
             doc.table(self.effects(arm));
         }
-        if is_first
-            && self
-                .windows
-                .iter()
-                .any(|window| window.has_liar && window.wrong[0] > 0)
-        {
+        let lies_fooled_baseline = self
+            .windows
+            .iter()
+            .any(|window| window.has_liar && window.wrong[0] > 0);
+        if is_first && lies_fooled_baseline {
             doc.paragraph(format!(
                 "Without replicas, a lying worker makes the trials of {} UNSAFE. That is expected, and does not affect the exit code.",
                 self.arms[0]
@@ -255,7 +249,7 @@ impl Recovery {
     }
 
     fn effects(&self, arm: usize) -> Table {
-        let rows = self.windows.iter().skip(1).flat_map(|window| {
+        let rows = self.windows.iter().skip(FIRST_FAULT).flat_map(|window| {
             window.against_control[arm]
                 .iter()
                 .filter_map(|metric| metric_row(&window.name, metric))

@@ -88,27 +88,27 @@ impl Sections for Platform {
         &SUBJECT
     }
 
-    /// Only the results of a service count responses that failed a check.
+    /// A trial is the platform's unless it counts responses that failed a check, which only a service's trial does.
     fn applies_to(&self, trial: &TrialReport) -> bool {
         trial
             .correctness
             .as_ref()
-            .is_none_or(|found| found.unmet.is_none())
+            .is_none_or(|correctness| correctness.unmet.is_none())
     }
 
     fn caveat(&self, trial: &TrialReport) -> Option<String> {
         let error: Option<SimulationError> = trial.extra.get("simulation_error");
-        let idle: Vec<String> = trial
+        let faults_with_idle_victim: Vec<String> = trial
             .faults
             .iter()
             .filter(|fault| fault.has_idle_victim())
             .map(|fault| format!("`{}`", fault.name))
             .collect();
         let mut sentences = Vec::new();
-        if !idle.is_empty() {
+        if !faults_with_idle_victim.is_empty() {
             sentences.push(format!(
                 "In at least one trial, no request was seen to need the victim of {}.",
-                idle.join(" or ")
+                faults_with_idle_victim.join(" or ")
             ));
         }
         sentences.extend(error.map(|error| error.to_string()));
@@ -128,15 +128,17 @@ impl Sections for Platform {
                 });
             }
             Slot::Faults => {
+                // An empty name means the window `always`.
                 let changes = trial.summary.window("").map_or(0, view_changes);
                 if changes > 0 && !trial.faults.is_empty() {
                     doc.paragraph(format!("view changes: {}", unit::count(changes)));
                 }
             }
-            Slot::Correctness => trial
-                .correctness
-                .iter()
-                .for_each(|found| correctness::section(doc, found)),
+            Slot::Correctness => {
+                if let Some(counts) = &trial.correctness {
+                    correctness::section(doc, counts);
+                }
+            }
             Slot::AfterCorrectness => doc.section(Detail::Full, "where tasks spend their time", |doc| {
                 layers::task_times(doc, trial);
             }),
@@ -159,8 +161,8 @@ impl Sections for Platform {
         reader: &TrialReader,
         check: &Extra,
     ) -> tally_history::Result<()> {
-        if let Some(found) = &mut trial.correctness {
-            correctness::complete(found, check);
+        if let Some(counts) = &mut trial.correctness {
+            correctness::complete(counts, check);
         }
         let autoscalers = live_hpa::against_model(&reader.autoscalers()?.0);
         if !autoscalers.is_empty() {

@@ -39,6 +39,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
+    // Dropping `_stream` would close it, so it is kept until the end.
     let (_stream, answers) = open_before_start(trial_start.instant, || {
         driver.subscribe(trial_start, share.index())
     })?;
@@ -48,9 +49,9 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, is_sending_over, emit));
-        let sent = harness.run(trial_start, |cx| driver.send(trial_start, cx, emit));
+        let result = harness.run(trial_start, |cx| driver.send(trial_start, cx, emit));
         is_sending_over.store(true, Ordering::Release);
-        sent
+        result
     })
 }
 

@@ -45,10 +45,8 @@ pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, Strin
         .map(|config| pool_of(config))
         .filter(|pool| *pool != shared)
         .collect();
-    if pool_of(&running) != shared
-        || differing_pools.is_empty()
-        || differing_pools.iter().any(|pool| *pool != default)
-    {
+    let all_are_default = differing_pools.iter().all(|pool| *pool == default);
+    if pool_of(&running) != shared || differing_pools.is_empty() || !all_are_default {
         return Vec::new();
     }
     vec![
@@ -132,6 +130,7 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
     value["breakable"] = effective.breakable.into();
     value["pools"] = effective.pools.name().into();
     value["slots"] = effective.slots.into();
+    // Service times are serialized as a list, but experiment files name them by operation.
     let work: serde_json::Map<String, Value> = Operation::ALL
         .iter()
         .map(|operation| {
@@ -142,9 +141,9 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
         })
         .collect();
     value["work"] = Value::Object(work);
-    let mut found = BTreeMap::new();
-    flatten_settings("", &value, &mut found);
-    found
+    let mut settings = BTreeMap::new();
+    flatten_settings("", &value, &mut settings);
+    settings
 }
 
 /// The key of `[platform]` for a dotted path in the serialized settings. A setting without a key is described instead.
@@ -164,13 +163,15 @@ fn name_in_experiment(path: &str) -> String {
     }
 }
 
-/// Adds each setting in `value` to `found`, under its dotted name. A duration counts as one setting.
-fn flatten_settings(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
+/// Adds each setting in `value` to `settings`, under its dotted name. A duration counts as one setting.
+fn flatten_settings(path: &str, value: &Value, settings: &mut BTreeMap<String, String>) {
     let name = || name_in_experiment(path);
     match value {
         Value::Null => {}
         Value::Object(fields) => match serde_json::from_value::<Duration>(value.clone()) {
-            Ok(duration) => drop(found.insert(name(), format!("{duration:?}"))),
+            Ok(duration) => {
+                settings.insert(name(), format!("{duration:?}"));
+            }
             Err(_) => {
                 for (key, value) in fields {
                     let path = if path.is_empty() {
@@ -178,12 +179,16 @@ fn flatten_settings(path: &str, value: &Value, found: &mut BTreeMap<String, Stri
                     } else {
                         format!("{path}.{key}")
                     };
-                    flatten_settings(&path, value, found);
+                    flatten_settings(&path, value, settings);
                 }
             }
         },
-        Value::String(text) => drop(found.insert(name(), text.clone())),
-        other => drop(found.insert(name(), other.to_string())),
+        Value::String(text) => {
+            settings.insert(name(), text.clone());
+        }
+        other => {
+            settings.insert(name(), other.to_string());
+        }
     }
 }
 

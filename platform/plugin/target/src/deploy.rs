@@ -63,6 +63,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last lines of the script's output.
+    #[deprecated = "ensure_cluster"]
     pub fn cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
         let up = self
             .script("kind/cluster.sh")
@@ -70,10 +71,11 @@ impl Deploy {
         up.run(cx).map(|_| ())
     }
 
-    /// Builds the images and loads them into a kind cluster.
+    /// Loads the images into the kind cluster `name`. With `build`, it builds them first.
     ///
     /// # Errors
     /// The last output lines of the script that failed.
+    #[deprecated = "provide_images"]
     fn images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), String> {
         if build {
             // Without a program, the script builds one from the checkout.
@@ -93,11 +95,11 @@ impl Deploy {
 
     /// Applies an overlay of `kind` or `eks`. Its roles stay stopped, because they would run with the overlay's configuration.
     fn apply(&self, target: &ClusterTarget, overlay: &str, cx: &dyn Context) -> Result<(), String> {
-        let family = if target.kind.is_some() { "kind" } else { "eks" };
-        let path = self.dir.join(family).join("overlays").join(overlay);
+        let provider = if target.kind.is_some() { "kind" } else { "eks" };
+        let path = self.dir.join(provider).join("overlays").join(overlay);
         let path = path.to_string_lossy().into_owned();
-        let apply = [target.context.as_str(), &path, "--stopped"];
-        self.script("apply.sh").args(apply).run(cx).map(|_| ())
+        let arguments = [target.context.as_str(), &path, "--stopped"];
+        self.script("apply.sh").args(arguments).run(cx).map(|_| ())
     }
 
     /// Removes a kind cluster, and the files that were unpacked for it.
@@ -107,6 +109,7 @@ impl Deploy {
     pub fn remove_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
         let down = self.script("kind/cluster.sh").args(["down", "--name", name]);
         down.run(cx)?;
+        // A checkout or the user's own copy is not ours to remove.
         if self.dir != self.bundle.dir() {
             return Ok(());
         }
@@ -124,7 +127,7 @@ fn find_deploy_directory() -> Result<Option<PathBuf>, String> {
     if let Some(configured) = std::env::var_os("TALLY_DEPLOY_DIR").filter(|configured| !configured.is_empty())
     {
         let configured = PathBuf::from(configured);
-        if !is_deploy(&configured) {
+        if !is_tally_deploy_directory(&configured) {
             return Err(format!(
                 "TALLY_DEPLOY_DIR names {}, which has no manifests: unset it, or write them with `tally init --deploy DIR`",
                 configured.display()
@@ -134,19 +137,19 @@ fn find_deploy_directory() -> Result<Option<PathBuf>, String> {
     }
     let search_roots = [std::env::current_dir().ok(), std::env::current_exe().ok()];
     // Anybody could have put scripts into a world-writable directory such as /tmp.
-    let is_private = |path: &&Path| path.metadata().is_ok_and(|dir| dir.mode() & 0o002 == 0);
+    let is_not_world_writable = |path: &&Path| path.metadata().is_ok_and(|dir| dir.mode() & 0o002 == 0);
     let ancestors = search_roots
         .iter()
         .flatten()
         .flat_map(|path| path.ancestors())
-        .filter(is_private);
+        .filter(is_not_world_writable);
     Ok(ancestors
         .map(|path| path.join("deploy"))
-        .find(|dir| is_deploy(dir)))
+        .find(|dir| is_tally_deploy_directory(dir)))
 }
 
 /// Other projects have a deploy/ with such names too, and their scripts must not be run.
-fn is_deploy(dir: &Path) -> bool {
+fn is_tally_deploy_directory(dir: &Path) -> bool {
     let namespaces = std::fs::read_to_string(dir.join("base/namespaces.yaml")).unwrap_or_default();
     dir.join("kind/cluster.sh").is_file() && namespaces.contains(objects::NAMESPACE_LABEL)
 }

@@ -30,6 +30,7 @@ pub enum DrainEnd {
 #[derive(Clone, Copy, Debug)]
 pub struct DrainDeadline {
     idle_timeout: Duration,
+    /// How long the queue waits before it redelivers a task.
     visibility: Duration,
     hard_deadline: Instant,
     idle_deadline: Instant,
@@ -52,7 +53,9 @@ impl DrainDeadline {
         }
     }
 
-    /// The drain phase, in seconds, after which silence would show that `pending` is lost. None if this wait shows it.
+    /// How long the drain phase must be, in seconds, for silence to prove that `pending` is lost. None if the idle
+    /// timeout is already long enough.
+    #[deprecated = "needed_drain_seconds"]
     pub fn needed_drain(&self, pending: PendingWork) -> Option<u64> {
         let needed = self.visibility + pending.silence();
         (needed > self.idle_timeout).then_some(needed.as_secs() + 1)
@@ -64,7 +67,9 @@ impl DrainDeadline {
         self.idle_deadline = self.idle_deadline.min(now + time);
     }
 
-    /// Whether the wait is over at `now`, with that many requests `answered` so far.
+    /// Takes the number of requests `answered` so far; new answers restart the idle timeout. Returns why the wait
+    /// is over, if it is.
+    #[deprecated = "advance"]
     pub fn check(&mut self, now: Instant, answered: u64) -> Option<DrainEnd> {
         if answered > self.answered && !self.is_shortened {
             self.answered = answered;

@@ -28,6 +28,8 @@ const STREAM_CAPACITY: usize = 4_096;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Delay between the end of preparation and the first request.
 const LEAD_TIME: Duration = Duration::from_millis(150);
+/// A request may take as long as the drain phase, but at least this long.
+const MIN_REQUEST_DEADLINE: Duration = Duration::from_secs(5);
 /// How long to keep trying to open the answer stream.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -73,6 +75,7 @@ impl Event {
                     json: json.to_vec(),
                 }))
             }
+            // `MISSED_FRAME` is the only other kind.
             _ => Some(Self::Missed(u64::from_le_bytes(*body.first_chunk()?))),
         }
     }
@@ -102,8 +105,8 @@ impl LoadDriver {
 
     /// Returns a function that maps a request number to its planned request.
     pub(crate) fn lookup(&self) -> Lookup {
-        let all: Vec<Requests> = self.lanes.iter().map(|lane| lane.source.clone()).collect();
-        Box::new(move |n| all.iter().find_map(|requests| requests.planned(n)))
+        let sources: Vec<Requests> = self.lanes.iter().map(|lane| lane.source.clone()).collect();
+        Box::new(move |number| sources.iter().find_map(|requests| requests.planned(number)))
     }
 
     /// Subscribes to the answers for this process and chooses the start of the trial. On a cluster the first connection may
@@ -127,7 +130,7 @@ impl LoadDriver {
         }
     }
 
-    /// Subscribes to the answers of `agent`, or of this process.
+    /// Subscribes to the answers of the agent with this index. Without agents, the index is 0.
     pub(crate) fn subscribe(&self, trial_start: TrialStart, agent: u32) -> std::io::Result<Subscription> {
         let name = self.address.stream(agent);
         AnswerStream::open(self.address.target, &name, trial_start.instant, STREAM_CAPACITY)
@@ -141,7 +144,7 @@ impl LoadDriver {
         emit: &Emit<'_>,
     ) -> Result<Vec<LaneReport>, TrialError> {
         let plan = &self.plan;
-        let deadline = plan.phases.drain.max(Duration::from_secs(5));
+        let deadline = plan.phases.drain.max(MIN_REQUEST_DEADLINE);
         run_lanes(&self.lanes, plan.measure_end(), Control::stop, cx, &|lane| {
             lanes::run(lane, trial_start.instant, plan.seed, deadline, &|sent| {
                 // A closed load has more planned requests than it can send; unsent ones are not recorded.
@@ -163,7 +166,10 @@ impl LoadDriver {
             if should_stop.load(Ordering::Acquire) {
                 // Bounded, so that this ends even if the platform keeps answering.
                 let waiting = answers.try_iter().take(STREAM_CAPACITY);
-                return waiting.for_each(|event| self.forward(event, emit));
+                for event in waiting {
+                    self.forward(event, emit);
+                }
+                return;
             }
         }
     }
@@ -175,11 +181,13 @@ impl LoadDriver {
                 emit(Event::Answer(answer));
                 // An open loop waits for no answer.
                 for lane in self.lanes.iter().filter(|lane| !lane.is_open()) {
-                    if !lane.control.on_result(id) {
+                    let was_queued = lane.control.on_result(id);
+                    if !was_queued {
                         tracing::warn!("the generator's queue of answers is full: a user may wait in vain");
                     }
                 }
             }
+            // The stream was interrupted, so the number of missed answers is unknown.
             StreamEvent::Lost { .. } => emit(Event::Missed(0)),
             StreamEvent::Dropped(count) => emit(Event::Missed(count)),
             StreamEvent::Unreadable(data) => {

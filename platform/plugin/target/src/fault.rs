@@ -65,7 +65,7 @@ impl<'w> PlatformFaults<'w> {
         }
     }
 
-    fn victims(&self, injection: &Injection<'_>) -> Result<Selection, FaultError> {
+    fn victim_selection(&self, injection: &Injection<'_>) -> Result<Selection, FaultError> {
         Selection::of(
             self.experiment.platform(),
             &layers_in_use(self.experiment),
@@ -76,16 +76,18 @@ impl<'w> PlatformFaults<'w> {
     /// Builds the fault that applies `action` to the selected members; `None` stands for an unsupported action.
     fn member_fault<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
         let action = action.ok_or_else(|| injection.unsupported())?;
-        let victims = self.victims(&injection)?;
+        let victims = self.victim_selection(&injection)?;
         let observations = &*self.observations;
         match (action, &self.site) {
             (Action::Signal(signal), Site::Local(supervisor)) => {
                 let supervisor = Supervisor::new(*supervisor, self.gateway)?;
                 Ok(Box::new(LocalFault::new(supervisor, signal, victims, injection)))
             }
-            (Action::Signal(Signal::Kill), _) => self.pod_fault(PodAction::Kill, injection),
-            (Action::Signal(Signal::Pause), _) => self.pod_fault(PodAction::Pause, injection),
-            (Action::Signal(Signal::Corrupt), _) => self.pod_fault(PodAction::Corrupt, injection),
+            (Action::Signal(Signal::Kill), Site::Cluster(_)) => self.pod_fault(PodAction::Kill, injection),
+            (Action::Signal(Signal::Pause), Site::Cluster(_)) => self.pod_fault(PodAction::Pause, injection),
+            (Action::Signal(Signal::Corrupt), Site::Cluster(_)) => {
+                self.pod_fault(PodAction::Corrupt, injection)
+            }
             (Action::Messages(fault), Site::Local(supervisor)) => {
                 let members = Supervisor::new(*supervisor, self.gateway)?;
                 Ok(Box::new(MemberFault::new(
@@ -114,7 +116,7 @@ impl<'w> PlatformFaults<'w> {
         let Site::Cluster(operator) = &self.site else {
             return Err(injection.unsupported());
         };
-        let victims = self.victims(&injection)?;
+        let victims = self.victim_selection(&injection)?;
         Ok(Box::new(ClusterFault::new(
             operator,
             self.gateway,
@@ -173,12 +175,13 @@ impl Injector<DiskFault> for PlatformFaults<'_> {
     }
 }
 
+/// The faults that only the platform defines, `clock` and `corrupt`, whose types the harness does not know.
 impl Injector<dyn Any> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
         if let Some(Clock { ahead }) = fault.downcast_ref() {
             return self.control_plane_fault(DiskOrClockFault::Clock(*ahead), injection);
         }
-        let role = self.victims(&injection)?.members.role;
+        let role = self.victim_selection(&injection)?.members.role;
         let action = fault
             .downcast_ref()
             .map(|Corrupt { how }| Action::corrupt(*how, role));

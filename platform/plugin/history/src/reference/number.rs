@@ -30,14 +30,16 @@ impl Number {
             return i64::try_from(numerator).ok().map(|whole| Self::Small(whole, 1));
         }
         let (numer, denom) = (numerator.unsigned_abs(), denominator.unsigned_abs());
-        let common = gcd(u64::try_from(numer).ok()?, u64::try_from(denom).ok()?);
+        let common_divisor = gcd(u64::try_from(numer).ok()?, u64::try_from(denom).ok()?);
+        // Multiplying both parts by this makes the denominator positive.
         let sign = denominator.signum();
-        let numer = i64::try_from(sign * numerator / i128::from(common)).ok()?;
-        let denom = i64::try_from(sign * denominator / i128::from(common)).ok()?;
+        let numer = i64::try_from(sign * numerator / i128::from(common_divisor)).ok()?;
+        let denom = i64::try_from(sign * denominator / i128::from(common_divisor)).ok()?;
         Some(Self::Small(numer, denom))
     }
 
-    /// A big number, unless it is beyond the bound.
+    /// A big number, or an overflow if it exceeds `BIT_LIMIT`.
+    #[deprecated = "checked_big"]
     pub(super) fn big(number: BigRational) -> Value {
         if number.numer().bits() > BIT_LIMIT || number.denom().bits() > BIT_LIMIT {
             Err(Failure::Overflow)
@@ -47,12 +49,13 @@ impl Number {
     }
 
     /// The decimal number `whole.fraction`, if it has at most 18 digits and so fits into machine words.
+    #[deprecated = "from_short_decimal"]
     pub(super) fn short(whole: &str, fraction: &str) -> Option<Self> {
         if whole.len() + fraction.len() > 18 {
             return None;
         }
-        let digit = |sum: i128, byte: u8| sum * 10 + i128::from(byte - b'0');
-        let digits = whole.bytes().chain(fraction.bytes()).fold(0, digit);
+        let append_digit = |sum: i128, byte: u8| sum * 10 + i128::from(byte - b'0');
+        let digits = whole.bytes().chain(fraction.bytes()).fold(0, append_digit);
         Self::small(digits, 10_i128.pow(fraction.len() as u32))
     }
 
@@ -73,6 +76,7 @@ impl Number {
     /// `-self`.
     pub(super) fn negated(&self) -> Self {
         match self {
+            // The negation of `i64::MIN` does not fit into a machine word.
             Self::Small(numer, denom) if *numer != i64::MIN => Self::Small(-numer, *denom),
             other => Self::Big(-other.to_big()),
         }
@@ -99,7 +103,7 @@ impl Number {
     }
 }
 
-/// `a/b operation c/d`: no product of two words and no sum of two such products leaves 128 bits.
+/// `a/b operation c/d`: no product of two words and no sum of two such products overflows 128 bits.
 fn compute_small(operation: Operation, [a, b, c, d]: [i128; 4]) -> Option<Number> {
     match operation {
         Operation::Add => Number::small(a * d + c * b, b * d),
@@ -110,7 +114,7 @@ fn compute_small(operation: Operation, [a, b, c, d]: [i128; 4]) -> Option<Number
     }
 }
 
-/// The greatest common divisor (Euclid); the second is not 0.
+/// The greatest common divisor (Euclid); `b` is not 0.
 const fn gcd(mut a: u64, mut b: u64) -> u64 {
     while b != 0 {
         (a, b) = (b, a % b);

@@ -16,9 +16,11 @@ use tally_model::Layer;
 /// The times of one task, in nanoseconds by the platform's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TaskTimes {
+    /// The task's number within its request.
     pub(crate) index: u16,
     pub(crate) layer: Layer,
     /// It was the whole expression (`dispatch = whole`).
+    #[deprecated = "is_whole_expression"]
     pub(crate) whole: bool,
     pub(crate) ready: u64,
     pub(crate) dispatched: u64,
@@ -27,11 +29,13 @@ pub(crate) struct TaskTimes {
 
 impl TaskTimes {
     /// From when the operands are known until dispatch to a worker.
+    #[deprecated = "queue_wait"]
     pub(crate) const fn wait(&self) -> u64 {
         self.dispatched.saturating_sub(self.ready)
     }
 
     /// From dispatch to the certified answer.
+    #[deprecated = "service_time"]
     pub(crate) const fn service(&self) -> u64 {
         self.done.saturating_sub(self.dispatched)
     }
@@ -56,9 +60,9 @@ pub(crate) fn read_tasks<'a>(
     if let Some(head) = skim(line, tasks) {
         return Ok(head);
     }
-    let parsed: WholeLine<'_> = parse_line(line, frame, path)?;
+    let parsed: ParsedLine<'_> = parse_line(line, frame, path)?;
     tasks.clear();
-    tasks.extend(parsed.tasks.iter().map(WholeTask::times));
+    tasks.extend(parsed.tasks.iter().map(ParsedTask::times));
     Ok(Head {
         intended: parsed.intended,
         expression: parsed.expression,
@@ -66,13 +70,18 @@ pub(crate) fn read_tasks<'a>(
 }
 
 /// The fast path; none if the line is not laid out as expected.
+///
+/// ```text
+/// {..."intended":5,"expression":"1+2","tasks":[
+///   {"job":{"task":"REQUEST.0","operation":"add"..."ready":6,"dispatched":7,"done":9}]}
+/// ```
 fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
     const INTENDED_KEY: &[u8] = b"\"intended\":";
     const READY_KEY: &[u8] = b"\"ready\":";
-    static READY: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(READY_KEY));
+    static READY_FINDER: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(READY_KEY));
 
-    let intended = memmem::find(line, INTENDED_KEY)? + INTENDED_KEY.len();
-    let (intended, rest) = leading_number(&line[intended..])?;
+    let intended_start = memmem::find(line, INTENDED_KEY)? + INTENDED_KEY.len();
+    let (intended, rest) = leading_number(&line[intended_start..])?;
     let rest = rest.strip_prefix(b",\"expression\":\"")?;
     let expression = text_until_quote(rest)?;
     let mut rest = rest[expression.len()..].strip_prefix(b"\",\"tasks\":[")?;
@@ -82,10 +91,11 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
         rest = rest[id.len()..].strip_prefix(b"\",\"operation\":\"")?;
         let layer = text_until_quote(rest)?;
         let whole = rest[layer.len()..].starts_with(b"\",\"expression\":");
-        rest = &rest[READY.find(rest)? + READY_KEY.len()..];
-        let (ready, more) = leading_number(rest)?;
-        let (dispatched, more) = leading_number(more.strip_prefix(b",\"dispatched\":")?)?;
-        let (done, more) = leading_number(more.strip_prefix(b",\"done\":")?)?;
+        // Skips the rest of the job, and the certificate.
+        rest = &rest[READY_FINDER.find(rest)? + READY_KEY.len()..];
+        let (ready, after_number) = leading_number(rest)?;
+        let (dispatched, after_number) = leading_number(after_number.strip_prefix(b",\"dispatched\":")?)?;
+        let (done, after_number) = leading_number(after_number.strip_prefix(b",\"done\":")?)?;
         let (_, index) = id.rsplit_once('.')?;
         tasks.push(TaskTimes {
             index: index.parse().ok()?,
@@ -95,7 +105,7 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
             dispatched,
             done,
         });
-        rest = more.strip_prefix(b"}")?;
+        rest = after_number.strip_prefix(b"}")?;
         match rest.strip_prefix(b",") {
             Some(next) => rest = next,
             None => break,
@@ -125,31 +135,31 @@ fn text_until_quote(bytes: &[u8]) -> Option<&str> {
 
 /// A line as the JSON parser reads it, where skimming fails.
 #[derive(Deserialize)]
-struct WholeLine<'a> {
+struct ParsedLine<'a> {
     #[serde(default)]
     intended: Option<u64>,
     #[serde(borrow, default)]
     expression: Cow<'a, str>,
-    tasks: Vec<WholeTask>,
+    tasks: Vec<ParsedTask>,
 }
 
 #[derive(Deserialize)]
-struct WholeTask {
-    job: WholeJob,
+struct ParsedTask {
+    job: ParsedJob,
     ready: u64,
     dispatched: u64,
     done: u64,
 }
 
 #[derive(Deserialize)]
-struct WholeJob {
+struct ParsedJob {
     task: tally_model::TaskId,
     operation: Layer,
     #[serde(default)]
     expression: Option<serde::de::IgnoredAny>,
 }
 
-impl WholeTask {
+impl ParsedTask {
     fn times(&self) -> TaskTimes {
         TaskTimes {
             index: self.job.task.index,
@@ -175,8 +185,8 @@ mod tests {
     }
 
     fn whole(line: &str) -> (Option<u64>, String, Vec<TaskTimes>) {
-        let whole: WholeLine<'_> = serde_json::from_str(line).unwrap();
-        let tasks = whole.tasks.iter().map(WholeTask::times).collect();
+        let whole: ParsedLine<'_> = serde_json::from_str(line).unwrap();
+        let tasks = whole.tasks.iter().map(ParsedTask::times).collect();
         (whole.intended, whole.expression.into_owned(), tasks)
     }
 

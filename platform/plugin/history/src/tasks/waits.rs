@@ -20,18 +20,18 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// The times of a request; none if a task is missing, which happens after an error of the arithmetic.
+    /// The times of a request; none if a task is missing, which happens after an arithmetic error.
     pub(crate) fn of(head: &Head<'_>, tasks: &[TaskTimes]) -> Option<Self> {
         let intended = head.intended?;
         // With `dispatch = whole`, the entire expression is a single task.
-        if let [whole] = tasks
-            && whole.whole
+        if let [only_task] = tasks
+            && only_task.whole
         {
             return Some(Self {
                 intended,
-                queue_wait: whole.wait(),
-                dag_wait: whole.done.saturating_sub(whole.ready),
-                critical_path: whole.service(),
+                queue_wait: only_task.wait(),
+                dag_wait: only_task.done.saturating_sub(only_task.ready),
+                critical_path: only_task.service(),
             });
         }
 
@@ -40,21 +40,14 @@ impl Waits {
             return None;
         }
 
-        let is_sorted = tasks
-            .iter()
-            .enumerate()
-            .all(|(position, task)| usize::from(task.index) == position);
         let mut sorted_copy = Vec::new();
-        let tasks = if is_sorted {
+        let tasks = if is_numbered_in_order(tasks) {
             tasks
         } else {
             sorted_copy.extend_from_slice(tasks);
             sorted_copy.sort_unstable_by_key(|task| task.index);
-            let each_once = sorted_copy
-                .iter()
-                .enumerate()
-                .all(|(position, task)| usize::from(task.index) == position);
-            if !each_once {
+            // If sorting did not help, a task is missing or duplicated.
+            if !is_numbered_in_order(&sorted_copy) {
                 return None;
             }
             &sorted_copy
@@ -81,16 +74,27 @@ impl Waits {
     }
 }
 
+/// Whether the tasks have the indices 0, 1, 2 and so on.
+fn is_numbered_in_order(tasks: &[TaskTimes]) -> bool {
+    tasks
+        .iter()
+        .enumerate()
+        .all(|(position, task)| usize::from(task.index) == position)
+}
+
 /// Follows the chain back from the last task, always to the operand that was ready later.
 fn total_queue_wait(tasks: &[TaskTimes], dependencies: &[super::dependencies::Operands]) -> Option<u64> {
-    let mut at = tasks.len() - 1;
+    let mut task_index = tasks.len() - 1;
     let mut sum = 0_u64;
     loop {
-        sum = sum.saturating_add(tasks.get(at)?.wait());
-        let operand_indices = dependencies.get(at)?.iter().map(|operand| usize::from(*operand));
+        sum = sum.saturating_add(tasks.get(task_index)?.wait());
+        let operand_indices = dependencies
+            .get(task_index)?
+            .iter()
+            .map(|operand| usize::from(*operand));
         // Operands have smaller numbers than their task, so this ends.
         match operand_indices.max_by_key(|operand| tasks.get(*operand).map(|task| task.done)) {
-            Some(next) if next < at => at = next,
+            Some(latest_operand) if latest_operand < task_index => task_index = latest_operand,
             _ => return Some(sum),
         }
     }

@@ -5,19 +5,21 @@
 
 use tally_reports::chart::{Chart, latency_against_cost};
 use tally_reports::{
-    Arm, ComparedMetric, Comparison, Document, Error, Estimate, Layout, MetricResult, Plugins, Table, Text,
-    named_row, overview_chart, to_svg, unit,
+    Arm, Comparison, Document, Error, Estimate, Layout, MetricResult, Plugins, Table, Text, named_row,
+    overview_chart, to_svg, unit,
 };
 
-use crate::figures::metric_sentence;
+use crate::figures::{compare_paired, metric_sentence};
 use crate::recovery::Recovery;
 use crate::sections::Platform;
 
 pub(super) const PLUGINS: Plugins<'static> = &[&Platform];
+/// The index of the arm that all others are compared with.
+const BASELINE_ARM: usize = 0;
 /// The index of the arm that the summary compares with the baseline.
 const PLATFORM_ARM: usize = 1;
 /// The index of the arm that is the second baseline, if there is one.
-const SECOND_BASELINE: usize = 2;
+const SECOND_BASELINE_ARM: usize = 2;
 const POD_SECONDS: &str = "pod_seconds";
 
 /// A further arm that the summary compares the platform with.
@@ -26,6 +28,7 @@ pub struct SecondBaseline {
     /// What it is, for a reader who knows no arms: `scaling to zero`.
     pub name: &'static str,
     /// The keys of the metrics that are compared.
+    #[deprecated = "metric_keys"]
     pub numbers: &'static [&'static str],
 }
 
@@ -56,8 +59,10 @@ pub struct EvaluationSection {
     /// What was run, and what the baseline is.
     pub method: String,
     /// The keys of the metrics that it shows.
+    #[deprecated = "metric_keys"]
     pub numbers: &'static [&'static str],
     /// How many of those, from the first, are in the summary.
+    #[deprecated = "summary_metric_count"]
     pub summarized: usize,
     /// Its results.
     pub comparison: Comparison,
@@ -65,11 +70,12 @@ pub struct EvaluationSection {
     pub venue: Venue,
     /// Whether it plots latency against cost.
     pub plots_cost: bool,
-    /// If it is about recovery, each arm after the first beside that one, fault by fault.
+    /// In a section on recovery: each later arm compared with the baseline, fault by fault.
     pub recoveries: Vec<Recovery>,
     /// The runs of its arms: the baseline, the platform's arm of the summary, then the others.
     pub arms: Vec<Arm>,
     /// A link to its own page.
+    #[deprecated = "page_link"]
     pub page: Option<String>,
 }
 
@@ -85,7 +91,7 @@ impl EvaluationSection {
             && let Some(second) = self.second_baseline
         {
             rows.extend(self.against_second_baseline().iter().filter_map(|metric| {
-                let mut row = Comparison::difference_row(metric, 1)?;
+                let mut row = Comparison::difference_row(metric, PLATFORM_ARM)?;
                 row[0] = format!("{}, against {}: {}", self.title, second.name, metric.name).into();
                 Some(row)
             }));
@@ -100,16 +106,11 @@ impl EvaluationSection {
     fn against_second_baseline(&self) -> Vec<MetricResult> {
         let keys = self.second_baseline.map_or(&[][..], |second| second.numbers);
         let paired = |metric: &MetricResult| {
-            let values = [SECOND_BASELINE, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
+            let values = [SECOND_BASELINE_ARM, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
             MetricResult {
                 key: metric.key.clone(),
                 name: metric.name.clone(),
-                ..MetricResult::of(
-                    &ComparedMetric::new("", "", metric.unit, |_| None),
-                    values.into(),
-                    true,
-                    &[],
-                )
+                ..compare_paired("", "", metric.unit, values.into())
             }
         };
         keys.iter()
@@ -118,13 +119,13 @@ impl EvaluationSection {
             .collect()
     }
 
-    /// Its result in sentences that name no arm, after its title.
+    /// Its title, then its result in plain sentences without the labels of arms.
     pub(super) fn finding(&self) -> Text {
-        let cost = |metric: &MetricResult| {
+        let cost_sentence = |metric: &MetricResult| {
             format!(
                 "That took {} pod-seconds against {}.",
-                metric.show_median(1),
-                metric.show_median(0)
+                metric.show_median(PLATFORM_ARM),
+                metric.show_median(BASELINE_ARM)
             )
         };
         let mut sentences = vec![format!("{}:", self.title)];
@@ -134,13 +135,13 @@ impl EvaluationSection {
             sentences.push(metric_sentence(self.situation, metric, self.baseline));
         }
         if self.numbers.contains(&POD_SECONDS) {
-            sentences.extend(self.comparison.metric(POD_SECONDS).map(cost));
+            sentences.extend(self.comparison.metric(POD_SECONDS).map(cost_sentence));
         }
 
         if let Some(second) = self.second_baseline {
             sentences.extend(self.against_second_baseline().iter().map(|metric| {
                 if metric.key == POD_SECONDS {
-                    cost(metric)
+                    cost_sentence(metric)
                 } else {
                     metric_sentence("Under the same load", metric, second.name)
                 }
@@ -183,20 +184,26 @@ impl EvaluationSection {
                 let key = format!("{}.{}", window.replace(' ', "_"), metric.key);
                 // All recovery comparisons share the baseline, so its values are written once.
                 if index == PLATFORM_ARM {
-                    csv.extend(csv_lines(&key, &self.arms[0], &metric.arms[0]));
+                    csv.extend(csv_lines(
+                        &key,
+                        &self.arms[BASELINE_ARM],
+                        &metric.arms[BASELINE_ARM],
+                    ));
                 }
-                csv.extend(csv_lines(&key, &self.arms[index], &metric.arms[1]));
+                csv.extend(csv_lines(&key, &self.arms[index], &metric.arms[PLATFORM_ARM]));
             }
         }
 
         for arm in &self.arms {
             for (pair, run) in (1..).zip(&arm.runs) {
-                let checked = run
+                let correctness = run
                     .report
                     .trials
                     .first()
                     .and_then(|trial| trial.correctness.as_ref());
-                let wrong = checked.map(|found| found.wrong.to_string()).unwrap_or_default();
+                let wrong = correctness
+                    .map(|correctness| correctness.wrong.to_string())
+                    .unwrap_or_default();
                 csv += &format!("wrong,{},{pair},{},{wrong}\n", arm.label, run.seed);
             }
         }
@@ -232,7 +239,7 @@ impl EvaluationSection {
     }
 
     /// Names the arms that are both faster and cheaper than the platform's; none unless every arm has both medians.
-    fn dominance(&self) -> Option<String> {
+    fn dominance_sentence(&self) -> Option<String> {
         let [latency, cost] = self.latency_and_cost()?;
         let labels = self.labels();
 
@@ -256,7 +263,7 @@ impl EvaluationSection {
         ))
     }
 
-    fn settings(&self) -> Table {
+    fn settings_table(&self) -> Table {
         let rows = self
             .comparison
             .settings
@@ -267,7 +274,7 @@ impl EvaluationSection {
 
     pub(super) fn write(&self, doc: &mut Document) {
         doc.paragraph(by_sentence(&self.method));
-        doc.table(self.settings());
+        doc.table(self.settings_table());
 
         doc.chart(|| overview_chart(&self.arms, PLUGINS));
         doc.image(
@@ -281,7 +288,7 @@ impl EvaluationSection {
                 format!("{}-cost.svg", self.name),
             );
         }
-        if let Some(sentence) = self.dominance() {
+        if let Some(sentence) = self.dominance_sentence() {
             doc.paragraph(sentence);
         }
 
@@ -289,7 +296,7 @@ impl EvaluationSection {
             let already_in_summary = if index == PLATFORM_ARM { self.summarized } else { 0 };
             let rows = self.rows(index, &self.numbers[already_in_summary..], "");
             doc.table(Comparison::differences_table(
-                &self.arms[0].label,
+                &self.arms[BASELINE_ARM].label,
                 &arm.label,
                 rows,
             ));
@@ -298,13 +305,14 @@ impl EvaluationSection {
             }
         }
 
+        // A section that is in the summary has these rows there.
         if self.summarized == 0 && self.second_baseline.is_some() {
             let metrics = self.against_second_baseline();
             let rows = metrics
                 .iter()
-                .filter_map(|metric| Comparison::difference_row(metric, 1));
+                .filter_map(|metric| Comparison::difference_row(metric, PLATFORM_ARM));
             doc.table(Comparison::differences_table(
-                &self.arms[SECOND_BASELINE].label,
+                &self.arms[SECOND_BASELINE_ARM].label,
                 &self.arms[PLATFORM_ARM].label,
                 rows,
             ));
@@ -338,6 +346,7 @@ fn is_lower(value: f64, other: f64) -> bool {
 }
 
 /// Builds a paragraph with one span per sentence, because rendering truncates any single long span.
+#[deprecated = "text_split_by_sentence"]
 pub(super) fn by_sentence(text: &str) -> Text {
     text.split_inclusive(". ").fold(Text::default(), Text::then)
 }

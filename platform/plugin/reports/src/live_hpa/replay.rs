@@ -17,16 +17,17 @@ use super::{LiveAutoscaler, LiveReconcile};
 use recording::{Object, RecordedReconcile, Recording, Status};
 
 /// Compares every autoscaler of a record with the model.
+#[deprecated = "compare_with_model"]
 pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
     let recording = Recording::of(lines);
     let replay_autoscaler = |object: &Object<'_>| {
-        let decided = replay_object(&recording, object);
+        let replayed = replay_object(&recording, object);
         LiveAutoscaler {
             name: object.name.to_owned(),
             operation: object.operation,
             version: recording.version.to_owned(),
-            problem: decided.as_ref().err().cloned().unwrap_or_default(),
-            reconciles: decided.unwrap_or_default(),
+            problem: replayed.as_ref().err().cloned().unwrap_or_default(),
+            reconciles: replayed.unwrap_or_default(),
         }
     };
     recording.objects.iter().map(replay_autoscaler).collect()
@@ -58,6 +59,7 @@ fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<L
         .collect())
 }
 
+/// Times count from `start`, the first reconcile, because the model's clock cannot be negative.
 fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
     let reading = match recorded.read {
         // The model takes thousandths, as Kubernetes does. They represent every queue depth exactly.
@@ -85,11 +87,11 @@ fn live_decision(status: &Status<'_>) -> Live {
         let average = metric["external"]["current"]["averageValue"].as_str();
         average.and_then(|text| milli(text).ok())
     };
-    let condition = |one: &HpaCondition| {
+    let condition = |recorded: &HpaCondition| {
         let kind = ConditionType::ALL
             .into_iter()
-            .find(|kind| kind.to_string() == one.kind)?;
-        Some((kind, format!("{}/{}", one.status, one.reason)))
+            .find(|kind| kind.to_string() == recorded.kind)?;
+        Some((kind, format!("{}/{}", recorded.status, recorded.reason)))
     };
     Live {
         desired: i32::try_from(status.desired).unwrap_or(i32::MAX),
@@ -105,10 +107,13 @@ fn live_decision(status: &Status<'_>) -> Live {
 }
 
 fn to_live_reconcile(recorded: &RecordedReconcile<'_>, decided: Decided) -> LiveReconcile {
-    let describe = |found: Vec<tally_scaling::hpa::replay::Mismatch>| {
-        let lines = found
-            .into_iter()
-            .map(|one| format!("{}: live {}, model {}", one.field, one.live, one.model));
+    let describe = |mismatches: Vec<tally_scaling::hpa::replay::Mismatch>| {
+        let lines = mismatches.into_iter().map(|mismatch| {
+            format!(
+                "{}: live {}, model {}",
+                mismatch.field, mismatch.live, mismatch.model
+            )
+        });
         lines.collect()
     };
     LiveReconcile {

@@ -7,6 +7,7 @@ use super::{COST, MEASURES, MISSED, PolicyArm, PolicyCase, PolicyComparison, Pol
 use crate::simulation_error::{CLUSTER_ERROR, LOCAL_ERROR};
 
 const TITLE: &str = "Scaling policies on the same arrivals";
+const MAX_CHARTED_CASES: usize = 64;
 /// The number of groups that the curve of a small panel is thinned to.
 const CURVE_GROUPS: usize = 90;
 
@@ -55,8 +56,8 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
         "Simulated with built-in costs, which predicted {LOCAL_ERROR} and, with `cpus`, {CLUSTER_ERROR}."
     ));
 
-    let all = comparison.rows();
-    let charted = doc.charted(64);
+    let overall_rows = comparison.rows();
+    let charted_cases = doc.charted(MAX_CHARTED_CASES);
     // With one case, this table repeats the next, but a page needs it for its chart.
     let detail = if comparison.cases.len() > 1 {
         Detail::Summary
@@ -64,8 +65,8 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
         Detail::Full
     };
     doc.section(detail, "all experiments", |doc| {
-        doc.table(table(&all));
-        doc.chart(|| scores_chart(&all));
+        doc.table(table(&overall_rows));
+        doc.chart(|| scores_chart(&overall_rows));
     });
 
     for (index, case) in comparison.cases.iter().enumerate() {
@@ -73,7 +74,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
             doc.note(&case.title);
             doc.paragraph(&case.setting);
             doc.table(table(&case.rows()));
-            if index < charted {
+            if index < charted_cases {
                 doc.chart(|| workers_chart(case));
             } else {
                 doc.note("Its chart is left out to keep this page small.");
@@ -82,12 +83,16 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     }
 
     // A page has the intervals in its tables.
-    if !doc.shows(Detail::Full) && all.iter().any(|row| row.estimates[MISSED].interval.is_some()) {
+    if !doc.shows(Detail::Full)
+        && overall_rows
+            .iter()
+            .any(|row| row.estimates[MISSED].interval.is_some())
+    {
         doc.section(
             Detail::Summary,
             "medians over seeds, 95 % intervals in brackets",
             |doc| {
-                doc.lines(all.iter().map(|row| {
+                doc.lines(overall_rows.iter().map(|row| {
                     let [missed, cost] =
                         [MISSED, COST].map(|measure| format_estimate(&row.estimates[measure]).join(" "));
                     format!(
@@ -135,14 +140,14 @@ fn table(rows: &[PolicyRow]) -> Table {
 
 /// How often each missed the target, and what it cost, one row per policy.
 fn scores_chart(policies: &[PolicyRow]) -> Result<Chart, Error> {
-    let ends = |estimate: &Estimate| {
+    let median_and_bounds = |estimate: &Estimate| {
         let interval = estimate.interval.map(|interval| [interval.low, interval.high]);
         let ends = interval.into_iter().flatten();
         estimate.median.into_iter().chain(ends).collect::<Vec<f64>>()
     };
     let values = |measure: usize| {
         let all = policies.iter().map(move |policy| &policy.estimates[measure]);
-        all.flat_map(ends).collect::<Vec<f64>>()
+        all.flat_map(median_and_bounds).collect::<Vec<f64>>()
     };
 
     let rows = |measure: usize| -> Vec<Row> {
@@ -175,11 +180,12 @@ fn scores_chart(policies: &[PolicyRow]) -> Result<Chart, Error> {
 
     let ratios = values(RATIO);
     if !ratios.is_empty() {
-        let factors = [false, true].map(|narrow| Axis::factors(ratios.iter().copied(), narrow));
+        let [wide_axis, narrow_axis] =
+            [false, true].map(|narrow| Axis::factors(ratios.iter().copied(), narrow));
         panels.push(
             Rows {
                 rows: &rows(RATIO),
-                x: [&factors[0], &factors[1]],
+                x: [&wide_axis, &narrow_axis],
                 shaded: None,
                 upright: Some(1.0),
             }
@@ -211,12 +217,15 @@ fn workers_chart(case: &PolicyCase) -> Result<Chart, Error> {
             .iter()
             .flat_map(|arm| arm.curves.supply.iter().chain(&arm.curves.demand))
     };
-    let end = points().map(|point| point.0).fold(1.0, f64::max);
-    let y = Axis::counts(points().map(|point| point.1).fold(1.0, f64::max) + 0.5);
+    let end = points().map(|(at, _)| *at).fold(1.0, f64::max);
+    let y_axis = Axis::counts(points().map(|(_, sets)| *sets).fold(1.0, f64::max) + 0.5);
     let line = |style, curve: &[(f64, f64)]| {
-        let held: Vec<_> = curve.iter().map(|(at, value)| (*at, Some(*value))).collect();
-        let last = curve.last().map(|(_, value)| (end, Some(*value)));
-        let points: Vec<_> = chart::thin(&held, CURVE_GROUPS).into_iter().chain(last).collect();
+        let steps: Vec<_> = curve.iter().map(|(at, value)| (*at, Some(*value))).collect();
+        let point_at_end = curve.last().map(|(_, value)| (end, Some(*value)));
+        let points: Vec<_> = chart::thin(&steps, CURVE_GROUPS)
+            .into_iter()
+            .chain(point_at_end)
+            .collect();
         Line::stepped(style, points)
     };
     let panel = |arm: &PolicyArm| {
@@ -224,7 +233,7 @@ fn workers_chart(case: &PolicyCase) -> Result<Chart, Error> {
             line(Style::series(0), &arm.curves.supply),
             line(Style::series(1), &arm.curves.demand),
         ];
-        chart::small_panel(&arm.policy, end, &y, &lines)
+        chart::small_panel(&arm.policy, end, &y_axis, &lines)
     };
     let panels = case.arms.iter().map(panel).collect::<Result<_, _>>()?;
     let legend = vec![

@@ -20,7 +20,7 @@ const INCONCLUSIVE: u8 = 3;
 /// The results of one window, in nanoseconds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WindowResult {
-    /// None in the control, and if the trial ended before the fault.
+    /// None in the control, and if the fault did not take effect in its window.
     pub(super) fault: Option<FaultRecord>,
     /// The longest wait of a request that was due in the window.
     pub(super) outage: Option<u64>,
@@ -42,6 +42,7 @@ pub(super) struct Trial {
 
 impl Trial {
     /// Splits the measure phase of a run's only trial evenly into a control and a window for each of `faults`.
+    /// `broken_by_lies` lists the expectations that may fail when a worker without replicas lies.
     pub(super) fn read(
         run: &ComparedRun,
         faults: &[String],
@@ -63,22 +64,22 @@ impl Trial {
             })
             .collect();
 
-        let length = measure.length() / (faults.len() as u64 + 1);
-        let window = |(index, name): (u64, Option<&String>)| {
-            let from = measure.from + index * length;
+        let window_length = measure.length() / (faults.len() as u64 + 1);
+        let window_result = |(index, fault_name): (u64, Option<&String>)| {
+            let from = measure.from + index * window_length;
             let span = Window {
                 from,
-                to: from + length,
+                to: from + window_length,
             };
-            let fault = report.faults.iter().find(|fault| Some(&fault.name) == name);
-            let seen = client_view(&requests, span, measure.to);
+            let fault = report.faults.iter().find(|fault| Some(&fault.name) == fault_name);
+            let seen_by_clients = client_view(&requests, span, measure.to);
             let has_effect = fault
                 .and_then(|fault| fault.effective.as_ref())
                 .is_some_and(|effect| span.contains(effect.at));
             // Timings say nothing about a fault that did not take effect in its window. Wrong answers still count.
-            if name.is_some() && !has_effect {
+            if fault_name.is_some() && !has_effect {
                 return WindowResult {
-                    wrong: seen.wrong,
+                    wrong: seen_by_clients.wrong,
                     ..WindowResult::default()
                 };
             }
@@ -94,24 +95,24 @@ impl Trial {
                     )
                 }),
                 fault: fault.cloned(),
-                ..seen
+                ..seen_by_clients
             }
         };
         let windows: Vec<WindowResult> = (0..)
             .zip(std::iter::once(None).chain(faults.iter().map(Some)))
-            .map(window)
+            .map(window_result)
             .collect();
 
         let is_valid = report.validity().is_valid();
         // Without replicas, the wrong answers of a lying worker are expected, so the trial is judged on everything else.
-        let exit_code = if protocol != Protocol::None || !only_lies_got_through(report, &windows) {
+        let has_only_expected_violations =
+            protocol == Protocol::None && only_lies_got_through(report, &windows);
+        let failed_another_expectation = run.report.expectations.iter().any(|expectation| {
+            expectation.held == Some(false) && !broken_by_lies.contains(&expectation.text)
+        });
+        let exit_code = if !has_only_expected_violations {
             run.report.exit_code
-        } else if run
-            .report
-            .expectations
-            .iter()
-            .any(|line| line.held == Some(false) && !broken_by_lies.contains(&line.text))
-        {
+        } else if failed_another_expectation {
             FAIL
         } else if is_valid && report.faults.iter().all(|fault| fault.problem.is_none()) {
             PASS
@@ -142,10 +143,10 @@ fn only_lies_got_through(report: &TrialReport, windows: &[WindowResult]) -> bool
         .filter(|window| window.has_liar())
         .map(|window| window.wrong)
         .sum();
-    report.correctness.as_ref().is_some_and(|found| {
+    report.correctness.as_ref().is_some_and(|correctness| {
         lies > 0
-            && found.wrong == lies
-            && found.lost_or_corrupted() + found.unexpected + found.non_monotonic == lies
+            && correctness.wrong == lies
+            && correctness.lost_or_corrupted() + correctness.unexpected + correctness.non_monotonic == lies
     })
 }
 
@@ -192,11 +193,12 @@ fn time_to_redundancy(
     span: Window,
     events: &[Observation],
 ) -> Option<u64> {
-    let mut later = events.iter().filter(|event| span.contains(event.at.as_nanos()));
-    later.find(|event| {
+    let mut remaining_events = events.iter().filter(|event| span.contains(event.at.as_nanos()));
+    // Skips to the start of the replacement, so that only later events can count.
+    remaining_events.find(|event| {
         event.node == Some(victim) && matches!(event.step, Step::PodStarted | Step::RoleStarted)
     })?;
-    let restored = later.find(|event| match victim {
+    let restored = remaining_events.find(|event| match victim {
         NodeId::Replica(..) if protocol == Protocol::Pbft => {
             event.step == Step::ViewEntered && event.node == Some(victim)
         }

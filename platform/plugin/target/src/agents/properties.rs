@@ -16,7 +16,7 @@ use crate::lanes::Address;
 use crate::recorder::Recorder;
 
 /// Two open loads and a closed one, so that both kinds of request numbers are shared.
-const MIXED: &str = r#"
+const MIXED_LOADS: &str = r#"
 version = 1
 name = "mixed"
 title = "Open and closed"
@@ -48,7 +48,7 @@ that = "lost == 0"
 
 fn plan() -> Arc<Plan> {
     Arc::new(Plan::expand(
-        &parse(MIXED, tally_platform_config::format()).unwrap(),
+        &parse(MIXED_LOADS, tally_platform_config::format()).unwrap(),
         tally_platform_config::format(),
     ))
 }
@@ -65,18 +65,18 @@ fn driver(plan: &Arc<Plan>, agents: u32, share: Share) -> LoadDriver {
 
 /// Every request that would be sent: number, due time, and its bytes without the name of the answer stream.
 fn requests(driver: &LoadDriver) -> Vec<(u64, u64, String)> {
-    let mut all = Vec::new();
+    let mut requests = Vec::new();
     for source in driver.lanes.iter().map(|lane| &lane.source) {
         for index in 0..source.len() {
             let (planned, mut bytes) = (source.scheduled(index), Vec::new());
             source.write(index, &mut bytes);
             let text = String::from_utf8_lossy(&bytes);
             let kept = text.lines().filter(|line| !line.starts_with("Tally-Tag: run"));
-            all.push((planned.n, planned.due_ns, kept.collect::<Vec<_>>().join("\n")));
+            requests.push((planned.n, planned.due_ns, kept.collect::<Vec<_>>().join("\n")));
         }
     }
-    all.sort();
-    all
+    requests.sort();
+    requests
 }
 
 /// The report of request `n`, sent `lag` nanoseconds late. `kind` is 0 for never sent, 1 for refused, 2 for unknown, and more
@@ -197,13 +197,13 @@ proptest! {
     ) {
         let plan = plan();
         let mut reported: Vec<(u64, Vec<Event>)> = Vec::new();
-        for (n, (kind, lag, early, priority)) in cases.iter().enumerate() {
+        for (n, (kind, lag, is_answer_first, priority)) in cases.iter().enumerate() {
             let n = n as u64;
             let mut events = vec![Event::Sent(sent(n, *kind, *lag))];
             if *kind > 2 {
                 events.push(Event::Answer(answer(n, n * 1_000_000 + lag + 2_000)));
             }
-            if *early {
+            if *is_answer_first {
                 events.reverse();
             }
             reported.push((*priority, events));
@@ -217,12 +217,12 @@ proptest! {
         }
         let mut interleaved = Vec::new();
         let mut pipes: Vec<_> = pipes.into_iter().map(|pipe| pipe.into_iter().peekable()).collect();
-        while let Some(next) = pipes
+        while let Some((_, pipe)) = pipes
             .iter_mut()
             .filter_map(|pipe| pipe.peek().map(|(priority, _)| *priority).map(|priority| (priority, pipe)))
             .min_by_key(|(priority, _)| *priority)
         {
-            interleaved.extend(next.1.next().map(|(_, event)| event));
+            interleaved.extend(pipe.next().map(|(_, event)| event));
         }
         prop_assert_eq!(recorded(&plan, &interleaved), recorded(&plan, &single));
     }

@@ -43,6 +43,7 @@ impl Arm {
     ///
     /// # Errors
     /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
+    #[deprecated = "check_prerequisites"]
     pub(super) fn check(self, target: &ClusterTarget) -> Result<(), String> {
         match self {
             Self::Own | Self::Kubelet => Ok(()),
@@ -53,6 +54,7 @@ impl Arm {
 
     /// Unregisters the metrics adapter of `hpa-queue`. Left registered without a pod, it would block the deletion of
     /// every namespace of the cluster.
+    #[deprecated = "release_metrics_adapter"]
     pub(crate) fn release(self, target: &ClusterTarget) -> Result<(), String> {
         if self != Self::HpaQueue {
             return Ok(());
@@ -65,6 +67,7 @@ impl Arm {
     const fn overlay(self) -> &'static str {
         match self {
             Self::Own => DEFAULT_OVERLAY,
+            // `kubelet` needs only the Deployments of this overlay.
             Self::HpaCpu | Self::Kubelet => "scaling-hpa-cpu",
             Self::HpaQueue => "scaling-hpa-queue",
         }
@@ -110,9 +113,10 @@ impl Deploy {
     ///
     /// # Errors
     /// The last output lines of the script that failed.
+    #[deprecated = "set_up_arm"]
     pub fn arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
-        let wanted = arm.overlay();
-        if annotation(target, OVERLAY_ANNOTATION)? == wanted {
+        let overlay = arm.overlay();
+        if annotation(target, OVERLAY_ANNOTATION)? == overlay {
             return Ok(());
         }
 
@@ -129,8 +133,8 @@ impl Deploy {
             release_metrics_api(&target.context)?;
         }
 
-        self.apply(target, wanted, cx)?;
-        annotate(target, OVERLAY_ANNOTATION, wanted)
+        self.apply(target, overlay, cx)?;
+        annotate(target, OVERLAY_ANNOTATION, overlay)
     }
 }
 
@@ -143,6 +147,7 @@ pub(super) fn annotate(target: &ClusterTarget, key: &str, value: &str) -> Result
 
 /// An annotation of the workers' namespace; empty if it or the namespace does not exist.
 pub(super) fn annotation(target: &ClusterTarget, key: &str) -> Result<String, String> {
+    // Unescaped, a dot in the key would separate two fields of the path.
     let path = format!("jsonpath={{.metadata.annotations.{}}}", key.replace('.', "\\."));
     let get = [
         "get",

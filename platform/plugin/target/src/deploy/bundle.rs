@@ -36,17 +36,21 @@ impl Bundle {
         for (name, contents) in self.files {
             let path = dir.join(name);
             fs::create_dir_all(path.parent().unwrap_or(dir))?;
-            for parent in path.ancestors().skip(1).take(name.matches('/').count()) {
+            // Only the directories below `dir`: for `kind/etcd/image.sh`, `kind/etcd` and `kind`.
+            let depth = name.matches('/').count();
+            for parent in path.ancestors().skip(1).take(depth) {
                 fs::set_permissions(parent, Permissions::from_mode(0o755))?;
             }
             fs::write(&path, contents)?;
-            let mode = if contents.starts_with(b"#!") { 0o755 } else { 0o644 };
+            let is_script = contents.starts_with(b"#!");
+            let mode = if is_script { 0o755 } else { 0o644 };
             fs::set_permissions(&path, Permissions::from_mode(mode))?;
         }
         Ok(())
     }
 
     /// Where the files are unpacked: in the state directory, because kind's nodes mount one of the folders.
+    #[deprecated = "unpack_directory"]
     pub(super) fn dir(&self) -> PathBuf {
         let mut hasher = DefaultHasher::new();
         self.files.hash(&mut hasher);

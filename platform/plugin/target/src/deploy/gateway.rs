@@ -7,7 +7,7 @@ use tally_platform_cluster::{NODE_PORT, SYSTEM};
 use super::script::Script;
 use super::{ClusterTarget, kubectl};
 
-/// The address that the user gave, or that kind publishes; none for the gateway's port on a node.
+/// The address that the user gave, or that kind publishes. None means that the gateway's node port is to be used.
 pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, String> {
     if target.gateway.is_some() {
         return Ok(target.gateway);
@@ -17,7 +17,7 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
         return Ok(published_address(cluster));
     }
 
-    // Unless the gateway holds that port, somebody else's Service may.
+    // The node port must be the gateway's, or the load could hit somebody else's Service.
     let output = "--output=jsonpath={.spec.ports[*].nodePort}";
     let get = ["get", "service/gateway", "--namespace", SYSTEM, output];
     let ports = kubectl(&target.context).args(get).quiet()?;
@@ -29,7 +29,7 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
     ))
 }
 
-/// None if the user made the cluster, without that port mapping.
+/// Where Docker publishes the gateway's node port; none if the user made the cluster without that mapping.
 fn published_address(cluster: &str) -> Option<SocketAddr> {
     let node = format!("{cluster}-control-plane");
     let port = format!("{NODE_PORT}/tcp");
@@ -40,6 +40,7 @@ fn published_address(cluster: &str) -> Option<SocketAddr> {
     first_binding(&bindings)
 }
 
+/// Parses the first line of `docker port`. A port on `0.0.0.0` is reached through loopback.
 fn first_binding(bindings: &str) -> Option<SocketAddr> {
     let mut address: SocketAddr = bindings.lines().next()?.parse().ok()?;
     if address.ip() == Ipv4Addr::UNSPECIFIED {

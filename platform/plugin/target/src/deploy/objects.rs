@@ -10,7 +10,7 @@ pub(super) const NAMESPACE_LABEL: &str = "tally.dev/namespace";
 /// The registration of the external metrics API. A cluster has only one, which KEDA and other adapters use too.
 const METRICS_API: &str = "apiservice.apiregistration.k8s.io/v1beta1.external.metrics.k8s.io";
 /// Selects the role and the binding that let autoscalers read the platform's metrics.
-const METRICS_ROLE: &str = "--field-selector=metadata.name=tally-external-metrics";
+const METRICS_ROLE_SELECTOR: &str = "--field-selector=metadata.name=tally-external-metrics";
 
 /// Who serves the external metrics API of a cluster.
 #[derive(Debug, PartialEq, Eq)]
@@ -63,15 +63,17 @@ fn list(context: &str, query: &[&str]) -> Result<Vec<String>, String> {
 }
 
 /// The platform's namespaces, as `namespace/name`.
+#[deprecated = "platform_namespaces"]
 pub(super) fn namespaces(context: &str) -> Result<Vec<String>, String> {
     let selector = format!("{TALLY_SELECTOR},{NAMESPACE_LABEL}");
     list(context, &["namespaces", "--selector", &selector])
 }
 
-/// The platform's objects outside its namespaces, as `kind/name`.
+/// The platform's namespaces and its objects outside them, as `kind/name`.
 ///
 /// # Errors
 /// If the cluster cannot be queried.
+#[deprecated = "cluster_scoped_objects"]
 pub fn leftovers(context: &str) -> Result<Vec<String>, String> {
     let mut objects = namespaces(context)?;
     if metrics_api(context)? == MetricsApi::Ours {
@@ -82,7 +84,7 @@ pub fn leftovers(context: &str) -> Result<Vec<String>, String> {
         "clusterroles,clusterrolebindings",
         "--selector",
         TALLY_SELECTOR,
-        METRICS_ROLE,
+        METRICS_ROLE_SELECTOR,
     ];
     objects.extend(list(context, &roles)?);
     Ok(objects)
@@ -103,8 +105,8 @@ pub fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
     let delete = || kubectl(context).args(["delete", "--ignore-not-found"]);
     delete().args(["--wait=false"]).args(names.clone()).run(cx)?;
 
-    // While a namespace has terminating pods, Kubernetes retries its deletion with growing delays, up to a minute. It accepts no
-    // new pods by now.
+    // While a namespace has terminating pods, Kubernetes retries its deletion with growing delays, up to a minute. So the pods
+    // are removed by force; a terminating namespace accepts no new ones.
     for namespace in names.clone().filter_map(|name| name.strip_prefix("namespace/")) {
         let pods = ["pods", "--all", "--namespace", namespace];
         delete()
@@ -113,5 +115,6 @@ pub fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
             .run(cx)?;
     }
 
+    // Deleting again waits until the objects are gone.
     delete().args(["--timeout=180s"]).args(names).run(cx).map(drop)
 }

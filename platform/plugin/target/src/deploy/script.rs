@@ -30,37 +30,40 @@ impl Script {
         self
     }
 
-    fn name(&self) -> String {
+    fn command_line(&self) -> String {
         let program = self.program.file_name().unwrap_or(self.program.as_os_str());
         format!("{} {}", program.to_string_lossy(), self.arguments.join(" "))
     }
 
     /// Runs it, shows its progress, and returns its standard output.
     pub(super) fn run(self, cx: &dyn Context) -> Result<String, String> {
-        cx.step(&self.name());
+        cx.step(&self.command_line());
         self.execute(&mut |line| cx.status(line))
     }
 
     /// Runs it and returns its standard output.
+    #[deprecated = "run_quietly"]
     pub(super) fn quiet(self) -> Result<String, String> {
         self.execute(&mut |_| {})
     }
 
     fn execute(self, on_line: &mut dyn FnMut(&str)) -> Result<String, String> {
-        let name = self.name();
+        let command_line = self.command_line();
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| format!("{name}: {error}"))?;
+            .map_err(|error| format!("{command_line}: {error}"))?;
 
         // Read on another thread, because a full pipe would block the program.
-        let output = child.stdout.take().map(|mut pipe| {
+        let stdout_reader = child.stdout.take().map(|mut pipe| {
             std::thread::spawn(move || {
-                let mut text = String::new();
-                pipe.read_to_string(&mut text).map(|_| text).unwrap_or_default()
+                let mut stdout = String::new();
+                pipe.read_to_string(&mut stdout)
+                    .map(|_| stdout)
+                    .unwrap_or_default()
             })
         });
 
@@ -79,14 +82,16 @@ impl Script {
             }
         }
 
-        let status = child.wait().map_err(|error| format!("{name}: {error}"))?;
-        let text = output.and_then(|thread| thread.join().ok()).unwrap_or_default();
+        let status = child.wait().map_err(|error| format!("{command_line}: {error}"))?;
+        let stdout = stdout_reader
+            .and_then(|thread| thread.join().ok())
+            .unwrap_or_default();
         if status.success() {
-            return Ok(text);
+            return Ok(stdout);
         }
         let stderr_tail: Vec<String> = stderr_tail.into();
         Err(format!(
-            "{name} failed ({status}):\n  {}",
+            "{command_line} failed ({status}):\n  {}",
             stderr_tail.join("\n  ")
         ))
     }

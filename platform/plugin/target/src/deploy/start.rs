@@ -32,6 +32,7 @@ pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, Str
     let is_checkout =
         find_deploy_directory()?.is_some_and(|deploy| deploy.join("../harness/cli/Cargo.toml").is_file());
     let is_installed = || !rebuild && leftovers(&target.context).is_ok_and(|found| !found.is_empty());
+    // Images are only made for kind.
     Ok(target.kind.is_none() || target.bundle.has_roles || is_checkout || is_installed())
 }
 
@@ -57,24 +58,25 @@ pub fn install(
     cx: &dyn Context,
 ) -> Result<(), String> {
     let deploy = Deploy::locate(target.bundle)?;
-    if let Some(name) = &target.kind {
-        deploy.cluster(name, cx)?;
+    if let Some(kind_cluster) = &target.kind {
+        deploy.cluster(kind_cluster, cx)?;
     }
     for arm in arms {
         arm.check(target)?;
     }
 
-    let Some(name) = &target.kind else {
+    let Some(kind_cluster) = &target.kind else {
         return deploy.arm(target, Arm::Own, cx);
     };
-    let (stamp, installed_by) = (program_stamp()?, annotation(target, PROGRAM_ANNOTATION)?);
-    let has_binary_changed = target.bundle.has_roles && installed_by != stamp;
+    let (stamp, installed_stamp) = (program_stamp()?, annotation(target, PROGRAM_ANNOTATION)?);
+    // Only a binary with the roles goes into the image; otherwise the image is built from a checkout.
+    let has_binary_changed = target.bundle.has_roles && installed_stamp != stamp;
     if rebuild || has_binary_changed || leftovers(&target.context)?.is_empty() {
-        deploy.images(name, build, cx)?;
+        deploy.images(kind_cluster, build, cx)?;
     }
 
     if has_binary_changed && !annotation(target, OVERLAY_ANNOTATION)?.is_empty() {
-        // Another binary may have carried other manifests.
+        // Another binary may have carried other manifests. Clearing the annotation has them applied again.
         annotate(target, OVERLAY_ANNOTATION, "")?;
     }
     deploy.arm(target, Arm::Own, cx)?;

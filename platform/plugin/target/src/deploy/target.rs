@@ -14,6 +14,7 @@ pub struct ClusterTarget {
     /// The context of the kubeconfig.
     pub context: String,
     /// The name of the kind cluster behind it, if it is one.
+    #[deprecated = "kind_cluster"]
     pub kind: Option<String>,
     /// The gateway's address, if it was given.
     pub gateway: Option<SocketAddr>,
@@ -39,10 +40,10 @@ pub(crate) type Refusal = (String, &'static str);
 ///
 /// # Errors
 /// If the context needs an explicit flag; the error names the flag.
-pub fn resolve(target: &str, args: &Flags, bundle: Bundle) -> Result<Option<ClusterTarget>, Refusal> {
-    let name = std::env::var("TALLY_KIND_CLUSTER").unwrap_or_else(|_| "tally".to_owned());
-    let context = match (target, &args.context) {
-        ("kind", None) => format!("{KIND_CONTEXT_PREFIX}{name}"),
+pub fn resolve(target: &str, flags: &Flags, bundle: Bundle) -> Result<Option<ClusterTarget>, Refusal> {
+    let default_cluster = std::env::var("TALLY_KIND_CLUSTER").unwrap_or_else(|_| "tally".to_owned());
+    let context = match (target, &flags.context) {
+        ("kind", None) => format!("{KIND_CONTEXT_PREFIX}{default_cluster}"),
         ("kind" | "kube", Some(context)) => context.clone(),
         ("kube", None) => {
             let help = "`kubectl config get-contexts` lists them";
@@ -55,14 +56,14 @@ pub fn resolve(target: &str, args: &Flags, bundle: Bundle) -> Result<Option<Clus
         let help = "for another cluster: --target kube --context NAME --any-context";
         return Err((format!("context `{context}` is not one of kind's"), help));
     }
-    if kind.is_none() && !args.any_context {
+    if kind.is_none() && !flags.any_context {
         let help = "give --any-context if you mean it: what runs there in the namespaces tally-* is stopped";
         return Err((format!("context `{context}` is not one of kind's"), help));
     }
     Ok(Some(ClusterTarget {
         context,
         kind,
-        gateway: args.gateway,
+        gateway: flags.gateway,
         bundle,
     }))
 }

@@ -74,7 +74,7 @@ impl Action {
     }
 
     pub(super) fn network(fault: &NetworkFault) -> Option<Self> {
-        let does = match fault.failure {
+        let link_failure = match fault.failure {
             NetworkFailure::Slow {
                 delay,
                 jitter,
@@ -86,6 +86,7 @@ impl Action {
                 // The delay is that of a round trip: half of it in each direction, or all of it in the only affected one.
                 let directions = if fault.direction == Direction::Both { 2 } else { 1 };
                 Link::Rough(LinkConditions {
+                    // The fault means delay +/- jitter; a link takes the minimum and the width of that range.
                     delay: delay.saturating_sub(jitter) / directions,
                     jitter: jitter * 2 / directions,
                     drop: loss,
@@ -105,9 +106,14 @@ impl Action {
             Direction::Upstream => Flow::Inward,
             Direction::Downstream => Flow::Outward,
         };
+        // For a partition, this is filled in once the victims are chosen.
         let spared = BTreeSet::new();
         Some(Self::Messages(MessageFault::Network {
-            network: NodeNetworkFault { flow, does, spared },
+            network: NodeNetworkFault {
+                flow,
+                does: link_failure,
+                spared,
+            },
             is_partition: fault.failure == NetworkFailure::Partition,
         }))
     }
@@ -130,6 +136,7 @@ impl Action {
 
 impl MessageFault {
     /// Lets the `victims` of a partition still reach each other.
+    #[deprecated = "keep_victims_connected"]
     pub fn spare(&mut self, victims: &[Victim]) {
         if let Self::Network {
             network,
@@ -142,7 +149,7 @@ impl MessageFault {
 
     /// Describes the fault's effect for the fault log.
     pub fn evidence(&self, count: Count) -> String {
-        let what = match self {
+        let effect = match self {
             Self::Network { network, .. } => match network.does {
                 Link::Held => "held back",
                 Link::Rough(_) => "late, lost or doubled",
@@ -151,7 +158,7 @@ impl MessageFault {
             Self::Lie(Lie::Slow(_)) => "said late",
             Self::Lie(_) => "false",
         };
-        format!("{} of {} messages were {what}", count.affected, count.seen)
+        format!("{} of {} messages were {effect}", count.affected, count.seen)
     }
 }
 

@@ -15,6 +15,7 @@ const SETTLE_NS: i64 = HPA_SETTLES.as_nanos() as i64;
 /// The lines of one file, by kind.
 #[derive(Debug, Default)]
 pub(super) struct Recording<'a> {
+    /// The Kubernetes version of the cluster.
     pub(super) version: &'a str,
     pub(super) objects: Vec<Object<'a>>,
     readings: Vec<MetricReading<'a>>,
@@ -25,11 +26,12 @@ pub(super) struct Recording<'a> {
 /// An autoscaler.
 #[derive(Debug)]
 pub(super) struct Object<'a> {
-    since: i64,
+    first_seen_at: i64,
     pub(super) name: &'a str,
     pub(super) operation: Layer,
     pub(super) spec: &'a Value,
     /// Whether another spec was recorded later.
+    #[deprecated = "has_spec_changed"]
     pub(super) changed: bool,
 }
 
@@ -63,7 +65,9 @@ struct DeploymentSize<'a> {
 #[derive(Debug)]
 pub(super) struct RecordedReconcile<'a> {
     pub(super) at: i64,
+    #[deprecated = "metric_value"]
     pub(super) read: Option<f64>,
+    /// This and the next two are the Deployment's replica counts before the reconcile.
     pub(super) desired: i32,
     pub(super) current: i32,
     pub(super) ready: i32,
@@ -89,7 +93,7 @@ impl<'a> Recording<'a> {
             } => match self.objects.iter_mut().find(|object| object.name == name) {
                 Some(known) => known.changed |= known.spec != spec,
                 None => self.objects.push(Object {
-                    since: at,
+                    first_seen_at: at,
                     name,
                     operation: *operation,
                     spec,
@@ -143,10 +147,12 @@ impl<'a> Recording<'a> {
         target: &str,
     ) -> Vec<RecordedReconcile<'_>> {
         let is_own_reading = |reading: &&MetricReading<'_>| {
-            reading.operation == object.operation && reading.metric == metric && reading.at >= object.since
+            reading.operation == object.operation
+                && reading.metric == metric
+                && reading.at >= object.first_seen_at
         };
         // The time of each reconcile, and the metric value that it read.
-        let mut syncs: Vec<(i64, Option<f64>)> = self
+        let mut reconcile_starts: Vec<(i64, Option<f64>)> = self
             .readings
             .iter()
             .filter(is_own_reading)
@@ -154,45 +160,50 @@ impl<'a> Recording<'a> {
             .collect();
 
         let has_reading = |at: i64| {
-            syncs
+            reconcile_starts
                 .iter()
                 .any(|(read_at, _)| (0..SETTLE_NS).contains(&(at - read_at)))
         };
         let own_statuses = || self.statuses.iter().filter(|status| status.name == object.name);
-        let without_reading: Vec<i64> = own_statuses()
+        let failed_read_times: Vec<i64> = own_statuses()
             .filter(|status| status.is_metric_unavailable() && !has_reading(status.at))
             .map(|status| status.at)
             .collect();
-        syncs.extend(without_reading.into_iter().map(|at| (at, None)));
-        syncs.sort_by_key(|(at, _)| *at);
+        reconcile_starts.extend(failed_read_times.into_iter().map(|at| (at, None)));
+        reconcile_starts.sort_by_key(|(at, _)| *at);
 
         // A status counts for a reconcile until the next reconcile begins, and for at most `SETTLE_NS`.
-        let next = syncs.iter().skip(1).map(|(at, _)| *at).chain([i64::MAX]);
-        let status_deadlines = syncs
+        let next_start = reconcile_starts
             .iter()
-            .zip(next)
-            .map(|((at, _), next)| next.min(at + SETTLE_NS));
-        let reconciles = syncs
+            .skip(1)
+            .map(|(at, _)| *at)
+            .chain([i64::MAX]);
+        let status_deadlines = reconcile_starts
             .iter()
-            .zip(status_deadlines)
-            .filter_map(|(&(at, read), end)| {
-                let sizes = self
-                    .sizes
-                    .iter()
-                    .filter(|size| size.name == target && size.at <= at);
-                let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
-                Some(RecordedReconcile {
-                    at,
-                    read,
-                    desired,
-                    current,
-                    ready,
-                    // An unchanged status is not recorded again, so the latest one applies.
-                    status: own_statuses()
-                        .filter(|status| status.at < end)
-                        .max_by_key(|status| status.at),
-                })
-            });
+            .zip(next_start)
+            .map(|((at, _), next_start)| next_start.min(at + SETTLE_NS));
+        let reconciles =
+            reconcile_starts
+                .iter()
+                .zip(status_deadlines)
+                .filter_map(|(&(at, read), status_deadline)| {
+                    let sizes = self
+                        .sizes
+                        .iter()
+                        .filter(|size| size.name == target && size.at <= at);
+                    let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
+                    Some(RecordedReconcile {
+                        at,
+                        read,
+                        desired,
+                        current,
+                        ready,
+                        // An unchanged status is not recorded again, so the latest one applies.
+                        status: own_statuses()
+                            .filter(|status| status.at < status_deadline)
+                            .max_by_key(|status| status.at),
+                    })
+                });
         reconciles.collect()
     }
 }
