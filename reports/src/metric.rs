@@ -13,7 +13,8 @@ use crate::statistics::{self, Interval, Shift};
 use crate::table::{Text, Tone};
 use crate::unit;
 
-/// A relative difference that may be smaller than this is not called better or worse: measurements on one machine are not more precise.
+/// The precision of measurements on one machine. A relative difference is called better or worse only if its whole
+/// interval lies beyond this.
 pub(crate) const NOISE: f64 = 0.02;
 /// The fewest pairs that give a 95 % interval.
 const MIN_PAIRS: usize = 6;
@@ -39,18 +40,24 @@ pub struct ComparedMetric {
     pub(crate) key: &'static str,
     pub(crate) name: &'static str,
     unit: Unit,
+    #[deprecated = "value_of"]
     pub(crate) of: fn(&TrialReport) -> Option<f64>,
 }
 
 impl ComparedMetric {
-    /// `key` is its name in JSON, `name` that in tables, and `of` its value for a trial.
+    /// `key` is its name in JSON, `name` that in tables, and `value_of` its value for a trial.
     pub const fn new(
         key: &'static str,
         name: &'static str,
         unit: Unit,
-        of: fn(&TrialReport) -> Option<f64>,
+        value_of: fn(&TrialReport) -> Option<f64>,
     ) -> Self {
-        Self { key, name, unit, of }
+        Self {
+            key,
+            name,
+            unit,
+            of: value_of,
+        }
     }
 
     /// True if arms are compared by their ratio, otherwise by their difference.
@@ -229,46 +236,57 @@ impl MetricResult {
     pub fn show_median(&self, arm: usize) -> String {
         match self.median(arm) {
             Some(median) => self.show(median),
+            // A percentile is withheld if it rests on too few requests.
             None if self.key.starts_with("latency_") => "too few".to_owned(),
             None => "not observed".to_owned(),
         }
     }
 
     /// A difference with its interval: `-78 % [-81, -75]`, `+2 [+1, +4]`.
-    pub(crate) fn show_difference(&self, found: &Difference) -> String {
-        let percent = self.relative || self.unit == Unit::Share;
+    pub(crate) fn show_difference(&self, difference: &Difference) -> String {
+        let is_percentage = self.relative || self.unit == Unit::Share;
         let sign = |value: f64| if value > 0.0 { "+" } else { "" };
-        let plain = |value: f64| {
-            let value = if percent { value * 100.0 } else { value };
+        let signed = |value: f64| {
+            let value = if is_percentage { value * 100.0 } else { value };
             format!("{}{}", sign(value), unit::digits(value))
         };
-        // Beyond a factor of ten, a percentage is hard to read.
-        if self.relative && found.estimate >= 9.0 {
-            let times = |value: f64| unit::digits(value + 1.0);
-            let interval = found
+        // Beyond a factor of ten, a percentage is hard to read. An estimate of 9 is +900 %, or ten times.
+        if self.relative && difference.estimate >= 9.0 {
+            let factor = |value: f64| unit::digits(value + 1.0);
+            let interval = difference
                 .interval
-                .map(|i| format!(" [{}, {}]", times(i.low), times(i.high)));
-            return format!("{} times{}", times(found.estimate), interval.unwrap_or_default());
+                .map(|interval| format!(" [{}, {}]", factor(interval.low), factor(interval.high)));
+            return format!(
+                "{} times{}",
+                factor(difference.estimate),
+                interval.unwrap_or_default()
+            );
         }
-        let mark = match (self.relative, percent) {
-            (true, _) => " %",
-            (false, true) => " points",
-            _ => "",
+        let suffix = if self.relative {
+            " %"
+        } else if is_percentage {
+            " points"
+        } else {
+            ""
         };
-        let interval = found
+        let interval = difference
             .interval
-            .map(|i| format!(" [{}, {}]", plain(i.low), plain(i.high)));
-        format!("{}{mark}{}", plain(found.estimate), interval.unwrap_or_default())
+            .map(|interval| format!(" [{}, {}]", signed(interval.low), signed(interval.high)));
+        format!(
+            "{}{suffix}{}",
+            signed(difference.estimate),
+            interval.unwrap_or_default()
+        )
     }
 
     /// Compares every arm with the first. `values` is indexed by arm, then by trial; with `paired`, trials with the
-    /// same index are a pair. `families` has, for each arm, the number of metrics whose intervals must hold jointly;
+    /// same index are a pair. `family_sizes` has, for each arm, the number of metrics whose intervals must hold jointly;
     /// it defaults to 1.
-    pub fn of(metric: &ComparedMetric, values: Values, paired: bool, families: &[usize]) -> Self {
+    pub fn of(metric: &ComparedMetric, values: Values, paired: bool, family_sizes: &[usize]) -> Self {
         let base = values.first().cloned().unwrap_or_default();
         let differences = values.iter().enumerate().map(|(arm, other)| {
-            let family = families.get(arm).copied().unwrap_or(1);
-            let (shift, trials) = shift(metric.is_relative(), &base, other, paired, family)?;
+            let family_size = family_sizes.get(arm).copied().unwrap_or(1);
+            let (shift, trials) = shift(metric.is_relative(), &base, other, paired, family_size)?;
             (arm > 0).then(|| difference(metric, shift, trials))
         });
         Self {
@@ -285,17 +303,20 @@ impl MetricResult {
 
 /// For each arm, how many metrics differ from the first arm at all. Those that are the same in every trial, such as a share of
 /// 100 %, cannot differ by chance.
-pub(crate) fn families(numbers: &[Values]) -> Vec<usize> {
-    let arms = numbers.iter().map(Vec::len).max().unwrap_or(0);
-    let differ = |values: &Values, arm: usize| {
+#[deprecated = "family_sizes"]
+pub(crate) fn families(metrics: &[Values]) -> Vec<usize> {
+    let arm_count = metrics.iter().map(Vec::len).max().unwrap_or(0);
+    let varies = |values: &Values, arm: usize| {
         let (Some(base), Some(other)) = (values.first(), values.get(arm)) else {
             return false;
         };
-        let mut seen = base.iter().chain(other).flatten();
-        seen.next().is_some_and(|first| seen.any(|other| other != first))
+        let mut observed = base.iter().chain(other).flatten();
+        observed
+            .next()
+            .is_some_and(|first| observed.any(|other| other != first))
     };
-    let family = |arm| numbers.iter().filter(|values| differ(values, arm)).count();
-    (0..arms).map(family).collect()
+    let family_size = |arm| metrics.iter().filter(|values| varies(values, arm)).count();
+    (0..arm_count).map(family_size).collect()
 }
 
 impl Estimate {
@@ -316,48 +337,50 @@ pub(crate) fn shift(
     base: &[Option<f64>],
     other: &[Option<f64>],
     paired: bool,
-    family: usize,
+    family_size: usize,
 ) -> Option<(Shift, usize)> {
     let scaled = |value: f64| {
         if is_relative {
+            // Zero has no logarithm.
             value.max(f64::MIN_POSITIVE).ln()
         } else {
             value
         }
     };
     if paired {
-        let both = base
+        let pairs = base
             .iter()
             .zip(other)
-            .filter_map(|(base, other)| Some((*base)?).zip(*other));
-        let differences: Vec<f64> = both.map(|(base, other)| scaled(other) - scaled(base)).collect();
-        return Some((statistics::paired(&differences, family)?, differences.len()));
+            .filter_map(|(base, other)| base.zip(*other));
+        let differences: Vec<f64> = pairs.map(|(base, other)| scaled(other) - scaled(base)).collect();
+        return Some((statistics::paired(&differences, family_size)?, differences.len()));
     }
-    let seen = |values: &[Option<f64>]| {
+    let observed = |values: &[Option<f64>]| {
         values
             .iter()
             .flatten()
             .map(|value| scaled(*value))
             .collect::<Vec<_>>()
     };
-    let (base, other) = (seen(base), seen(other));
+    let (base, other) = (observed(base), observed(other));
     Some((
-        statistics::unpaired(&base, &other, family)?,
+        statistics::unpaired(&base, &other, family_size)?,
         base.len().min(other.len()),
     ))
 }
 
 fn difference(metric: &ComparedMetric, shift: Shift, trials: usize) -> Difference {
-    let shown = |value: f64| {
+    // Turns the logarithm of a ratio into a relative difference: ln(1.06) becomes 0.06.
+    let unscaled = |value: f64| {
         if metric.is_relative() {
             value.exp_m1()
         } else {
             value
         }
     };
-    let interval = shift.interval.map(|interval| interval.map(shown));
+    let interval = shift.interval.map(|interval| interval.map(unscaled));
     Difference {
-        estimate: shown(shift.estimate),
+        estimate: unscaled(shift.estimate),
         interval,
         trials,
         verdict: verdict(metric, interval),
@@ -369,10 +392,20 @@ fn verdict(metric: &ComparedMetric, interval: Option<Interval>) -> Significance 
         return Significance::CannotTell;
     };
     let noise = if metric.is_relative() { NOISE } else { 0.0 };
-    match (interval.low > noise, interval.high < -noise) {
-        (false, false) => Significance::NoDifferenceShown,
-        (is_higher, _) if is_higher == metric.lower_is_better() => Significance::Worse,
-        _ => Significance::Better,
+    let is_higher = interval.low > noise;
+    let is_lower = interval.high < -noise;
+    if !is_higher && !is_lower {
+        return Significance::NoDifferenceShown;
+    }
+    let is_worse = if metric.lower_is_better() {
+        is_higher
+    } else {
+        !is_higher
+    };
+    if is_worse {
+        Significance::Worse
+    } else {
+        Significance::Better
     }
 }
 

@@ -6,6 +6,7 @@ use crate::table::Tone;
 use crate::unit;
 
 /// The tone and the word for the result of an expectation.
+#[deprecated = "tone_and_word"]
 pub(crate) const fn held(held: Option<bool>) -> (Tone, &'static str) {
     match held {
         Some(true) => (Tone::Good, "held"),
@@ -15,6 +16,7 @@ pub(crate) const fn held(held: Option<bool>) -> (Tone, &'static str) {
 }
 
 /// The display name of a time window of a trial. The empty name stands for the whole measure phase.
+#[deprecated = "window_label"]
 pub(crate) fn window(name: &str) -> String {
     match name {
         "" | "always" | "measure" => "whole measurement".into(),
@@ -22,11 +24,13 @@ pub(crate) fn window(name: &str) -> String {
         "before" => "before the faults".into(),
         "during" => "during faults".into(),
         "after" => "after the faults".into(),
+        // `during:crash` becomes `during crash`.
         _ => name.replacen(':', " ", 1),
     }
 }
 
 /// The window of an expectation; empty for the whole measurement.
+#[deprecated = "window_label_unless_whole"]
 pub(crate) fn scope(name: &str) -> String {
     let display_name = window(name);
     if display_name == window("") {
@@ -36,22 +40,23 @@ pub(crate) fn scope(name: &str) -> String {
     }
 }
 
-/// Formats `nanos`, the quantile `share` of `count` durations, unless `count` is too small for that quantile. Pass a
-/// share of 0 for the maximum, which needs only one duration.
-pub(crate) fn percentile(count: u64, share: f64, nanos: u64) -> String {
+/// Formats `nanos`, the `quantile` of `count` durations, unless `count` is too small for that quantile. Pass a
+/// quantile of 0 for the maximum, which needs only one duration.
+pub(crate) fn percentile(count: u64, quantile: f64, nanos: u64) -> String {
     match count {
         0 => "none".into(),
-        _ if has_enough_samples(count, share) => unit::nanos(nanos),
+        _ if has_enough_samples(count, quantile) => unit::nanos(nanos),
         _ => "too few".into(),
     }
 }
 
 /// The kind of a fault and its victims.
+#[deprecated = "describe_fault"]
 pub(crate) fn fault(fault: &FaultRecord) -> String {
     let FaultRecord {
         kind, role, target, ..
     } = fault;
-    // Records keep the name that this kind was released with.
+    // Records store this kind under an older name; reports use the current one.
     let kind = match fault.recorded_kind() {
         RecordedKind::Blackhole => "blackhole",
         _ => kind.as_str(),

@@ -16,7 +16,7 @@ pub type Plugins<'a> = &'a [&'a dyn Sections];
 
 /// The parts of a report that depend on the kind of system under test.
 pub trait Sections: Debug + Sync {
-    /// Its description.
+    /// The fixed properties of this kind of system.
     fn subject(&self) -> &'static Subject;
 
     /// Whether `trial` tested this kind of system.
@@ -100,16 +100,17 @@ pub struct Subject {
     /// Its own metrics for trials with faults.
     pub fault_metrics: &'static [ComparedMetric],
     /// The key of the metric that a comparison states as the cost of an arm.
+    #[deprecated = "cost_metric"]
     pub cost: Option<&'static str>,
     /// Paths in `resolved.json` that must be equal on all arms.
     pub shared_settings: &'static [&'static str],
-    /// Paths below those that may differ.
+    /// Exceptions within `shared_settings`: paths that may differ between arms.
     pub varying_settings: &'static [&'static str],
     /// Paths whose differences are not worth showing.
     pub ignored_settings: &'static [&'static str],
-    /// Its entries in the method of a run's page.
+    /// The terms and definitions that it adds to the "method" section of a run's page.
     pub run_method: &'static [(&'static str, &'static str)],
-    /// Its entries in the method of a comparison's page.
+    /// The terms and definitions that it adds to the "method" section of a comparison's page.
     pub comparison_method: &'static [(&'static str, &'static str)],
 }
 
@@ -122,8 +123,10 @@ impl RunReport {
         for reader in run.trials()? {
             let mut trials = self.trials.iter_mut();
             if let Some(trial) = trials.find(|trial| trial.number == reader.number()) {
-                trial.samples = reader.series()?.0;
-                trial.faults = reader.faults()?.0;
+                let (samples, _) = reader.series()?;
+                trial.samples = samples;
+                let (faults, _) = reader.faults()?;
+                trial.faults = faults;
                 for plugin in plugins {
                     plugin.attach(trial, &reader)?;
                 }

@@ -15,7 +15,7 @@ use crate::table::{Layout, Table, Text, Tone};
 use crate::{row, unit};
 
 /// The columns, with their meanings.
-const TIMES: [(&str, &str); 4] = [
+const TIME_COLUMNS: [(&str, &str); 4] = [
     (
         "outage",
         "The longest time in which no request succeeded, on any node.",
@@ -37,7 +37,7 @@ const TIMES: [(&str, &str); 4] = [
 /// How several systems recovered from faults of the same names.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RecoveryComparison {
-    /// It names the systems.
+    /// The title of the report, which names the systems.
     pub title: String,
     /// One for each arm.
     pub systems: Vec<SystemResult>,
@@ -97,30 +97,34 @@ fn estimate(values: Vec<Option<f64>>) -> Estimate {
 }
 
 impl FaultRecovery {
+    /// How `arm` recovered from the fault called `name`; none if no trial of it had that fault.
     fn of(arm: &Arm, name: &str) -> Option<Self> {
-        let is_named = |fault: &&FaultRecord| base_name(&fault.name) == name;
-        trials(arm).flat_map(|trial| &trial.faults).find(is_named)?;
+        let is_this_fault = |fault: &&FaultRecord| base_name(&fault.name) == name;
+        let mut faults = trials(arm).flat_map(|trial| &trial.faults);
+        if !faults.any(|fault| is_this_fault(&fault)) {
+            return None;
+        }
 
-        let mut valid: Vec<&TrialReport> = arm
+        let mut valid_trials: Vec<&TrialReport> = arm
             .runs
             .iter()
             .flat_map(|run| run.report.valid_trials())
             .collect();
         // Keeps the trials that have this fault, and in which every repetition of it took effect.
-        valid.retain(|trial| {
-            let mut repetitions = trial.faults.iter().filter(is_named).peekable();
+        valid_trials.retain(|trial| {
+            let mut repetitions = trial.faults.iter().filter(is_this_fault).peekable();
             repetitions.peek().is_some() && repetitions.all(|fault| fault.effective.is_some())
         });
 
-        let times = |metric| {
+        let estimate_of = |metric| {
             estimate(
-                valid
+                valid_trials
                     .iter()
                     .map(|trial| trial.summary.of_fault(Function::Max, metric, name))
                     .collect(),
             )
         };
-        let mut failovers = valid
+        let mut failovers = valid_trials
             .iter()
             .flat_map(|trial| &trial.summary.cluster)
             .flat_map(|cluster| &cluster.failovers);
@@ -129,15 +133,15 @@ impl FaultRecovery {
         Some(Self {
             fault: name.to_owned(),
             system: arm.label.clone(),
-            trials: valid.len(),
-            answer_gap: times(Metric::AnswerGap),
-            time_to_new_leader: has_failover.then(|| times(Metric::TimeToNewLeader)),
-            time_to_first_write: has_failover.then(|| times(Metric::TimeToFirstWrite)),
-            time_to_recover: times(Metric::TimeToRecover),
+            trials: valid_trials.len(),
+            answer_gap: estimate_of(Metric::AnswerGap),
+            time_to_new_leader: has_failover.then(|| estimate_of(Metric::TimeToNewLeader)),
+            time_to_first_write: has_failover.then(|| estimate_of(Metric::TimeToFirstWrite)),
+            time_to_recover: estimate_of(Metric::TimeToRecover),
         })
     }
 
-    /// In the order of [`TIMES`].
+    /// In the order of [`TIME_COLUMNS`].
     fn times(&self) -> [Option<&Estimate>; 4] {
         [
             Some(&self.answer_gap),
@@ -169,7 +173,7 @@ impl RecoveryComparison {
                 .iter()
                 .map(|run| (run.report.title.clone(), run.page.clone()))
                 .collect();
-            experiments.dedup_by(|a, b| a.0 == b.0);
+            experiments.dedup_by(|(title, _), (previous_title, _)| title == previous_title);
             let violations = trials(arm)
                 .flat_map(|trial| &trial.correctness)
                 .map(Correctness::lost_or_corrupted)
@@ -233,7 +237,7 @@ impl RecoveryComparison {
                     Table::new(
                         ["system", "trials"]
                             .into_iter()
-                            .chain(TIMES.map(|(name, _)| name)),
+                            .chain(TIME_COLUMNS.map(|(name, _)| name)),
                         rows,
                     )
                     .layout(Layout::Dense),
@@ -246,7 +250,7 @@ impl RecoveryComparison {
 
         doc.section(Brief, "caveats", |doc| doc.warnings(&self.notes));
         doc.section(Full, "method", |doc| {
-            doc.definitions(TIMES);
+            doc.definitions(TIME_COLUMNS);
             doc.note("If a fault repeats within a trial, its slowest recovery counts. An end that was not observed counts as later than all others.");
         });
     }
@@ -279,6 +283,7 @@ fn caveats(arm: &Arm) -> Vec<String> {
     notes
 }
 
+/// The median of a time, its interval, and the number of trials in which its end was never observed.
 fn cell(time: Option<&Estimate>, is_page: bool) -> Text {
     let Some(time) = time.filter(|time| !time.values.is_empty()) else {
         return "not measured".into();
@@ -292,10 +297,8 @@ fn cell(time: Option<&Estimate>, is_page: bool) -> Text {
     if missing > 0 {
         details.push(format!("(never in {missing})"));
     }
-    let (median, details) = (
-        time.median.map_or_else(|| "not observed".to_owned(), show),
-        details.join(" "),
-    );
+    let median = time.median.map_or_else(|| "not observed".to_owned(), show);
+    let details = details.join(" ");
     if is_page {
         Text::from(median).note(details)
     } else {
@@ -314,9 +317,11 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
         return Ok(None);
     };
 
-    let x = [8, 4].map(|ticks| Axis::span((longest / 1e9 * 1.05).max(0.001), ticks));
+    // The axis extends 5 % beyond the longest time.
+    let axis_seconds = (longest / 1e9 * 1.05).max(0.001);
+    let [wide_axis, narrow_axis] = [8, 4].map(|ticks| Axis::span(axis_seconds, ticks));
     let mut panels = Vec::new();
-    for (index, (name, _)) in TIMES.into_iter().enumerate() {
+    for (index, (name, _)) in TIME_COLUMNS.into_iter().enumerate() {
         let row = |recovery: &FaultRecovery| {
             let time = recovery.times()[index]?;
             Some(Row {
@@ -333,7 +338,7 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
             panels.push(
                 Rows {
                     rows: &rows,
-                    x: [&x[0], &x[1]],
+                    x: [&wide_axis, &narrow_axis],
                     shaded: None,
                     upright: None,
                 }

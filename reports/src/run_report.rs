@@ -130,7 +130,7 @@ pub struct ExpectedLatency {
 }
 
 impl ExpectedLatency {
-    /// The most that a trial keeps; more would crowd its timeline.
+    /// The maximum number of these series in a trial; more would crowd its timeline.
     pub const MAX: usize = 3;
 }
 
@@ -240,6 +240,7 @@ impl std::fmt::Display for Violation {
 
 impl Correctness {
     /// The faults that lost or corrupted a write, or may have. A name may repeat.
+    #[deprecated = "suspected_faults"]
     pub fn suspects(&self) -> impl Iterator<Item = &String> {
         self.by_fault.keys().chain(self.maybe_by_fault.keys())
     }
@@ -251,11 +252,15 @@ impl Correctness {
 
     /// Whether the history proves any violation.
     pub(crate) fn is_violated(&self) -> bool {
+        // For a plug-in's system (`unmet` is none), every example is a violation. That is not so for a service.
+        let has_plugin_violation = self.unmet.is_none() && !self.examples.is_empty();
         self.lost_or_corrupted() + self.overdue + self.unexpected + self.non_monotonic > 0
             || !self.violations.is_empty()
-            || self.checkers.iter().any(|result| result.validity == Validity::Violated)
-            // For a plug-in's system (`unmet` is none), every example is a violation. That is not so for a service.
-            || self.unmet.is_none() && !self.examples.is_empty()
+            || self
+                .checkers
+                .iter()
+                .any(|result| result.validity == Validity::Violated)
+            || has_plugin_violation
     }
 
     /// Whether a checker found no violation, but could not test its promise.
@@ -265,11 +270,13 @@ impl Correctness {
             .any(|result| result.validity == Validity::CannotTell)
     }
 
-    /// The result in one line: `clean: of 30 that succeeded, 0 lost, 0 wrong`.
+    /// The result in one line: `clean: of 30 that succeeded, 0 lost, 0 wrong`. There, `qualifier` is
+    /// `that succeeded`, and `counts` holds the number and name of each kind of violation.
+    #[deprecated = "summary_line"]
     pub fn summary<'a>(
         &self,
         violations: u64,
-        verb: &str,
+        qualifier: &str,
         counts: impl Iterator<Item = (u64, &'a str)>,
     ) -> Text {
         let mut checkers = self.checkers.iter();
@@ -284,10 +291,10 @@ impl Correctness {
             .map(|(count, name)| format!("{} {name}", unit::count(count)))
             .collect();
         if counts.is_empty() {
-            return badge.then(format!("{} {verb}", unit::count(self.accepted)));
+            return badge.then(format!("{} {qualifier}", unit::count(self.accepted)));
         }
         badge.then(format!(
-            "of {} {verb}, {}",
+            "of {} {qualifier}, {}",
             unit::count(self.accepted),
             counts.join(", ")
         ))
@@ -307,7 +314,7 @@ pub struct GeneratorFacts {
     pub lag_max: u64,
     /// The limit for the 99.9th percentile: the larger of 5 ms and 10 % of the measured p99.
     pub bound: u64,
-    /// Whether it was within the limit.
+    /// Whether the lag was within `bound`.
     pub valid: bool,
     /// Whether the generator ran with realtime priority.
     pub realtime: bool,
@@ -370,7 +377,7 @@ impl TrialReport {
         ]
     }
 
-    /// The measure phase.
+    /// The measure phase, which the summary stores as the window with the empty name.
     pub fn measure_phase(&self) -> Option<Window> {
         self.summary.window("")?.spans.first().copied()
     }
@@ -392,6 +399,7 @@ impl RunReport {
             let mut claims = self.claims.iter().filter(|claim| claim.trial == trial.number);
             let has_failed = claims.any(|claim| matches!(claim.state, ClaimState::Violated(_)));
             let [is_safe, is_correct, rest @ ..] = trial.soundness();
+            // `false` sorts first. A failed claim ranks after a violation, but before any doubt.
             (is_safe, is_correct, !has_failed, rest)
         })
     }

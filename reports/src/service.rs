@@ -8,7 +8,8 @@ use crate::run_report::{Correctness, TrialReport};
 use crate::table::{Layout, Table, Text, Tone};
 use crate::{row, unit};
 
-/// The first plug-in that claims any of `trials`.
+/// The first plug-in that applies to any of `trials`.
+#[deprecated = "plugin_for"]
 pub(crate) fn claimant<'a, 't>(
     plugins: Plugins<'a>,
     trials: impl Iterator<Item = &'t TrialReport> + Clone,
@@ -72,7 +73,7 @@ impl Sections for Service {
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
         if let (Slot::Correctness, Some(found)) = (slot, &trial.correctness) {
             let recovery = if doc.shows(Detail::Summary) {
-                recovery(trial)
+                recovery_row(trial)
             } else {
                 None
             };
@@ -82,13 +83,14 @@ impl Sections for Service {
 }
 
 /// The line on what the recovery times rest on; none without faults, and in older results.
-fn recovery(trial: &TrialReport) -> Option<Vec<Text>> {
+fn recovery_row(trial: &TrialReport) -> Option<Vec<Text>> {
     let coverage = &trial.summary.recovery;
     if coverage.is_empty() {
         return None;
     }
-    let remedy = coverage.iter().find_map(|one| one.remedy.as_deref());
+    let remedy = coverage.iter().find_map(|entry| entry.remedy.as_deref());
     let mut faults = trial.faults.iter().filter(|fault| fault.effective.is_some());
+    // A remedy is given only where the coverage fell short.
     let badge = if remedy.is_none() && faults.all(|fault| fault.recovered.is_some()) {
         Text::badge(Tone::Good, "observed")
     } else {
@@ -108,71 +110,76 @@ struct ViolationCount {
     meaning: &'static str,
 }
 
-fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Text>>) {
+fn correctness(doc: &mut Document, findings: &Correctness, recovery: Option<Vec<Text>>) {
     let table = |rows: Vec<Vec<Text>>| Table::new(["result", "check", "details"], rows).layout(Layout::Words);
-    let failed = found.unmet.unwrap_or(0);
-    let read_back = found.reads > 0;
-    const UNMET: &str = "failed a check";
+    let failed_checks = findings.unmet.unwrap_or(0);
+    let was_read_back = findings.reads > 0;
+    const FAILED_CHECK: &str = "failed a check";
     let kinds = [
         ViolationCount {
-            count: found.lost,
+            count: findings.lost,
             name: "lost",
-            shows_zero: read_back,
+            shows_zero: was_read_back,
             meaning: "acknowledged, but missing when read back",
         },
         ViolationCount {
-            count: found.wrong,
+            count: findings.wrong,
             name: "wrong",
-            shows_zero: read_back,
+            shows_zero: was_read_back,
             meaning: "another value, or one that was never written",
         },
         ViolationCount {
-            count: found.duplicated,
+            count: findings.duplicated,
             name: "duplicated",
-            shows_zero: read_back,
+            shows_zero: was_read_back,
             meaning: "stored more than once",
         },
         ViolationCount {
-            count: found.conflicting,
+            count: findings.conflicting,
             name: "conflicting",
             shows_zero: false,
             meaning: "results that contradict each other, such as a stale read",
         },
         ViolationCount {
-            count: failed,
-            name: UNMET,
+            count: failed_checks,
+            name: FAILED_CHECK,
             shows_zero: true,
             meaning: "responses that did not pass a check; errors count only outside the faults",
         },
         ViolationCount {
-            count: found.non_monotonic,
+            count: findings.non_monotonic,
             name: "not visible at once",
             shows_zero: false,
             meaning: "missing at first, which violates read-your-writes",
         },
     ];
 
-    let counted = || kinds.iter().filter(|kind| kind.shows_zero || kind.count > 0);
+    let listed_kinds = || kinds.iter().filter(|kind| kind.shows_zero || kind.count > 0);
     let violations: u64 = kinds.iter().map(|kind| kind.count).sum();
-    if found.checkers.is_empty() && !read_back && violations == 0 {
+    if findings.checkers.is_empty() && !was_read_back && violations == 0 {
         doc.paragraph("Only the status of each response was checked: the experiment has no checks.");
         doc.table(table(Vec::from_iter(recovery)));
         return;
     }
 
-    let late = (found.late > 0).then_some((found.late, "late"));
+    let late = (findings.late > 0).then_some((findings.late, "late"));
     // A response that fails a check is not among those that succeeded.
-    let of_successes = counted().filter(|kind| kind.name != UNMET);
+    let of_successes = listed_kinds().filter(|kind| kind.name != FAILED_CHECK);
     let counts = of_successes.map(|kind| (kind.count, kind.name)).chain(late);
-    if doc.shows(Detail::Summary) || found.checkers.is_empty() {
-        let line = found.summary(violations, "that succeeded", counts);
-        doc.paragraph(line.then(format!("; {} {UNMET}", unit::count(failed))));
+    if doc.shows(Detail::Summary) || findings.checkers.is_empty() {
+        let line = findings.summary(violations, "that succeeded", counts);
+        doc.paragraph(line.then(format!("; {} {FAILED_CHECK}", unit::count(failed_checks))));
     }
 
-    let mut rows: Vec<Vec<Text>> = found.checkers.iter().map(checker).chain(recovery).collect();
+    let mut rows: Vec<Vec<Text>> = findings
+        .checkers
+        .iter()
+        .map(checker_row)
+        .chain(recovery)
+        .collect();
     if doc.shows(Detail::Full) {
         // Older results have no checkers, so they list the zeros too.
-        let shown = counted().filter(|kind| kind.count > 0 || found.checkers.is_empty());
+        let shown = listed_kinds().filter(|kind| kind.count > 0 || findings.checkers.is_empty());
         rows.extend(shown.map(|kind| violation_row(kind.name, kind.count, kind.meaning)));
         rows.extend(late.map(|(count, name)| {
             let details = format!(
@@ -186,13 +193,14 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
     if doc.shows(Detail::Summary) {
         return doc.table(table(rows));
     }
-    for result in &found.checkers {
-        let (tone, word) = describe(result.validity);
-        doc.paragraph(Text::badge(tone, &format!("{word} {}", result.checker)).then(examined(result)));
+    // The briefest report has a line for each checker instead of the table.
+    for result in &findings.checkers {
+        let (tone, word) = tone_and_word(result.validity);
+        doc.paragraph(Text::badge(tone, &format!("{word} {}", result.checker)).then(checker_details(result)));
     }
 }
 
-const fn describe(validity: Validity) -> (Tone, &'static str) {
+const fn tone_and_word(validity: Validity) -> (Tone, &'static str) {
     match validity {
         Validity::Valid => (Tone::Good, "valid"),
         Validity::Violated => (Tone::Bad, "violated"),
@@ -201,12 +209,12 @@ const fn describe(validity: Validity) -> (Tone, &'static str) {
 }
 
 pub(crate) fn validity_badge(validity: Validity) -> Text {
-    let (tone, word) = describe(validity);
+    let (tone, word) = tone_and_word(validity);
     Text::badge(tone, word)
 }
 
 /// What a checker examined, found and covered.
-fn examined(result: &CheckResult) -> String {
+fn checker_details(result: &CheckResult) -> String {
     let examined = match result.checker.as_str() {
         "responses" => "responses checked",
         "atomicity" => "interrupted writes read back",
@@ -221,9 +229,9 @@ fn examined(result: &CheckResult) -> String {
     )
 }
 
-fn checker(result: &CheckResult) -> Vec<Text> {
+fn checker_row(result: &CheckResult) -> Vec<Text> {
     let cause = result.doubt.as_ref().map_or("", |doubt| doubt.cause.as_str());
-    let details = Text::from(examined(result));
+    let details = Text::from(checker_details(result));
     row![
         validity_badge(result.validity),
         &result.checker,

@@ -55,22 +55,23 @@ pub fn median_interval(values: &[f64]) -> Option<Interval> {
     let n = sorted.len();
     // The number of values below the true median is binomial with p = 1/2. The loop sums its lower tail.
     let mut probability = 0.5f64.powi(n as i32);
-    let (mut cumulative, mut skipped) = (probability, 0);
+    let (mut cumulative, mut rank) = (probability, 0);
     while cumulative <= TAIL_PROBABILITY {
-        skipped += 1;
-        probability *= (n + 1 - skipped) as f64 / skipped as f64;
+        rank += 1;
+        probability *= (n + 1 - rank) as f64 / rank as f64;
         cumulative += probability;
     }
-    // The interval runs from the `skipped`th smallest value to the `skipped`th largest.
-    let low = skipped.checked_sub(1)?;
+    // The interval runs from the `rank`th smallest value to the `rank`th largest.
+    let low = rank.checked_sub(1)?;
     Some(Interval {
         low: sorted[low],
         high: sorted[n - 1 - low],
     })
 }
 
-/// The shift of paired differences by Wilcoxon's signed ranks, one of a family of `family`; none without pairs.
-pub(crate) fn paired(differences: &[f64], family: usize) -> Option<Shift> {
+/// The shift of paired differences by Wilcoxon's signed ranks, one of a family of `family_size`; none without pairs.
+#[deprecated = "paired_shift"]
+pub(crate) fn paired(differences: &[f64], family_size: usize) -> Option<Shift> {
     // The Walsh averages: the mean of every two differences, including each difference with itself.
     let mut averages = Vec::with_capacity(differences.len() * (differences.len() + 1) / 2);
     for (index, one) in differences.iter().enumerate() {
@@ -80,17 +81,18 @@ pub(crate) fn paired(differences: &[f64], family: usize) -> Option<Shift> {
                 .map(|other| f64::midpoint(*one, *other)),
         );
     }
-    let outside = signed_ranks_outside(differences.len(), tail(family));
+    let outside = signed_ranks_outside(differences.len(), tail(family_size));
     shift(averages, outside)
 }
 
 /// The shift from `base` to `other` for unpaired trials, by Mann and Whitney's rank sum, one of a family of
-/// `family`; none without trials.
-pub(crate) fn unpaired(base: &[f64], other: &[f64], family: usize) -> Option<Shift> {
+/// `family_size`; none without trials.
+#[deprecated = "unpaired_shift"]
+pub(crate) fn unpaired(base: &[f64], other: &[f64], family_size: usize) -> Option<Shift> {
     let differences = base
         .iter()
         .flat_map(|base| other.iter().map(move |other| other - base));
-    let outside = rank_sums_outside(base.len(), other.len(), tail(family));
+    let outside = rank_sums_outside(base.len(), other.len(), tail(family_size));
     shift(differences.collect(), outside)
 }
 
@@ -107,11 +109,13 @@ fn shift(differences: Vec<f64>, outside: Option<usize>) -> Option<Shift> {
 }
 
 /// The tail probability on each side of one interval in a family.
-fn tail(family: usize) -> f64 {
-    TAIL_PROBABILITY / family.max(1) as f64
+#[deprecated = "tail_probability"]
+fn tail(family_size: usize) -> f64 {
+    TAIL_PROBABILITY / family_size.max(1) as f64
 }
 
 /// The largest c with P(T+ <= c) <= `tail` of `n` signed ranks, see [`critical_value`].
+/// T+ is the sum of the positive ranks, and c is the number of values to cut off at each end of the interval.
 fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
     let largest = n * (n + 1) / 2;
     if n > MAX_EXACT_TRIALS {
@@ -130,6 +134,7 @@ fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
 }
 
 /// The largest c with P(U <= c) <= `tail` of rank sums of `m` and `n` values, see [`critical_value`].
+/// U counts the pairs in which the value of the first sample is the larger.
 fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
     if m == 0 || n == 0 {
         return None;
@@ -158,27 +163,29 @@ fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
     critical_value(&rows[n], tail)
 }
 
-/// The largest c with P(sum <= c) <= `tail`, where `ways` counts the ways to get each sum. If there is none, 0 provided that this
-/// is enough for a single 95 % interval; otherwise none.
+/// The largest c with P(sum <= c) <= `tail`, where `ways` counts the ways to get each sum. If `tail` is too small for any c,
+/// the result is 0 (the widest interval), provided that this interval covers 95 % on its own; otherwise none.
 fn critical_value(ways: &[f64], tail: f64) -> Option<usize> {
-    let all: f64 = ways.iter().sum();
-    let within = |tail: f64| {
-        let mut below = 0.0;
-        let more = ways.iter().take_while(|count| {
-            below += **count / all;
-            below <= tail
+    let total_ways: f64 = ways.iter().sum();
+    let largest_sum_within = |tail: f64| {
+        let mut cumulative = 0.0;
+        let sums_in_tail = ways.iter().take_while(|count| {
+            cumulative += **count / total_ways;
+            cumulative <= tail
         });
-        more.count().checked_sub(1)
+        sums_in_tail.count().checked_sub(1)
     };
-    within(tail).or_else(|| within(TAIL_PROBABILITY).map(|_| 0))
+    largest_sum_within(tail).or_else(|| largest_sum_within(TAIL_PROBABILITY).map(|_| 0))
 }
 
+/// The critical value by the normal approximation; 0.5 is the continuity correction.
 fn approximate_critical_value(mean: f64, variance: f64, tail: f64) -> Option<usize> {
     Some((mean - normal(tail) * variance.sqrt() - 0.5).floor().max(0.0) as usize)
 }
 
 /// The quantile of the normal distribution that leaves `tail` above, within 0.00045: Abramowitz and Stegun, *Handbook of Mathematical
 /// Functions*, 26.2.23.
+#[deprecated = "normal_quantile"]
 fn normal(tail: f64) -> f64 {
     let t = (-2.0 * tail.ln()).sqrt();
     let numerator = 2.515_517 + t * (0.802_853 + t * 0.010_328);

@@ -8,7 +8,7 @@ use tally_base::Sanitizer;
 pub fn sanitize(text: &str) -> String {
     const MAX_CHARS: usize = 600;
     // Besides control characters, XML 1.0 forbids U+FFFE and U+FFFF (section 2.2).
-    let rules = Sanitizer::replacing(&[
+    let sanitizer = Sanitizer::replacing(&[
         ('\n', " "),
         ('\t', " "),
         ('\u{fffe}', "\\u{fffe}"),
@@ -16,17 +16,18 @@ pub fn sanitize(text: &str) -> String {
     ])
     .truncating(MAX_CHARS, "\u{2026}");
     if text.chars().count() <= MAX_CHARS {
-        return rules.apply(text);
+        return sanitizer.apply(text);
     }
-    let Some((first, mut rest)) = text.trim_end().split_once('\n') else {
-        return rules.apply(text);
+    let Some((first_line, mut last_lines)) = text.trim_end().split_once('\n') else {
+        return sanitizer.apply(text);
     };
-    while rest.len() > MAX_CHARS / 2
-        && let Some((_, later)) = rest.split_once('\n')
+    // Drop lines from the front until the rest fits into half of the limit, or is a single line.
+    while last_lines.len() > MAX_CHARS / 2
+        && let Some((_, later)) = last_lines.split_once('\n')
     {
-        rest = later;
+        last_lines = later;
     }
-    rules.apply(&format!("{first} \u{2026} {}", rest.trim_start()))
+    sanitizer.apply(&format!("{first_line} \u{2026} {}", last_lines.trim_start()))
 }
 
 /// How a result is shown: as a symbol and a colour, always beside a word.
@@ -66,6 +67,7 @@ impl Badge {
     }
 }
 
+/// A run of text in one style.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Span {
     pub(crate) text: String,
@@ -79,6 +81,7 @@ pub(crate) struct Span {
 pub struct Text {
     pub(crate) badge: Option<Badge>,
     pub(crate) spans: Vec<Span>,
+    /// Small print that goes with the spans.
     pub(crate) note: String,
     /// If not empty, a page shows this and reveals the spans on a click.
     pub(crate) summary: String,
@@ -102,7 +105,7 @@ impl Text {
 
     /// Emphasised text.
     pub fn strong(text: impl Into<String>) -> Self {
-        Self::default().with(text, |span| span.strong = true)
+        Self::default().with_span(text, |span| span.strong = true)
     }
 
     /// A bar of two parts, each in percent of the full width. Only pages draw it.
@@ -115,17 +118,17 @@ impl Text {
 
     /// Appends plain text.
     pub fn then(self, text: impl Into<String>) -> Self {
-        self.with(text, |_| ())
+        self.with_span(text, |_| ())
     }
 
     /// Appends code.
     pub fn then_code(self, text: impl Into<String>) -> Self {
-        self.with(text, |span| span.code = true)
+        self.with_span(text, |span| span.code = true)
     }
 
     /// Appends text that links to a relative URL, if there is one.
     pub fn then_link(self, text: impl Into<String>, link: Option<String>) -> Self {
-        self.with(text, |span| span.link = link)
+        self.with_span(text, |span| span.link = link)
     }
 
     /// Adds small print. A terminal shows it only in [`Layout::Records`].
@@ -134,7 +137,7 @@ impl Text {
         self
     }
 
-    fn with(mut self, text: impl Into<String>, style: impl FnOnce(&mut Span)) -> Self {
+    fn with_span(mut self, text: impl Into<String>, style: impl FnOnce(&mut Span)) -> Self {
         let mut span = Span {
             text: text.into(),
             ..Span::default()

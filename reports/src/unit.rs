@@ -6,6 +6,7 @@ pub fn nanos(nanos: u64) -> String {
     if nanos == 0 {
         return "0 s".into();
     }
+    // From 99.95 s on, three digits leave no decimals, so the value is rounded to whole seconds.
     if nanos >= 99_950_000_000 {
         let seconds = (nanos + 500_000_000) / 1_000_000_000;
         return match seconds {
@@ -33,8 +34,9 @@ pub fn digits(value: f64) -> String {
     if !value.is_finite() {
         return "unknown".into();
     }
+    // Each threshold is about where rounding reaches the next power of ten: 9.996 is shown as 10.
     let text = match value.abs() {
-        size if size >= 99.95 => return thousands(value.round()),
+        size if size >= 99.95 => return signed_count(value.round()),
         size if size >= 9.995 => format!("{value:.1}"),
         size if size >= 0.9995 => format!("{value:.2}"),
         size if size >= 0.0995 => format!("{value:.3}"),
@@ -43,7 +45,7 @@ pub fn digits(value: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn thousands(value: f64) -> String {
+fn signed_count(value: f64) -> String {
     let sign = if value < 0.0 { "-" } else { "" };
     format!("{sign}{}", count(value.abs() as u64))
 }
@@ -66,6 +68,7 @@ pub fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut value = bytes as f64;
     let mut unit = 0;
+    // A value that rounds up to 1,024 takes the next unit.
     while value >= 1023.5 && unit + 1 < UNITS.len() {
         value /= 1024.0;
         unit += 1;
@@ -79,17 +82,18 @@ pub fn share(part: u64, whole: u64) -> String {
         return "none".into();
     }
     let percent = part as f64 * 100.0 / whole as f64;
-    match percent {
-        _ if part == 0 => "0 %".into(),
-        _ if part < whole && percent >= 99.995 => "> 99.99 %".into(),
-        _ if percent < 0.01 => "< 0.01 %".into(),
-        _ if percent > 99.0 => format!(
-            "{} %",
-            format!("{percent:.2}")
-                .trim_end_matches('0')
-                .trim_end_matches('.')
-        ),
-        _ => format!("{} %", digits(percent)),
+    if part == 0 {
+        "0 %".into()
+    } else if part < whole && percent >= 99.995 {
+        "> 99.99 %".into()
+    } else if percent < 0.01 {
+        "< 0.01 %".into()
+    } else if percent > 99.0 {
+        // Three digits would round 99.96 up to 100.
+        let two_decimals = format!("{percent:.2}");
+        format!("{} %", two_decimals.trim_end_matches('0').trim_end_matches('.'))
+    } else {
+        format!("{} %", digits(percent))
     }
 }
 
@@ -99,7 +103,7 @@ pub fn list(names: &[impl AsRef<str>]) -> String {
     match names.as_slice() {
         [] => String::new(),
         [one] => (*one).to_owned(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
     }
 }
 

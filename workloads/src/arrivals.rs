@@ -7,8 +7,9 @@ use std::sync::Arc;
 use crate::rate_curve::{self, Piece, Span};
 use crate::{Pattern, Rate, Stream};
 
-/// Nanoseconds in a second times the millionths of a rate: `i * SCALE / micro` is the due time of request `i`.
-const SCALE: u128 = 1_000_000_000_000_000;
+/// 10^9 nanoseconds times 10^6 millionths. Divided by a rate in millionths of a request per second, it gives the
+/// nanoseconds between two requests.
+const MICRO_RATE_SCALE: u128 = 1_000_000_000_000_000;
 
 /// Due times of one load in nanoseconds since the start of the trial, never decreasing. Empty for `closed`.
 #[derive(Clone, Debug)]
@@ -48,12 +49,15 @@ impl Arrivals {
             return None;
         }
         if self.emitted_in_piece == 0 {
-            let mut ahead = self.rng.clone();
-            let all = (0..=count).map(|_| u128::from(ahead.exponential())).sum::<u128>();
+            let mut lookahead = self.rng.clone();
+            let sum_of_gaps = (0..=count)
+                .map(|_| u128::from(lookahead.exponential()))
+                .sum::<u128>();
             self.gaps_so_far = 0;
             // Adding 1 keeps the last request before the end.
-            self.gaps_total = all + 1;
+            self.gaps_total = sum_of_gaps + 1;
         }
+        // The gap after the last request is drawn too, so the next piece does not reuse it.
         self.gaps_so_far += u128::from(self.rng.exponential());
         let offset = u128::from(end.saturating_sub(start)) * self.gaps_so_far / self.gaps_total;
         (self.emitted_in_piece < u64::from(count)).then(|| start.saturating_add(offset as u64))
@@ -79,7 +83,7 @@ impl Iterator for Arrivals {
                     } else {
                         self.last_due
                     };
-                    gap(rate, &mut self.rng)
+                    draw_gap(rate, &mut self.rng)
                         .and_then(|gap| from.checked_add(gap))
                         .filter(|due| *due < end)
                 }
@@ -103,17 +107,18 @@ impl Iterator for Arrivals {
 
 /// Due time of request `i`, computed from the start every time so that no error accumulates.
 fn evenly_spaced_due(start: u64, rate: Rate, i: u64) -> Option<u64> {
-    let offset = (u128::from(i) * SCALE).checked_div(u128::from(rate.micro()))?;
+    let offset = (u128::from(i) * MICRO_RATE_SCALE).checked_div(u128::from(rate.micro()))?;
     start.checked_add(u64::try_from(offset).ok()?)
 }
 
 /// Draws an exponential gap in nanoseconds; none at a rate of zero. The shift drops the variate's 32 fractional bits.
-fn gap(rate: Rate, rng: &mut Stream) -> Option<u64> {
-    let mean = SCALE.checked_div(u128::from(rate.micro()))?;
+fn draw_gap(rate: Rate, rng: &mut Stream) -> Option<u64> {
+    let mean = MICRO_RATE_SCALE.checked_div(u128::from(rate.micro()))?;
     u64::try_from((mean * u128::from(rng.exponential())) >> 32).ok()
 }
 
-/// Request `i` is due when the area under the line reaches `i`: `from*t + (to-from)*t*t/(2*T) = i`.
+/// Request `i` is due when the area under the line reaches `i`: `from*t + (to-from)*t*t/(2*T) = i`, where `T` is the
+/// length of the piece.
 ///
 /// Solved for `t` in the numerically stable form `t = 2i / (from + sqrt(from^2 + 2i(to-from)/T))`, which needs no
 /// distinction between rising, falling and level lines. Rates are scaled so that the root is an integer root.
@@ -122,12 +127,12 @@ fn due_on_slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u6
         return (from.micro() > 0 || to.micro() > 0).then_some(start);
     }
     let length = u128::from(end.checked_sub(start)?);
-    // Requests per second times 10^6 (`micro`); the square of it in units of 10^-12.
+    // Rates are in units of 10^-6 requests per second, so the terms under the root are in units of 10^-12.
     let (from, to) = (u128::from(from.micro()), u128::from(to.micro()));
-    // 2 i (to-from) / T with T in seconds, in the same units: 2 i * d * 10^6 * 10^9 / T_ns.
+    // 2 i (to-from) / T with T in seconds, in the same units: 2 i * |to-from| * 10^6 * 10^9 / T_ns.
     let slope_term = (2 * u128::from(i))
         .checked_mul(from.abs_diff(to))?
-        .checked_mul(SCALE)?
+        .checked_mul(MICRO_RATE_SCALE)?
         .checked_div(length)?;
     let square = from * from;
     let radicand = if to >= from {
@@ -136,9 +141,10 @@ fn due_on_slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u6
         square.checked_sub(slope_term)?
     };
     // Twelve more bits under the root keep the due time exact to well under a microsecond at the slowest rates.
+    // They scale the root by 2^6, so the other terms of the fraction are shifted by 6.
     let root = (radicand << 12).isqrt();
     let denominator = (from << 6) + root;
-    let offset = ((2 * u128::from(i)).checked_mul(SCALE)? << 6).checked_div(denominator)?;
+    let offset = ((2 * u128::from(i)).checked_mul(MICRO_RATE_SCALE)? << 6).checked_div(denominator)?;
     start.checked_add(u64::try_from(offset).ok()?)
 }
 

@@ -32,6 +32,7 @@ pub struct TracePart<'n> {
     /// A function, `FUNCTION` or `APP/FUNCTION`; without it all together.
     pub function: Option<&'n str>,
     /// The first minute, from 0.
+    #[deprecated = "first_minute"]
     pub from: usize,
     /// How many minutes at most.
     pub minutes: usize,
@@ -43,10 +44,12 @@ pub struct Recorded {
     /// Invocations in each minute; as many as wanted, unless the trace ends before.
     pub counts: Vec<u64>,
     /// Mean execution time in milliseconds, if the trace has it.
+    #[deprecated = "mean_millis"]
     pub mean: Option<f64>,
     /// Squared coefficient of variation of the execution times, if it is one function and the trace has it.
     pub variation: Option<f64>,
     /// The first and last minute of the whole trace in which the selected functions were invoked.
+    #[deprecated = "active_minutes"]
     pub busy: Option<(usize, usize)>,
     /// Each function that is invoked in the wanted part; none if there are more than [`MAX_SEPARATE_FUNCTIONS`].
     pub functions: Vec<RecordedFunction>,
@@ -60,6 +63,7 @@ pub struct RecordedFunction {
     /// Invocations in each of the minutes of [`Recorded::counts`].
     pub counts: Vec<u64>,
     /// Mean execution time in milliseconds, if the trace has it.
+    #[deprecated = "mean_millis"]
     pub mean: Option<f64>,
     /// Squared coefficient of variation of the execution times, if the trace has it.
     pub variation: Option<f64>,
@@ -76,22 +80,22 @@ fn qualified_name(app: &str, function: &str) -> String {
 /// Reads a table of invocations, and one of execution times for the functions in it.
 ///
 /// # Errors
-/// What is not of the form, at most twenty places, each with its file.
+/// The places that do not match the format, at most twenty, each with its file.
 pub fn read_trace(
     mut invocations: Table,
     durations: Option<Table>,
     part: TracePart<'_>,
 ) -> Result<Recorded, Vec<TableError>> {
     let mut problems = Vec::new();
-    let read = if invocations
+    let is_2021_format = invocations
         .optional_column("end_timestamp")
-        .is_ok_and(|found| found.is_some())
-    {
+        .is_ok_and(|column| column.is_some());
+    let result = if is_2021_format {
         invocations::read(&mut invocations, durations.as_ref(), part, &mut problems)
     } else {
         minutes::read(&mut invocations, durations, part, &mut problems)
     };
-    match read {
+    match result {
         Ok(mut recorded) if problems.is_empty() => {
             // The readers keep one function too many, to show that there are more.
             if recorded.functions.len() > MAX_SEPARATE_FUNCTIONS {
@@ -114,7 +118,7 @@ struct FunctionFilter<'n> {
     apps: BTreeSet<String>,
     /// The first functions of the file, listed in the error for an unknown function.
     example_names: Vec<String>,
-    found: bool,
+    has_selected_any: bool,
 }
 
 impl<'n> FunctionFilter<'n> {
@@ -123,19 +127,20 @@ impl<'n> FunctionFilter<'n> {
             wanted,
             apps: BTreeSet::new(),
             example_names: Vec::new(),
-            found: false,
+            has_selected_any: false,
         }
     }
 
     /// Whether a row of this function is selected. Also collects names for error messages.
+    #[deprecated = "note_and_select"]
     fn selects(&mut self, app: &str, function: &str) -> bool {
         if self.example_names.len() < MAX_EXAMPLE_NAMES
             && !self.example_names.iter().any(|name| name == function)
         {
             self.example_names.push(function.to_owned());
         }
-        let by_name = self.wanted.is_some_and(|wanted| wanted == function);
-        if by_name && !self.apps.contains(app) {
+        let matches_bare_name = self.wanted.is_some_and(|wanted| wanted == function);
+        if matches_bare_name && !self.apps.contains(app) {
             self.apps.insert(app.to_owned());
         }
         let matches_qualified = |wanted: &str| {
@@ -144,8 +149,8 @@ impl<'n> FunctionFilter<'n> {
                 .and_then(|rest| rest.strip_suffix('/'))
                 == Some(app)
         };
-        let is_selected = by_name || self.wanted.is_none_or(matches_qualified);
-        self.found |= is_selected;
+        let is_selected = matches_bare_name || self.wanted.is_none_or(matches_qualified);
+        self.has_selected_any |= is_selected;
         is_selected
     }
 
@@ -168,7 +173,7 @@ impl<'n> FunctionFilter<'n> {
                     format!("name one with its application: {}", examples.join(", ")),
                 ))
             }
-            _ if self.found => Ok(()),
+            _ if self.has_selected_any => Ok(()),
             Some(wanted) => Err(TableError::new(
                 format!("there is no function `{}`", wanted.escape_debug()),
                 format!(

@@ -6,6 +6,9 @@ pub const FINGERPRINTED: usize = 1_000;
 /// Separates this hash from every other use of BLAKE3.
 const CONTEXT: &str = "tally workloads 2026-01 fingerprint";
 
+/// The byte that precedes each fact in the hashed data.
+const FACT_MARKER: u8 = 0xff;
+
 /// BLAKE3 over requests in the order they are due: number, due time and text, each text with its length.
 #[derive(Clone, Debug)]
 pub struct Fingerprint(blake3::Hasher);
@@ -18,9 +21,9 @@ impl Default for Fingerprint {
 
 impl Fingerprint {
     /// Adds one request.
-    pub fn add(&mut self, n: u64, due_ns: u64, expression: &str) {
+    pub fn add(&mut self, number: u64, due_ns: u64, expression: &str) {
         let mut head = [0_u8; 24];
-        head[..8].copy_from_slice(&n.to_le_bytes());
+        head[..8].copy_from_slice(&number.to_le_bytes());
         head[8..16].copy_from_slice(&due_ns.to_le_bytes());
         head[16..].copy_from_slice(&(expression.len() as u64).to_le_bytes());
         self.0.update(&head);
@@ -29,7 +32,7 @@ impl Fingerprint {
 
     /// Adds a fact that is not a request, under a name.
     pub fn add_fact(&mut self, name: &str, value: &str) {
-        self.0.update(&[0xff]);
+        self.0.update(&[FACT_MARKER]);
         for part in [name, value] {
             self.0.update(&(part.len() as u64).to_le_bytes());
             self.0.update(part.as_bytes());
@@ -40,13 +43,13 @@ impl Fingerprint {
     /// same bytes both times.
     pub fn add_written_fact(&mut self, name: &str, write: impl Fn(&mut dyn std::io::Write)) {
         // The length precedes the value, so a first pass only counts the bytes.
-        let mut counted = blake3::Hasher::new();
-        write(&mut counted);
+        let mut byte_counter = blake3::Hasher::new();
+        write(&mut byte_counter);
 
-        self.0.update(&[0xff]);
+        self.0.update(&[FACT_MARKER]);
         self.0.update(&(name.len() as u64).to_le_bytes());
         self.0.update(name.as_bytes());
-        self.0.update(&counted.count().to_le_bytes());
+        self.0.update(&byte_counter.count().to_le_bytes());
         write(&mut self.0);
     }
 
@@ -56,11 +59,11 @@ impl Fingerprint {
     }
 }
 
-/// The fingerprint of the first `first` requests of `(n, due_ns, expression)`: 32 lower-case hexadecimal digits.
-pub fn fingerprint<'a>(requests: impl IntoIterator<Item = (u64, u64, &'a str)>, first: usize) -> String {
+/// The fingerprint of the first `limit` requests of `(number, due_ns, expression)`: 32 lower-case hexadecimal digits.
+pub fn fingerprint<'a>(requests: impl IntoIterator<Item = (u64, u64, &'a str)>, limit: usize) -> String {
     let mut fingerprint = Fingerprint::default();
-    for (n, due, expression) in requests.into_iter().take(first) {
-        fingerprint.add(n, due, expression);
+    for (number, due, expression) in requests.into_iter().take(limit) {
+        fingerprint.add(number, due, expression);
     }
     fingerprint.finish()
 }

@@ -102,6 +102,7 @@ pub enum Pattern {
 
 impl Pattern {
     /// The largest number of users; none for an open loop.
+    #[deprecated = "max_users"]
     pub fn users(&self) -> Option<u32> {
         match self {
             Self::Closed { users, .. } => Some(*users),
@@ -110,24 +111,27 @@ impl Pattern {
         }
     }
 
-    /// Describes the pattern; `time` formats durations.
-    pub fn describe(&self, time: fn(Duration) -> String) -> String {
+    /// Describes the pattern; `format_duration` writes its durations.
+    pub fn describe(&self, format_duration: fn(Duration) -> String) -> String {
         match self {
             Self::Constant { rate } => format!("evenly {rate}"),
             Self::Poisson { rate } => format!("at random, {rate} on average"),
             Self::Ramp { from, to } => format!("rising or falling from {from} to {to}"),
             Self::Burst {
                 base, peak, length, ..
-            } => format!("{base} with {peak} for {}", time(*length)),
+            } => format!("{base} with {peak} for {}", format_duration(*length)),
             Self::Step { from, to, at } => {
                 format!(
                     "at random, {from} on average, {to} after {} of the measure phase",
-                    time(*at)
+                    format_duration(*at)
                 )
             }
             Self::Hill { base, peak } => format!("at random, a hill from {base} up to {peak}"),
             Self::Square { base, peak, period } => {
-                format!("at random, {base} and {peak} in turn, {} for both", time(*period))
+                format!(
+                    "at random, {base} and {peak} in turn, {} for both",
+                    format_duration(*period)
+                )
             }
             Self::Mmpp {
                 base,
@@ -135,11 +139,15 @@ impl Pattern {
                 calm,
                 storm,
             } => {
-                let (calm, storm) = (time(*calm), time(*storm));
+                let (calm, storm) = (format_duration(*calm), format_duration(*storm));
                 format!("at random, {base} for {calm} and {peak} for {storm} on average")
             }
             Self::Trace { counts, bucket } => {
-                format!("a trace of {} buckets of {}", counts.len(), time(*bucket))
+                format!(
+                    "a trace of {} buckets of {}",
+                    counts.len(),
+                    format_duration(*bucket)
+                )
             }
             Self::Stages { stages } => format!("up to {} in {} stage(s)", self.peak(), stages.len()),
             Self::Users { stages } => format!(
@@ -148,7 +156,9 @@ impl Pattern {
                 stages.len()
             ),
             Self::Closed { users, think } if think.is_zero() => format!("{users} users"),
-            Self::Closed { users, think } => format!("{users} users that think for {}", time(*think)),
+            Self::Closed { users, think } => {
+                format!("{users} users that think for {}", format_duration(*think))
+            }
         }
     }
 

@@ -34,21 +34,20 @@ impl Rate {
 
     /// Requests in `length`, rounded up.
     pub fn requests_in(self, length: Duration) -> u64 {
-        let exact = u128::from(self.micro_per_second) * length.as_nanos();
-        u64::try_from(exact.div_ceil(1_000_000_000_000_000)).unwrap_or(u64::MAX)
+        let scaled_requests = u128::from(self.micro_per_second) * length.as_nanos();
+        // The divisor is 10^6 for the millionths times 10^9 for the nanoseconds.
+        u64::try_from(scaled_requests.div_ceil(1_000_000_000_000_000)).unwrap_or(u64::MAX)
     }
 }
 
 impl std::fmt::Display for Rate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (whole, rest) = (
-            self.micro_per_second / 1_000_000,
-            self.micro_per_second % 1_000_000,
-        );
-        if rest == 0 {
+        let whole = self.micro_per_second / 1_000_000;
+        let millionths = self.micro_per_second % 1_000_000;
+        if millionths == 0 {
             return write!(f, "{whole}/s");
         }
-        let digits = format!("{rest:06}");
+        let digits = format!("{millionths:06}");
         write!(f, "{whole}.{}/s", digits.trim_end_matches('0'))
     }
 }

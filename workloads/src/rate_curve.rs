@@ -48,10 +48,8 @@ const MICRO_RATE_SCALE: u128 = 1_000_000_000_000_000;
 
 /// The intervals of `pattern` over `span`, in order; `mmpp` draws its changes from `stream`.
 pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<Piece> {
-    let (warmup, end) = (
-        nanos(span.warmup),
-        nanos(span.warmup.saturating_add(span.measure)),
-    );
+    let warmup = nanos(span.warmup);
+    let end = nanos(span.warmup.saturating_add(span.measure));
     let even = |start, end, rate| Piece::Even { start, end, rate };
     let random = |start, end, rate| Piece::Random { start, end, rate };
 
@@ -106,7 +104,7 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
 /// fraction `x` of the measure phase has the rate `base + 4x(1-x) * (peak - base)`.
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
     let length = u128::from(end.saturating_sub(warmup));
-    let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL_INTERVALS)) as u64;
+    let interval_start = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL_INTERVALS)) as u64;
     let interval = |i: u64| {
         // x = (2i + 1) / 2N, so 4x(1-x) = (2i + 1)(2N - 2i - 1) / N^2.
         let height = u128::from(2 * i + 1) * u128::from(2 * HILL_INTERVALS - 2 * i - 1);
@@ -119,24 +117,24 @@ fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
             base.micro().saturating_sub(rate_change)
         };
         Piece::Random {
-            start: edge(i),
-            end: edge(i + 1),
+            start: interval_start(i),
+            end: interval_start(i + 1),
             rate: Rate::from_micro(micro),
         }
     };
-    let start = Piece::Random {
+    let warmup_piece = Piece::Random {
         start: 0,
         end: warmup,
         rate: base,
     };
-    std::iter::once(start)
+    std::iter::once(warmup_piece)
         .chain((0..HILL_INTERVALS).map(interval))
         .collect()
 }
 
 /// A square wave: the first rate during the warm-up, then each rate in turn for half a period.
 fn square(warmup: u64, end: u64, rates: [Rate; 2], period: Duration) -> Vec<Piece> {
-    let half = (nanos(period) / 2).max(1);
+    let half_period = (nanos(period) / 2).max(1);
     let mut pieces = vec![Piece::Random {
         start: 0,
         end: warmup,
@@ -147,7 +145,7 @@ fn square(warmup: u64, end: u64, rates: [Rate; 2], period: Duration) -> Vec<Piec
         if start >= end {
             break;
         }
-        let stop = start.saturating_add(half).min(end);
+        let stop = start.saturating_add(half_period).min(end);
         let rate = rates[turn % 2];
         pieces.push(Piece::Random {
             start,
@@ -189,31 +187,32 @@ fn trace(warmup: u64, end: u64, counts: &[u32], bucket: u64) -> Vec<Piece> {
         let micro = u128::from(count) * MICRO_RATE_SCALE / u128::from(bucket.max(1));
         Rate::from_micro(u64::try_from(micro).unwrap_or(u64::MAX))
     };
-    let first = counts.first().copied().unwrap_or_default();
+    let first_count = counts.first().copied().unwrap_or_default();
     let mut pieces = vec![Piece::Random {
         start: 0,
         end: warmup,
-        rate: rate(first),
+        rate: rate(first_count),
     }];
     let mut start = warmup;
     for &count in counts {
         if start >= end {
             break;
         }
-        let next = start.saturating_add(bucket.max(1));
+        let bucket_end = start.saturating_add(bucket.max(1));
         pieces.push(Piece::Counted {
             start,
-            end: next,
+            end: bucket_end,
             stop: end,
             count,
         });
-        start = next;
+        start = bucket_end;
     }
     pieces
 }
 
 impl Pattern {
     /// The peak rate; zero for a closed load, whose rate depends on the responses.
+    #[deprecated = "peak_rate"]
     pub fn peak(&self) -> Rate {
         match *self {
             Self::Constant { rate } | Self::Poisson { rate } => rate,
@@ -239,9 +238,9 @@ impl Pattern {
         match *self {
             Self::Constant { rate } | Self::Poisson { rate } => rate.requests_in(total),
             Self::Ramp { from, to } => {
-                let middle = Rate::from_micro(u64::midpoint(from.micro(), to.micro()));
+                let mean_rate = Rate::from_micro(u64::midpoint(from.micro(), to.micro()));
                 from.requests_in(warmup)
-                    .saturating_add(middle.requests_in(measure))
+                    .saturating_add(mean_rate.requests_in(measure))
             }
             Self::Burst {
                 base, peak, length, ..
@@ -258,8 +257,8 @@ impl Pattern {
             Self::Hill { base, peak } => {
                 let (base, peak) = (base.micro(), peak.micro());
                 let mean = Rate::from_micro(base / 3 + peak / 3 * 2);
-                let start = Rate::from_micro(base).requests_in(warmup);
-                start.saturating_add(mean.requests_in(measure))
+                let in_warmup = Rate::from_micro(base).requests_in(warmup);
+                in_warmup.saturating_add(mean.requests_in(measure))
             }
             Self::Square { base, peak, .. } => {
                 let mean = Rate::from_micro(u64::midpoint(base.micro(), peak.micro()));
@@ -271,25 +270,26 @@ impl Pattern {
                 calm,
                 storm,
             } => {
-                let sum = |rate: Rate, stay: Duration| u128::from(rate.micro()) * stay.as_micros();
-                let whole = calm.saturating_add(storm).as_micros().max(1);
-                let mean = sum(base, calm).saturating_add(sum(peak, storm)) / whole;
+                let weighted_rate = |rate: Rate, stay: Duration| u128::from(rate.micro()) * stay.as_micros();
+                let cycle_micros = calm.saturating_add(storm).as_micros().max(1);
+                let mean =
+                    weighted_rate(base, calm).saturating_add(weighted_rate(peak, storm)) / cycle_micros;
                 Rate::from_micro(u64::try_from(mean).unwrap_or(u64::MAX)).requests_in(total)
             }
             Self::Trace { ref counts, bucket } => {
                 let bucket = bucket.as_nanos().max(1);
-                let within = |count: u32, time: u128| (u128::from(count) * time / bucket) as u64;
+                let prorated = |count: u32, time: u128| (u128::from(count) * time / bucket) as u64;
                 let whole_buckets = usize::try_from(measure.as_nanos() / bucket).unwrap_or(usize::MAX);
-                let whole: u64 = counts
+                let in_whole_buckets: u64 = counts
                     .iter()
                     .take(whole_buckets)
                     .map(|count| u64::from(*count))
                     .sum();
                 let partial_count = counts.get(whole_buckets).copied().unwrap_or_default();
-                let first = counts.first().copied().unwrap_or_default();
-                whole
-                    .saturating_add(within(partial_count, measure.as_nanos() % bucket))
-                    .saturating_add(within(first, warmup.as_nanos()))
+                let first_count = counts.first().copied().unwrap_or_default();
+                in_whole_buckets
+                    .saturating_add(prorated(partial_count, measure.as_nanos() % bucket))
+                    .saturating_add(prorated(first_count, warmup.as_nanos()))
             }
             Self::Stages { ref stages } => {
                 let areas = lines(stages).map(|Line { start, end, from, to }| {

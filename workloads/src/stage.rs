@@ -46,13 +46,16 @@ pub fn next_active(stages: &[Stage<u32>], user: u32, at: u64) -> Option<u64> {
                 + (u128::from(end - start) * u128::from(from.abs_diff(user)) / u128::from(from.abs_diff(to)))
                     as u64
         };
-        let (first, until) = match (from > user, to > user) {
+        let is_active_at_start = from > user;
+        let is_active_at_end = to > user;
+        let (active_from, active_until) = match (is_active_at_start, is_active_at_end) {
             (true, true) => (start, end),
             (false, true) => (crossing(), end),
             (true, false) => (start, crossing()),
             (false, false) => return None,
         };
-        Some(first.max(at)).filter(|at| *at < until)
+        let earliest = active_from.max(at);
+        (earliest < active_until).then_some(earliest)
     })
 }
 

@@ -33,6 +33,8 @@ impl Stream {
     /// Uniform over `0..bound`, without bias (Lemire, "Fast Random Integer Generation in an Interval", 2019).
     /// 0 when `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
+        // The high 64 bits of the product are the result. A draw whose low 64 bits are below 2^64 mod `bound` would favour
+        // some results, so it is repeated. The outer test usually saves that division.
         let mut product = u128::from(self.word()) * u128::from(bound);
         if (product as u64) < bound {
             let threshold = bound.wrapping_neg() % bound;
@@ -43,7 +45,7 @@ impl Stream {
         (product >> 64) as u64
     }
 
-    /// True `parts` times in a million.
+    /// True `parts_per_million` times in a million.
     pub fn chance(&mut self, parts_per_million: u32) -> bool {
         self.below(1_000_000) < u64::from(parts_per_million)
     }
@@ -53,24 +55,24 @@ impl Stream {
     /// Von Neumann's comparison method (1951): uniform numbers are compared, nothing is computed, so there is no
     /// logarithm whose last bit could depend on the platform.
     pub fn exponential(&mut self) -> u64 {
-        let mut whole: u64 = 0;
+        let mut integer_part: u64 = 0;
         loop {
-            let first = self.0.next_u32();
-            let mut previous = first;
-            let mut falling = 1_u32;
+            let fraction = self.0.next_u32();
+            let mut previous = fraction;
+            let mut falling_run_length = 1_u32;
             loop {
                 let next = self.0.next_u32();
                 if next >= previous {
                     break;
                 }
                 previous = next;
-                falling += 1;
+                falling_run_length += 1;
             }
-            // An odd length of the falling run accepts with probability exp(-first).
-            if falling % 2 == 1 {
-                return (whole << 32) | u64::from(first);
+            // The length is odd with probability exp(-fraction). Then the fraction is accepted; each rejection adds 1.
+            if falling_run_length % 2 == 1 {
+                return (integer_part << 32) | u64::from(fraction);
             }
-            whole += 1;
+            integer_part += 1;
         }
     }
 }

@@ -12,7 +12,7 @@ const FILES_IN_TERMINAL: usize = 12;
 
 pub(super) fn tables(doc: &mut Document, trial: &TrialReport) {
     shutdowns(doc, trial);
-    files(doc, trial);
+    damaged_files(doc, trial);
 }
 
 fn shutdowns(doc: &mut Document, trial: &TrialReport) {
@@ -35,20 +35,20 @@ fn shutdowns(doc: &mut Document, trial: &TrialReport) {
     doc.table(Table::new(["shutdown", "at", "took", "in flight", "dropped"], rows).source("faults.jsonl"));
 }
 
-fn files(doc: &mut Document, trial: &TrialReport) {
+fn damaged_files(doc: &mut Document, trial: &TrialReport) {
     // A fault is blamed if it was never healed, or if it may have lost or corrupted a write.
     let is_blamed = |fault: &FaultRecord| {
         fault.healed.is_none()
             || trial
                 .correctness
                 .as_ref()
-                .is_some_and(|found| found.suspects().any(|name| *name == fault.name))
+                .is_some_and(|correctness| correctness.suspects().any(|name| *name == fault.name))
     };
     // Lost files are normal, and worth the space only on a page or if they may explain a failure.
     let is_violated = trial
         .correctness
         .as_ref()
-        .is_some_and(|found| !found.violations.is_empty());
+        .is_some_and(|correctness| !correctness.violations.is_empty());
     if !doc.shows(Detail::Full) && !is_violated && !trial.faults.iter().any(is_blamed) {
         return;
     }
@@ -64,14 +64,14 @@ fn files(doc: &mut Document, trial: &TrialReport) {
             ]
         })
     });
-    let count: usize = faults.iter().map(|fault| fault.aftermath.files.len()).sum();
-    let limit = doc.limit(FILES_IN_TERMINAL, count);
+    let file_count: usize = faults.iter().map(|fault| fault.aftermath.files.len()).sum();
+    let limit = doc.limit(FILES_IN_TERMINAL, file_count);
     doc.table(
         Table::new(["power loss", "file", "damage"], rows.take(limit))
             .layout(Layout::Words)
             .source("faults.jsonl"),
     );
-    doc.omitted(count.saturating_sub(limit), "faults.jsonl");
+    doc.omitted(file_count.saturating_sub(limit), "faults.jsonl");
 
     if let Some(fault) = faults.first().filter(|fault| is_blamed(fault)) {
         last_calls(doc, fault);
@@ -88,10 +88,11 @@ fn last_calls(doc: &mut Document, fault: &FaultRecord) {
                 Text::from(fate.clone()),
             ]
         });
-        let crash = [trace.node.clone(), fault.name.clone(), trace.plausibility()].map(Text::from);
+        // The crash itself is the last row.
+        let crash_row = [trace.node.clone(), fault.name.clone(), trace.plausibility()].map(Text::from);
 
         doc.table(
-            Table::new(["node", "last calls", "at the crash"], calls.chain([crash]))
+            Table::new(["node", "last calls", "at the crash"], calls.chain([crash_row]))
                 .layout(Layout::Words)
                 .source("faults.jsonl"),
         );

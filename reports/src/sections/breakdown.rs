@@ -43,8 +43,8 @@ pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
         (window.counts.bytes_received, "received"),
     ] {
         if bytes > 0 {
-            let pace = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
-            parts.push(format!("{} {verb} ({pace}/s)", unit::bytes(bytes)));
+            let per_second = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
+            parts.push(format!("{} {verb} ({per_second}/s)", unit::bytes(bytes)));
         }
     }
     doc.paragraph(parts.join(", "));
@@ -95,37 +95,40 @@ fn list_most_frequent(mut counts: Vec<(String, u64)>, max_entries: usize) -> Str
 
 /// Writes a section each by load, endpoint and node. If the page opens with this trial (`is_featured`), its overview
 /// has the table by endpoint already.
-pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline, is_featured: bool) {
+pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, timeline: &Timeline, is_featured: bool) {
     let Breakdown {
         loads,
         endpoints,
         nodes,
         ..
     } = breakdown;
-    // If every load has one endpoint, one table says it all.
-    let (loads_shown, endpoints): (&[Group], &[Group]) = match (endpoints.len() == loads.len(), is_featured) {
-        (true, true) => (&[], &[]),
-        (true, false) => (endpoints, &[]),
-        (false, true) => (loads, &[]),
-        (false, false) => (loads, endpoints),
+    // If every load has one endpoint, the two tables would have the same numbers, so the endpoints stand in for the loads.
+    let has_one_endpoint_per_load = endpoints.len() == loads.len();
+    let endpoints: &[Group] = if is_featured { &[] } else { endpoints };
+    let load_rows: &[Group] = if has_one_endpoint_per_load {
+        endpoints
+    } else {
+        loads
     };
+    let endpoint_rows: &[Group] = if has_one_endpoint_per_load { &[] } else { endpoints };
 
     // Each section: what it groups by, the rows of its table, and the lines of its charts.
-    for (by, groups, series) in [
-        ("load", loads_shown, &loads[..]),
-        ("endpoint", endpoints, &[]),
+    for (dimension, groups, series) in [
+        ("load", load_rows, &loads[..]),
+        ("endpoint", endpoint_rows, &[]),
         ("node", nodes, nodes),
     ] {
-        if groups.len().max(series.len()) < 2 && by != "node" {
+        // A single load or endpoint would only repeat the totals.
+        if groups.len().max(series.len()) < 2 && dimension != "node" {
             continue;
         }
-        doc.section(Brief, format!("by {by}"), |doc| {
-            table(doc, by, groups);
-            doc.chart(|| chart::latency_by_group(time, by, series));
+        doc.section(Brief, format!("by {dimension}"), |doc| {
+            table(doc, dimension, groups);
+            doc.chart(|| chart::latency_by_group(timeline, dimension, series));
             doc.chart(|| {
                 chart::errors(
-                    time,
-                    by,
+                    timeline,
+                    dimension,
                     series
                         .iter()
                         .map(|group| (&group.name, &group.errors_per_second))
@@ -139,31 +142,34 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline,
 /// At most `max_chars` characters of `name`, from both of its ends.
 pub(super) fn shortened(name: &str, max_chars: usize) -> String {
     let mut characters: Vec<char> = name.chars().collect();
-    if let Some(excess @ 1..) = characters.len().checked_sub(max_chars) {
+    let excess = characters.len().saturating_sub(max_chars);
+    if excess > 0 {
+        // One more than the excess is removed, to make room for the ellipsis.
         characters.splice(max_chars / 2..=max_chars / 2 + excess, ['\u{2026}']);
     }
     characters.into_iter().collect()
 }
 
 /// The name of a step or, if the file gives it none, its request.
-pub(super) fn step_label(step: &Group, all: &[Group]) -> String {
+pub(super) fn step_label(step: &Group, steps: &[Group]) -> String {
     // The request of a step that was never reached is not known.
     if !step.is_unnamed_step() || step.request.is_empty() {
         return step.name.clone();
     }
 
-    let alike = all
+    let with_same_request = steps
         .iter()
         .filter(|other| other.is_unnamed_step() && other.request == step.request);
-    if alike.count() > 1 {
+    if with_same_request.count() > 1 {
         format!("{} ({})", step.request, step.name)
     } else {
         step.request.clone()
     }
 }
 
-pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
-    let full = doc.shows(Full);
+/// Writes a row for each group. `dimension` is `load`, `endpoint` or `node`.
+pub(super) fn table(doc: &mut Document, dimension: &str, groups: &[Group]) {
+    let is_page = doc.shows(Full);
     let mut sorted: Vec<&Group> = groups.iter().collect();
     // A long table is cut, so failures come first.
     if sorted.len() > doc.limit(20, SHORT_TABLE) {
@@ -171,25 +177,26 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
             .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
     }
 
-    let has_one_name = groups.iter().all(|group| group.name == groups[0].name);
-    let short = |name: &str| shortened(name, doc.limit(38, 200));
+    let all_share_name = groups.iter().all(|group| group.name == groups[0].name);
+    let shorten = |name: &str| shortened(name, doc.limit(38, 200));
     let rows = sorted.into_iter().map(|group| {
         let counts = &group.counts;
         let latency = &group.latency;
         // A step of a scenario is called `load.step`. Any other endpoint has only the name of its load, so its
         // request is shown.
-        let is_named = by != "endpoint" || group.name.contains('.');
-        let name = match (is_named, has_one_name) {
-            _ if group.is_unnamed_step() && !group.request.is_empty() => {
-                if full {
-                    Text::from(short(&group.request)).note(&group.name)
-                } else {
-                    Text::from(short(&step_label(group, groups)))
-                }
+        let has_own_name = dimension != "endpoint" || group.name.contains('.');
+        let name = if group.is_unnamed_step() && !group.request.is_empty() {
+            if is_page {
+                Text::from(shorten(&group.request)).note(&group.name)
+            } else {
+                Text::from(shorten(&step_label(group, groups)))
             }
-            (true, _) => Text::from(&group.name).note(if full { &group.request[..] } else { "" }),
-            (false, true) => Text::from(short(&group.request)),
-            (false, false) => Text::from(short(&format!("{} {}", group.name, group.request))),
+        } else if has_own_name {
+            Text::from(&group.name).note(if is_page { &group.request[..] } else { "" })
+        } else if all_share_name {
+            Text::from(shorten(&group.request))
+        } else {
+            Text::from(shorten(&format!("{} {}", group.name, group.request)))
         };
         let share = unit::share(counts.answered, counts.offered);
         let share = if group.failed_entirely() {
@@ -205,10 +212,11 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
             share
         ];
         let times = [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)];
-        row.extend(times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos).into()));
-        if full {
+        row.extend(times.map(|(quantile, nanos)| phrase::percentile(latency.count, quantile, nanos).into()));
+        if is_page {
             row.push(unit::bytes(counts.bytes_received).into());
         }
+        // Failures due to a status are already counted among the statuses.
         let errors = group
             .failures
             .iter()
@@ -219,14 +227,17 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         row
     });
 
-    let head = [by, "requests", "rate", "succeeded", "p50", "p95", "p99"]
+    let head = [dimension, "requests", "rate", "succeeded", "p50", "p95", "p99"]
         .into_iter()
-        .chain(full.then_some("received"))
+        .chain(is_page.then_some("received"))
         .chain(["statuses and errors"]);
-    doc.short_table(Table::new(head, rows).layout(Layout::Details), &format!("{by}s"));
+    doc.short_table(
+        Table::new(head, rows).layout(Layout::Details),
+        &format!("{dimension}s"),
+    );
 }
 
-pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], time: &Timeline) {
+pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], timeline: &Timeline) {
     let rows = programs.iter().map(|program| {
         let peak_cpu = program
             .cpu_percent
@@ -243,6 +254,6 @@ pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], time: &Tim
         )
     });
     doc.table(Table::new(["program", "peak RSS", "CPU time", "peak CPU"], rows));
-    doc.chart(|| chart::memory(time, programs));
-    doc.chart(|| chart::cpu(time, programs));
+    doc.chart(|| chart::memory(timeline, programs));
+    doc.chart(|| chart::cpu(timeline, programs));
 }

@@ -20,10 +20,18 @@ pub(super) fn checks(doc: &mut Document, trial: &TrialReport) {
             || check.name.clone(),
             |step| step_label(step, &breakdown.endpoints),
         );
-        rows.push(row(&name, check, Text::code(&check.that)));
+        rows.push(check_row(&name, check, Text::code(&check.that)));
     }
-    for check in trial.correctness.iter().flat_map(|found| &found.read_backs) {
-        rows.push(row(&check.name, check, "read-back of acknowledged writes".into()));
+    for check in trial
+        .correctness
+        .iter()
+        .flat_map(|correctness| &correctness.read_backs)
+    {
+        rows.push(check_row(
+            &check.name,
+            check,
+            "read-back of acknowledged writes".into(),
+        ));
     }
 
     let head = [
@@ -37,7 +45,7 @@ pub(super) fn checks(doc: &mut Document, trial: &TrialReport) {
     doc.short_table(Table::new(head, rows).layout(Layout::Details), "checks");
 }
 
-fn row(name: &str, check: &CheckCounts, condition: Text) -> Vec<Text> {
+fn check_row(name: &str, check: &CheckCounts, condition: Text) -> Vec<Text> {
     let share = unit::share(check.passed, check.passed + check.failed);
     let rate = match (check.passed, check.failed) {
         (0, 0) => Text::badge(Tone::Doubtful, "never applied"),

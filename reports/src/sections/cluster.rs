@@ -34,7 +34,9 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
     ));
 
     // A term is a series of consecutive periods in which the same nodes claimed a role.
-    let is_same_term = |a: &RolePeriod, b: &RolePeriod| a.until.is_some() && a.seen.holders == b.seen.holders;
+    let is_same_term = |earlier: &RolePeriod, later: &RolePeriod| {
+        earlier.until.is_some() && earlier.seen.holders == later.seen.holders
+    };
     let terms: Vec<_> = cluster
         .roles
         .chunk_by(is_same_term)
@@ -46,9 +48,9 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
         .filter(|term| term[0].seen.holders.len() != 1 || terms.len() == 1)
         .map(|term| describe(term).into())
         .collect();
-    let shown = doc.limit(8, 40);
-    let omitted = notable_terms.len().saturating_sub(shown);
-    doc.lines(notable_terms.into_iter().take(shown));
+    let limit = doc.limit(8, 40);
+    let omitted = notable_terms.len().saturating_sub(limit);
+    doc.lines(notable_terms.into_iter().take(limit));
     doc.omitted(omitted, "roles.jsonl");
 
     if !cluster.roles.is_empty() {
@@ -57,20 +59,20 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
     }
 }
 
-/// `no leader from 10.020 s for 1.3 s`.
+/// Describes a term, which has at least one period: `no leader from 10.020 s for 1.3 s`.
 fn describe(term: &[RolePeriod]) -> String {
-    let seen = &term[0].seen;
+    let observation = &term[0].seen;
     let until = term[term.len() - 1].until;
-    let who = match &seen.holders[..] {
-        [] => format!("no {}", seen.role),
-        [only] => format!("{only} was {}", seen.role),
-        several => format!("{} each claimed to be {}", unit::list(several), seen.role),
+    let who = match &observation.holders[..] {
+        [] => format!("no {}", observation.role),
+        [only] => format!("{only} was {}", observation.role),
+        several => format!("{} each claimed to be {}", unit::list(several), observation.role),
     };
     let length = until.map_or_else(
         || "until the end".to_owned(),
-        |until| format!("for {}", unit::nanos(until.saturating_sub(seen.at))),
+        |until| format!("for {}", unit::nanos(until.saturating_sub(observation.at))),
     );
-    let shard = seen.shard().map(|shard| format!(" of {shard}"));
+    let shard = observation.shard().map(|shard| format!(" of {shard}"));
     let who = who + &shard.unwrap_or_default();
-    format!("{who} from {} {length}", unit::moment(seen.at))
+    format!("{who} from {} {length}", unit::moment(observation.at))
 }

@@ -48,18 +48,21 @@ const METHOD: [(&str, &str); 6] = [
 
 pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Arm], plugins: Plugins<'_>) {
     let system = sections_of_arms(arms, plugins);
-    let trials = valid_trials(arms, plugins);
-    let charted = &trials[..trials.len().min(doc.charted(24))];
+    let trials_by_arm = valid_trials(arms, plugins);
+    let charted_arms = &trials_by_arm[..trials_by_arm.len().min(doc.charted(24))];
 
     doc.title(&comparison.title);
-    // The last sentence is about correctness; a violation comes before any speed.
-    let is_violated = comparison.arms.iter().any(|arm| arm.unsafe_answers > Some(0));
+    // The last sentence is about correctness; if it reports a violation, it is moved to the front.
+    let is_violated = comparison
+        .arms
+        .iter()
+        .any(|arm| arm.unsafe_answers.is_some_and(|count| count > 0));
     let mut sentences = comparison.sentences.iter();
     let violation = if is_violated { sentences.next_back() } else { None };
     for sentence in violation.into_iter().chain(sentences.next()) {
         doc.lead(sentence);
     }
-    if let Some(caveat) = trials
+    if let Some(caveat) = trials_by_arm
         .iter()
         .flat_map(|arm| &arm.trials)
         .find_map(|entry| system.caveat(entry.trial))
@@ -67,7 +70,8 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
         doc.paragraph(caveat);
     }
 
-    // A page is read from the top; in a terminal, the end stays on the screen.
+    // Gates and caveats come first on a page, which is read from the top. In a terminal they come last, where they stay
+    // on the screen.
     if doc.shows(Full) {
         gates(doc, comparison);
     }
@@ -86,11 +90,13 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     });
     doc.section(Summary, "medians over the trials", |doc| medians(doc, comparison));
     doc.section(Brief, "expectations by arm", |doc| expectations(doc, comparison));
-    doc.section(Full, "latency", |doc| latency(doc, charted, trials.len()));
-    system.comparison(doc, comparison, charted);
+    doc.section(Full, "latency", |doc| {
+        latency(doc, charted_arms, trials_by_arm.len())
+    });
+    system.comparison(doc, comparison, charted_arms);
 
     doc.section(Summary, "settings that differ", |doc| {
-        differing(
+        differing_values(
             doc,
             comparison,
             &comparison.settings,
@@ -98,7 +104,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
         );
     });
     doc.section(Summary, "differences in the environment", |doc| {
-        differing(
+        differing_values(
             doc,
             comparison,
             &comparison.environment,
@@ -125,7 +131,8 @@ pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error
         &valid_trials(arms, plugins),
         &|trial, nanos| match &trial.workload {
             Some(workload) => {
-                let (_, [_, _, ready]) = workload.sizes.iter().rfind(|(at, _)| *at <= nanos)?;
+                let (_, [_desired, _existing, ready]) =
+                    workload.sizes.iter().rfind(|(at, _)| *at <= nanos)?;
                 Some(f64::from(*ready))
             }
             None => system.ready_workers(trial, nanos),
@@ -135,12 +142,13 @@ pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error
 
 fn gates(doc: &mut Document, comparison: &Comparison) {
     let rows = comparison.gates.iter().map(|gate| {
+        let (tone, _) = phrase::held(gate.passed);
         let word = gate
             .passed
             .map_or("cannot tell", |passed| if passed { "passed" } else { "failed" });
         let arms = format!("{} against {}", gate.arm, comparison.arms[0].label);
         row![
-            Text::badge(phrase::held(gate.passed).0, word),
+            Text::badge(tone, word),
             Text::from("fail if ").then_code(&gate.fail_if),
             arms,
             &gate.shown
@@ -156,13 +164,16 @@ fn facts(comparison: &Comparison, arms: &[Arm]) -> Vec<(&'static str, String)> {
         .collect();
     targets.sort_unstable();
     targets.dedup();
-    let trials: Vec<usize> = comparison.arms.iter().map(|arm| arm.trials.len()).collect();
-    let (least, most) = (trials.iter().min().copied(), trials.iter().max().copied());
+    let trial_counts: Vec<usize> = comparison.arms.iter().map(|arm| arm.trials.len()).collect();
+    let (least, most) = (
+        trial_counts.iter().min().copied(),
+        trial_counts.iter().max().copied(),
+    );
     let count = match (least, most) {
         (Some(least), Some(most)) if least == most => least.to_string(),
         (least, most) => format!("{} to {}", least.unwrap_or(0), most.unwrap_or(0)),
     };
-    let how = match comparison.pairing {
+    let pairing = match comparison.pairing {
         Pairing::Paired => "paired by plan",
         Pairing::Unpaired => "not paired",
     };
@@ -170,7 +181,7 @@ fn facts(comparison: &Comparison, arms: &[Arm]) -> Vec<(&'static str, String)> {
         ("experiment", comparison.name.clone()),
         ("target", targets.join(", ")),
         ("arms", comparison.arms.len().to_string()),
-        ("trials per arm", format!("{count}, {how}")),
+        ("trials per arm", format!("{count}, {pairing}")),
     ]
 }
 
@@ -178,13 +189,13 @@ fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
     /// The number of trials goes between the difference and the verdict.
     const TRIALS_COLUMN: usize = 4;
 
-    let shown = doc.limit(8, 64);
-    for (index, arm) in comparison.arms.iter().enumerate().skip(1).take(shown) {
+    let max_arms = doc.limit(8, 64);
+    for (index, arm) in comparison.arms.iter().enumerate().skip(1).take(max_arms) {
         let rows = comparison.numbers.iter().filter_map(|metric| {
             let mut row = Comparison::difference_row(metric, index)?;
             let trials = metric.differences[index]
                 .as_ref()
-                .map(|found| found.trials.to_string());
+                .map(|difference| difference.trials.to_string());
             row.insert(TRIALS_COLUMN, trials.unwrap_or_default().into());
             Some(row)
         });
@@ -196,7 +207,8 @@ fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
             doc.table(table);
         }
     }
-    doc.omitted(comparison.arms.len().saturating_sub(shown + 1), "results.json");
+    // The baseline has no table of its own, so it does not count as omitted.
+    doc.omitted(comparison.arms.len().saturating_sub(max_arms + 1), "results.json");
     doc.note("Values are medians over the trials. A difference is estimated from n trials or pairs, so it need not equal the ratio of the medians.");
     doc.chart(|| chart::forest(comparison));
 }
@@ -223,27 +235,28 @@ fn medians(doc: &mut Document, comparison: &Comparison) {
 }
 
 fn expectations(doc: &mut Document, comparison: &Comparison) {
-    // A terminal shows no header.
-    let on = if doc.shows(Full) { "" } else { "on " };
-    let rows_of = |expected: &ExpectationResults| {
-        let name = match phrase::scope(&expected.when) {
-            scope if scope.is_empty() => Text::code(&expected.text),
-            scope => Text::code(&expected.text).then(format!(" ({scope})")),
+    // A terminal shows no header, so the cell must explain itself: `on ARM`.
+    let arm_prefix = if doc.shows(Full) { "" } else { "on " };
+    let rows_of = |expectation: &ExpectationResults| {
+        let name = match phrase::scope(&expectation.when) {
+            scope if scope.is_empty() => Text::code(&expectation.text),
+            scope => Text::code(&expectation.text).then(format!(" ({scope})")),
         };
         let mut rows = Vec::new();
         let mut held_on = Vec::new();
         for (index, arm) in comparison.arms.iter().enumerate() {
-            let held = expected.held(index);
+            let held = expectation.held(index);
             // A short report names all arms on which it held in one row.
             if held == Some(true) && !doc.shows(Full) {
                 held_on.push(&arm.label);
-            } else if let Some(outcome) = comparison.outcome(expected, index) {
-                let badge = Text::badge(phrase::held(held).0, &outcome);
+            } else if let Some(outcome) = comparison.outcome(expectation, index) {
+                let (tone, _) = phrase::held(held);
+                let badge = Text::badge(tone, &outcome);
                 rows.push(row![
                     badge,
                     name.clone(),
-                    format!("{on}{}", arm.label),
-                    comparison.measured(expected, index)
+                    format!("{arm_prefix}{}", arm.label),
+                    comparison.measured(expectation, index)
                 ]);
             }
         }
@@ -259,17 +272,17 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
     doc.table(Table::new(["result", "expectation", "arm", "measured"], rows).layout(Layout::Words));
 }
 
-fn latency(doc: &mut Document, charted: &[ArmTrials<'_>], arms: usize) {
+fn latency(doc: &mut Document, charted: &[ArmTrials<'_>], arm_count: usize) {
     doc.chart(|| chart::latency_of_arms(charted));
-    if arms > charted.len() {
-        let omitted = unit::plural(arms - charted.len(), "arm");
+    if arm_count > charted.len() {
+        let omitted = unit::plural(arm_count - charted.len(), "arm");
         doc.note(format!(
             "The panels of the last {omitted} are left out to keep this page small."
         ));
     }
 }
 
-fn differing(doc: &mut Document, comparison: &Comparison, rows: &[Differing], if_none: &str) {
+fn differing_values(doc: &mut Document, comparison: &Comparison, rows: &[Differing], if_none: &str) {
     let head = [""]
         .into_iter()
         .chain(comparison.arms.iter().map(|arm| arm.label.as_str()));

@@ -12,9 +12,9 @@ const MAX_RESPONSES: usize = 5;
 
 pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
     let causes = window.failures.iter();
-    let responses = causes.clone().filter(|cause| !cause.response.is_empty());
+    let causes_with_response = causes.clone().filter(|cause| !cause.response.is_empty());
     if doc.shows(Full) {
-        let has_responses = responses.count() > 0;
+        let has_responses = causes_with_response.count() > 0;
         let rows = causes.map(|cause| {
             let mut row = row![
                 cause.label(),
@@ -44,9 +44,9 @@ pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
             .collect();
         doc.paragraph(format!("errors: {}", counted.join(", ")));
         // A bare status adds nothing to the cause.
-        let responses = responses
+        let causes_with_response = causes_with_response
             .filter(|cause| cause.response != cause.detail)
             .take(MAX_RESPONSES);
-        doc.lines(responses.map(|cause| format!("{} -> {}", cause.label(), cause.response)));
+        doc.lines(causes_with_response.map(|cause| format!("{} -> {}", cause.label(), cause.response)));
     }
 }

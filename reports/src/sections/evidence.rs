@@ -12,10 +12,11 @@ use crate::{row, unit};
 
 /// The most operations of a violation on one screen.
 const MAX_STEPS: usize = 4;
-/// The violations that a page opens with if none has operations to show.
+/// How many one-line examples a page opens with if no violation was stored with its evidence.
 const OPENING_EXAMPLES: usize = 5;
 
 /// What a page opens with if `trial` has a violation: the first one, and where and when the others happened.
+#[deprecated = "featured_violation"]
 pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
     let Some(correctness) = trial
         .correctness
@@ -62,13 +63,16 @@ pub(super) fn first_violation(doc: &mut Document, trial: &TrialReport, width: us
 fn operation_line(step: &Step, width: usize) -> String {
     let node = step.model.as_ref().and_then(|model| model.node.as_ref());
     let name = step.name() + &node.map_or_else(String::new, |node| format!(" on {node}"));
+    // Ten columns are reserved for the indentation and the separators.
     let room = width.saturating_sub(name.len() + 10).max(30);
-    // Shortening a long response could cut out the value that was read.
-    let is_long = step.action == "txn" || (step.action == "read" && step.transcript.response.len() > room);
-    if is_long && let Some(model) = &step.model {
+    // Shortening a long response could cut out the value that was read, so the model's summary is shown instead.
+    let prefers_summary =
+        step.action == "txn" || (step.action == "read" && step.transcript.response.len() > room);
+    if prefers_summary && let Some(model) = &step.model {
         return format!("  {name}: {}", shortened(&model.summary, room));
     }
     let (request, response) = (&step.transcript.request, &step.transcript.response);
+    // The response may use what the request leaves, and at least half of the room.
     let response = shortened(
         response,
         room.saturating_sub(request.chars().count()).max(room / 2),
@@ -87,7 +91,7 @@ fn violation_headline(violation: &Violation) -> Text {
 fn losses(losses: &[Loss]) -> Table {
     let rows = losses.iter().map(|loss| {
         [
-            unit::count(loss.count),
+            format!("{} lost or corrupted", unit::count(loss.count)),
             loss.node.clone().unwrap_or_else(|| "the service".to_owned()),
             format!("{} to {}", unit::moment(loss.from), unit::moment(loss.to)),
             if loss.faults.is_empty() {
@@ -97,7 +101,6 @@ fn losses(losses: &[Loss]) -> Table {
             },
         ]
     });
-    let rows = rows.map(|[count, rest @ ..]| [format!("{count} lost or corrupted")].into_iter().chain(rest));
     Table::new(["writes", "acknowledged by", "between", "fault"], rows).layout(Layout::Words)
 }
 
@@ -116,22 +119,26 @@ fn operations(violation: &Violation) -> Table {
 
 /// Gaps in the history, and the first violations with the operations that prove them. If `is_featured`, those of the
 /// [`opening`] are left out.
+#[deprecated = "gaps_and_violations"]
 pub(super) fn all(doc: &mut Document, correctness: &Correctness, faults: &[FaultRecord], is_featured: bool) {
     for gap in correctness.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
 
+    let violations_in_opening = usize::from(is_featured);
     for (index, violation) in correctness
         .violations
         .iter()
         .take(doc.limit(3, 64))
         .enumerate()
-        .skip(is_featured.into())
+        .skip(violations_in_opening)
     {
+        // An empty fold is dropped together with its heading.
         if violation.evidence.is_empty() {
             doc.lines([violation.to_string()]);
         }
-        doc.fold(violation.to_string(), index < 3, |doc| {
+        let is_open = index < 3;
+        doc.fold(violation.to_string(), is_open, |doc| {
             if index < doc.charted(8) {
                 doc.chart(|| chart::violation(violation, faults, chart::Clock::Time));
             }
@@ -144,9 +151,15 @@ pub(super) fn all(doc: &mut Document, correctness: &Correctness, faults: &[Fault
     }
 
     // The first examples repeat the violations.
-    let shown = match correctness.violations.len() {
+    let examples_shown = match correctness.violations.len() {
         0 if is_featured && correctness.is_violated() => OPENING_EXAMPLES,
         count => count,
     };
-    doc.lines(correctness.examples.iter().skip(shown).take(doc.limit(5, 64)));
+    doc.lines(
+        correctness
+            .examples
+            .iter()
+            .skip(examples_shown)
+            .take(doc.limit(5, 64)),
+    );
 }

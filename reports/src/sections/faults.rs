@@ -15,14 +15,14 @@ pub(super) const LOST_WRITES: &str = "writes lost or corrupted";
 const NOT_OBSERVED: &str = "(not observed)";
 
 pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
-    let full = doc.shows(Full);
-    let found = trial.correctness.as_ref();
-    let is_terminal = doc.shows(Summary) && !full;
-    let has_losses = found.is_some_and(|found| found.suspects().next().is_some());
+    let is_page = doc.shows(Full);
+    let correctness = trial.correctness.as_ref();
+    let is_terminal = doc.shows(Summary) && !is_page;
+    let has_losses = correctness.is_some_and(|correctness| correctness.suspects().next().is_some());
     let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
     let step_cell = |fault: &FaultRecord, step: Option<&Effect>| {
         let evidence = match step {
-            Some(step) if full => step.evidence.as_str(),
+            Some(step) if is_page => step.evidence.as_str(),
             _ => "",
         };
         Text::from(since_effect(fault, step)).note(evidence)
@@ -30,7 +30,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
 
     // Each column: its heading, whether it is shown, and its cell for a fault.
     let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 9] = [
-        ("planned", full || has_problems, &|fault| {
+        ("planned", is_page || has_problems, &|fault| {
             format!(
                 "at {} for {}",
                 unit::moment(fault.planned),
@@ -42,7 +42,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             Some(effect) => Text::from(format!("at {}", unit::moment(effect.at))).note(&effect.evidence),
             None => NOT_OBSERVED.into(),
         }),
-        ("first symptom", full && subject.detects_faults, &|fault| {
+        ("first symptom", is_page && subject.detects_faults, &|fault| {
             step_cell(fault, fault.symptom.as_ref())
         }),
         ("detected", subject.detects_faults, &|fault| {
@@ -64,8 +64,8 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
         }),
         (
             LOST_WRITES,
-            subject.needs_read_back && (full || has_losses),
-            &|fault| lost_writes_cell(found, &fault.name).into(),
+            subject.needs_read_back && (is_page || has_losses),
+            &|fault| lost_writes_cell(correctness, &fault.name).into(),
         ),
         ("problem", has_problems, &|fault| match problem(fault) {
             // A terminal gives a note its own line.
@@ -78,7 +78,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     let rows = trial.faults.iter().enumerate().map(|(index, fault)| {
         let (tone, word) = verification_badge(fault);
         // Charts label faults by these numbers.
-        let number = if full {
+        let number = if is_page {
             format!("F{} ", index + 1)
         } else {
             String::new()
@@ -109,7 +109,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
 
 /// The length of the warm-up, if there is one. The `at` of a fault in the experiment counts from its end.
 fn warmup_length(trial: &TrialReport) -> Option<String> {
-    let length = trial.summary.window("")?.spans.first()?.from;
+    let length = trial.measure_phase()?.from;
     (length > 0).then(|| unit::nanos(length))
 }
 
@@ -125,8 +125,8 @@ fn verification_badge(fault: &FaultRecord) -> (Tone, &'static str) {
 /// Whether all that remained of a fault is slowness, or errors that the experiment allows. The checker of availability reports
 /// anything worse.
 fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
-    let has_no_availability_result = (trial.correctness.as_ref()).is_some_and(|found| {
-        found
+    let has_no_availability_result = (trial.correctness.as_ref()).is_some_and(|correctness| {
+        correctness
             .checkers
             .iter()
             .all(|result| result.checker != "availability")
@@ -135,16 +135,19 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
 }
 
 /// A fault in one line.
+#[deprecated = "summary_line"]
 pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     let (tone, word) = verification_badge(fault);
-    let mut result = match (problem(fault), &fault.recovered) {
-        (Some(problem), _) => problem.to_owned(),
-        _ if fault.had_no_outage() => "no outage".to_owned(),
-        (_, None) if is_only_degraded(trial, fault) => {
-            "stayed slower or less reliable than before".to_owned()
-        }
-        (_, None) => "no recovery was observed".to_owned(),
-        (_, step) => format!("recovered {}", since_effect(fault, step.as_ref())),
+    let mut result = if let Some(problem) = problem(fault) {
+        problem.to_owned()
+    } else if fault.had_no_outage() {
+        "no outage".to_owned()
+    } else if fault.recovered.is_some() {
+        format!("recovered {}", since_effect(fault, fault.recovered.as_ref()))
+    } else if is_only_degraded(trial, fault) {
+        "stayed slower or less reliable than before".to_owned()
+    } else {
+        "no recovery was observed".to_owned()
     };
     if fault.aftermath.unproven && problem(fault).is_none() {
         result.insert_str(0, "no `proof` of its effect; ");
@@ -158,17 +161,24 @@ pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
 }
 
 /// The writes that `fault` lost or corrupted; a range if another fault may have lost some of them.
-fn lost_writes_cell(found: Option<&Correctness>, fault: &str) -> String {
-    let of = |counts: &BTreeMap<String, u64>| counts.get(fault).copied().unwrap_or(0);
-    match found.map(|found| (of(&found.by_fault), of(&found.maybe_by_fault), found.reads)) {
-        None | Some((0, 0, 0)) => "(not checked)".to_owned(),
-        Some((certain, 0, _)) => unit::count(certain),
-        Some((certain, shared, _)) => format!(
+fn lost_writes_cell(correctness: Option<&Correctness>, fault: &str) -> String {
+    const NOT_CHECKED: &str = "(not checked)";
+    let Some(correctness) = correctness else {
+        return NOT_CHECKED.to_owned();
+    };
+    let certain = correctness.by_fault.get(fault).copied().unwrap_or(0);
+    let possible = correctness.maybe_by_fault.get(fault).copied().unwrap_or(0);
+    if possible > 0 {
+        format!(
             "{} to {} ({} may be due to another fault)",
             unit::count(certain),
-            unit::count(certain + shared),
-            unit::count(shared)
-        ),
+            unit::count(certain + possible),
+            unit::count(possible)
+        )
+    } else if certain == 0 && correctness.reads == 0 {
+        NOT_CHECKED.to_owned()
+    } else {
+        unit::count(certain)
     }
 }
 
@@ -188,12 +198,16 @@ fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
 }
 
 /// Why a fault is unverified; none if both its effect and its end were observed.
+#[deprecated = "why_unverified"]
 pub(super) fn problem(fault: &FaultRecord) -> Option<&str> {
-    match (&fault.problem, &fault.effective, &fault.healed) {
-        (Some(problem), ..) => Some(problem),
-        (_, None, _) => Some("no effect was observed"),
-        (_, _, None) => Some("it was not observed to be healed"),
-        _ => None,
+    if let Some(problem) = &fault.problem {
+        Some(problem)
+    } else if fault.effective.is_none() {
+        Some("no effect was observed")
+    } else if fault.healed.is_none() {
+        Some("it was not observed to be healed")
+    } else {
+        None
     }
 }
 
@@ -204,23 +218,30 @@ fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
 
 /// Writes percentiles (by nearest rank) of the longest gap in responses, for each kind and role of fault that was
 /// injected more than once.
+#[deprecated = "response_gaps"]
 pub(super) fn gaps(doc: &mut Document, report: &RunReport) {
-    let mut all = BTreeMap::<String, Vec<u64>>::new();
+    let mut gaps_by_fault = BTreeMap::<String, Vec<u64>>::new();
     for trial in &report.trials {
         for fault in &trial.faults {
-            let gaps = all
+            let gaps = gaps_by_fault
                 .entry(format!("{} of {}", fault.kind, fault.role))
                 .or_default();
             gaps.extend(longest_gap(trial, fault));
         }
     }
-    let rows = all
+    let rows = gaps_by_fault
         .into_iter()
         .filter(|(_, gaps)| gaps.len() > 1)
-        .map(|(what, mut gaps)| {
+        .map(|(label, mut gaps)| {
             gaps.sort_unstable();
-            let at = |percent: usize| unit::nanos(gaps[(gaps.len() * percent).div_ceil(100) - 1]);
-            [what, gaps.len().to_string(), at(50), at(99), at(100)]
+            let percentile = |percent: usize| unit::nanos(gaps[(gaps.len() * percent).div_ceil(100) - 1]);
+            [
+                label,
+                gaps.len().to_string(),
+                percentile(50),
+                percentile(99),
+                percentile(100),
+            ]
         });
     doc.table(Table::new(["fault", "count", "p50", "p99", "max"], rows));
 }

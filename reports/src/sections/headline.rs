@@ -28,28 +28,29 @@ pub(super) fn headline(doc: &mut Document, report: &RunReport) {
     }
 }
 
-/// The reason for the verdict, and what the report's sentences say besides. They begin with the cause of any verdict but a pass.
+/// The reason for the verdict, and the text that follows it. A count of expectations is the reason where it explains
+/// the verdict; otherwise the report's first sentence is.
 fn verdict_reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
-    let count = |result| {
+    let count_with_result = |result| {
         report
             .expectations
             .iter()
             .filter(|line| line.held == result)
             .count()
     };
-    let all = report.expectations.len();
-    let failed = count(Some(false));
+    let total = report.expectations.len();
+    let failed = count_with_result(Some(false));
 
-    let reason = match (verdict, all) {
+    let reason = match (verdict, total) {
         _ if report.trials.is_empty() => "no trial has a result".to_owned(),
         (Verdict::Pass, 0) => "no expectations, and no violation found".to_owned(),
         (Verdict::Pass, 1) => "the expectation held".to_owned(),
         (Verdict::Pass, 2) => "both expectations held".to_owned(),
-        (Verdict::Pass, _) => format!("all {all} expectations held"),
+        (Verdict::Pass, _) => format!("all {total} expectations held"),
         (Verdict::Fail, 1) if failed > 0 => "the expectation failed".to_owned(),
-        (Verdict::Fail, _) if failed > 0 => match count(None) {
-            0 => format!("{failed} of {all} expectations failed"),
-            unknown => format!("{failed} of {all} expectations failed, {unknown} could not be evaluated"),
+        (Verdict::Fail, _) if failed > 0 => match count_with_result(None) {
+            0 => format!("{failed} of {total} expectations failed"),
+            unknown => format!("{failed} of {total} expectations failed, {unknown} could not be evaluated"),
         },
         _ => {
             let (cause, rest) = split_stored_sentence(&report.sentence);
@@ -70,7 +71,7 @@ fn split_stored_sentence(text: &str) -> (&str, &str) {
     (cause.trim_end_matches('.'), rest)
 }
 
-/// `text` up to its first colon outside a quoted name.
+/// `text` up to its first colon outside a quoted name, that is, after an even number of backticks.
 fn first_clause(text: &str) -> &str {
     text.match_indices(": ")
         .map(|(at, _)| &text[..at])
@@ -80,9 +81,11 @@ fn first_clause(text: &str) -> &str {
 
 /// Where the load went, if that was a user's service.
 fn service_facts(doc: &Document, report: &RunReport) -> Vec<(&'static str, String)> {
-    let summary = report.trials.first().map(|trial| &trial.summary);
-    let Some((summary, breakdown)) = summary.and_then(|summary| Some((summary, summary.breakdown.as_ref()?)))
-    else {
+    let Some(first_trial) = report.trials.first() else {
+        return Vec::new();
+    };
+    let summary = &first_trial.summary;
+    let Some(breakdown) = &summary.breakdown else {
         return Vec::new();
     };
     // Older summaries list the nodes that got no load only with the cluster.

@@ -81,7 +81,7 @@ fn linear_report(doc: &mut Document, report: &RunReport, system: &dyn Sections) 
     doc.section(Brief, "expectations", |doc| {
         expectations(doc, &Vec::from_iter(&report.expectations));
     });
-    trials(doc, report, system.subject(), MAX_TRIALS);
+    trials_section(doc, report, system.subject(), MAX_TRIALS);
 
     for trial in report.trials.iter().take(MAX_TRIALS) {
         let shown = Shown {
@@ -97,7 +97,7 @@ fn linear_report(doc: &mut Document, report: &RunReport, system: &dyn Sections) 
         });
     }
 
-    gaps(doc, report);
+    response_gaps_section(doc, report);
     warnings(doc, report, usize::MAX);
     next_steps(doc, report);
 }
@@ -118,7 +118,8 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
 
     doc.view("overview", |doc| overview(doc, report, subject));
     doc.view("trials", |doc| {
-        trials(doc, report, subject, shown.len());
+        trials_section(doc, report, subject, shown.len());
+        // The first is the featured trial, whose timeline is in the overview.
         for shown_trial in shown.iter().skip(1) {
             write_trial_part(doc, shown_trial, |doc, shown_trial| {
                 doc.chart(|| chart::timeline(shown_trial.trial));
@@ -132,7 +133,7 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
                 write_trial_part(doc, shown_trial, topic);
             }
             if name == "faults" {
-                gaps(doc, report);
+                response_gaps_section(doc, report);
             }
         });
     }
@@ -207,7 +208,7 @@ fn write_trial_part(doc: &mut Document, shown: &Shown<'_>, write: Topic) {
 }
 
 /// A row for each of several trials, of which the report has `detailed` in full.
-fn trials(doc: &mut Document, report: &RunReport, subject: &Subject, detailed: usize) {
+fn trials_section(doc: &mut Document, report: &RunReport, subject: &Subject, detailed: usize) {
     if report.trials.len() > 1 {
         doc.section(Brief, "trials", |doc| {
             trial::overview(doc, &report.trials, subject);
@@ -216,7 +217,7 @@ fn trials(doc: &mut Document, report: &RunReport, subject: &Subject, detailed: u
     }
 }
 
-fn gaps(doc: &mut Document, report: &RunReport) {
+fn response_gaps_section(doc: &mut Document, report: &RunReport) {
     doc.section(Summary, "longest gap in responses, over all faults", |doc| {
         faults::gaps(doc, report);
     });
@@ -251,6 +252,8 @@ fn run_identity(doc: &mut Document, report: &RunReport) {
 }
 
 pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
+    const WINDOW_COLUMN: usize = 3;
+
     let rows = lines.iter().map(|line| {
         let (tone, word) = phrase::held(line.held);
         row![
@@ -264,7 +267,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
     if doc.shows(Full) {
         // A page fills the window column also for the whole measurement, which other formats leave blank.
         for (row, line) in table.rows.iter_mut().zip(lines) {
-            row[3] = phrase::window(&line.when).into();
+            row[WINDOW_COLUMN] = phrase::window(&line.when).into();
         }
     }
     doc.short_table(table, "expectations");
@@ -281,9 +284,10 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize)
     {
         return;
     }
-    let item = |Warning {
-                    code, text, remedy, ..
-                }: &Warning| {
+    let item = |warning: &Warning| {
+        let Warning {
+            code, text, remedy, ..
+        } = warning;
         let needs_no_semicolon = remedy.is_empty() || text.ends_with(['.', '?', '!']);
         let item = Text::from(text)
             .then(if needs_no_semicolon { " " } else { "; " })
@@ -300,7 +304,7 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize)
 /// The key figures that a page shows in large type.
 fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
     let duration = |nanos: f64| unit::nanos(nanos as u64);
-    let of_requests = |function, metric, show: fn(f64) -> String| {
+    let request_tile = |function, metric, show: fn(f64) -> String| {
         median_tile(
             report,
             "too few requests",
@@ -308,57 +312,57 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
             show,
         )
     };
-    let sum = |of: fn(&Counts) -> u64| {
+    let sum = |count_of: fn(&Counts) -> u64| {
         let windows = report.trials.iter().filter_map(|trial| trial.summary.window(""));
-        windows.map(|window| of(&window.counts)).sum::<u64>()
+        windows.map(|window| count_of(&window.counts)).sum::<u64>()
     };
     let offered = sum(|counts| counts.offered);
     let succeeded = sum(|counts| counts.answered);
-    let counted = format!("{} of {} requests", unit::count(succeeded), unit::count(offered));
+    let success_note = format!("{} of {} requests", unit::count(succeeded), unit::count(offered));
 
     let mut tiles = vec![
         (
             "p50 latency",
-            of_requests(Function::Median, Metric::Latency, duration),
+            request_tile(Function::Median, Metric::Latency, duration),
         ),
         (
             "p95 latency",
-            of_requests(Function::P95, Metric::Latency, duration),
+            request_tile(Function::P95, Metric::Latency, duration),
         ),
         (
             "p99 latency",
-            of_requests(Function::P99, Metric::Latency, duration),
+            request_tile(Function::P99, Metric::Latency, duration),
         ),
         (
             "max latency",
-            of_requests(Function::Max, Metric::Latency, duration),
+            request_tile(Function::Max, Metric::Latency, duration),
         ),
         (
             "successful requests/s",
-            of_requests(Function::Value, Metric::Goodput, unit::digits),
+            request_tile(Function::Value, Metric::Goodput, unit::digits),
         ),
         (
             "succeeded",
-            Text::from(unit::share(succeeded, offered)).note(counted),
+            Text::from(unit::share(succeeded, offered)).note(success_note),
         ),
     ];
 
-    // An expectation above the tiles may be about another window.
+    // Each tile names its window, because an expectation above the tiles may be about another window.
     for (_, tile) in &mut tiles {
-        name_window(tile, &phrase::window(""));
+        prefix_note_with_window(tile, &phrase::window(""));
     }
 
     let checked = report
         .trials
         .iter()
         .filter_map(|trial| trial.correctness.as_ref());
-    let read_back = checked.filter(|found| subject.needs_read_back && found.reads > 0);
+    let read_back = checked.filter(|correctness| subject.needs_read_back && correctness.reads > 0);
     if read_back.clone().next().is_some() {
         let count: u64 = read_back.map(Correctness::lost_or_corrupted).sum();
         // Lost writes come before all other figures.
-        let place = if count > 0 { 0 } else { tiles.len() };
+        let position = if count > 0 { 0 } else { tiles.len() };
         tiles.insert(
-            place,
+            position,
             (
                 faults::LOST_WRITES,
                 Text::from(unit::count(count)).note("whole run, with warm-up"),
@@ -373,7 +377,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
             if metric.key == Metric::TimeToRecover.name() && faults.all(FaultRecord::had_no_outage) {
                 tile = Text::from("no outage").note("clients saw no run of errors and no stall");
             } else {
-                name_window(&mut tile, "in the worst fault");
+                prefix_note_with_window(&mut tile, "in the worst fault");
             }
             tiles.push((metric.name, tile));
         }
@@ -381,7 +385,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
     tiles
 }
 
-fn name_window(tile: &mut Text, window: &str) {
+fn prefix_note_with_window(tile: &mut Text, window: &str) {
     tile.note = if tile.note.is_empty() {
         window.to_owned()
     } else {
@@ -392,17 +396,21 @@ fn name_window(tile: &mut Text, window: &str) {
 /// The median over the valid trials, with their range. The trial is the unit, because its requests are not independent.
 fn median_tile(
     report: &RunReport,
-    missing: &str,
+    reason_if_missing: &str,
     value_of: impl Fn(&TrialReport) -> Option<f64>,
     show: fn(f64) -> String,
 ) -> Text {
-    let valid = report.valid_trials();
-    let mut values: Vec<f64> = valid.iter().filter_map(|trial| value_of(trial)).collect();
+    let valid_trials = report.valid_trials();
+    let mut values: Vec<f64> = valid_trials.iter().filter_map(|trial| value_of(trial)).collect();
     values.sort_by(f64::total_cmp);
     let Some(middle) = median(&values) else {
-        let invalid = report.trials.iter().find_map(|trial| trial.validity().reason());
-        let reason = if valid.is_empty() { invalid } else { None };
-        return Text::from("cannot tell").note(reason.unwrap_or_else(|| missing.into()));
+        let invalid_reason = report.trials.iter().find_map(|trial| trial.validity().reason());
+        let reason = if valid_trials.is_empty() {
+            invalid_reason
+        } else {
+            None
+        };
+        return Text::from("cannot tell").note(reason.unwrap_or_else(|| reason_if_missing.into()));
     };
     let range = format!("{} to {}", show(values[0]), show(values[values.len() - 1]));
     Text::from(show(middle)).note(match (report.trials.len(), values.len()) {

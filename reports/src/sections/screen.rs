@@ -61,7 +61,8 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
         doc.section(Brief, "", |doc| match &report.trials[..] {
             [only] => {
                 trial::invalid(doc, only, system.subject(), "");
-                trial_results(doc, only, width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44));
+                let name_width = width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44);
+                trial_results(doc, only, name_width);
             }
             several => {
                 trials_table(doc, several);
@@ -79,15 +80,15 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
     run::warnings(doc, report, MAX_WARNINGS);
 }
 
-/// The `most` items of the lowest rank, in their own order, and the number of the others.
-fn worst_of<T, Rank: Ord>(items: &[T], most: usize, rank: impl Fn(&T) -> Rank) -> (Vec<&T>, usize) {
+/// The `limit` items of the lowest rank, in their original order, and how many were left out.
+fn worst_of<T, Rank: Ord>(items: &[T], limit: usize, rank: impl Fn(&T) -> Rank) -> (Vec<&T>, usize) {
     let mut indices: Vec<usize> = (0..items.len()).collect();
     indices.sort_by_key(|index| rank(&items[*index]));
-    indices.truncate(most);
+    indices.truncate(limit);
     indices.sort_unstable();
     (
         indices.into_iter().map(|index| &items[index]).collect(),
-        items.len().saturating_sub(most),
+        items.len().saturating_sub(limit),
     )
 }
 
@@ -100,9 +101,10 @@ fn latency_row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
         (0.5, latency.p50),
         (0.95, latency.p95),
         (0.99, latency.p99),
+        // Quantile 0 here means that one sample is enough.
         (0.0, latency.max),
     ];
-    let times = times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos));
+    let times = times.map(|(quantile, nanos)| phrase::percentile(latency.count, quantile, nanos));
     let counts = [
         unit::count(counts.offered),
         unit::share(counts.answered, counts.offered),
@@ -112,9 +114,9 @@ fn latency_row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
 
 fn trials_table(doc: &mut Document, trials: &[TrialReport]) {
     let (shown, omitted) = worst_of(trials, MAX_ROWS, TrialReport::soundness);
-    let rows = shown.into_iter().filter_map(|one| {
-        let window = one.summary.window("")?;
-        Some(latency_row(&trial::label(one), &window.counts, &window.latency))
+    let rows = shown.into_iter().filter_map(|trial| {
+        let window = trial.summary.window("")?;
+        Some(latency_row(&trial::label(trial), &window.counts, &window.latency))
     });
     doc.table(latency_table(rows.collect()));
     doc.more(omitted, "trial");
@@ -137,8 +139,10 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
     );
 
     let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
+    // A single endpoint would only repeat the total.
     let endpoints = endpoints.filter(|all| all.len() > 1).unwrap_or_default();
     let (shown, omitted) = worst_of(endpoints, MAX_ROWS, |Group { counts, latency, .. }| {
+        // The endpoints with the most failures rank first, then the slowest.
         std::cmp::Reverse((counts.offered.saturating_sub(counts.answered), latency.p95))
     });
     rows.extend(shown.into_iter().map(|group| {

@@ -27,11 +27,13 @@ pub(super) struct Shown<'a> {
     pub(super) trial: &'a TrialReport,
     pub(super) system: &'a dyn Sections,
     /// False if the run has more trials, and so an [`overview`].
+    #[deprecated = "is_only_trial"]
     pub(super) is_only: bool,
     /// Whether the page opens with it. Its topics do not repeat what is shown there.
     pub(super) is_featured: bool,
 }
 
+/// Writes the sections on one topic of a trial.
 pub(super) type Topic = fn(&mut Document, &Shown<'_>);
 
 /// The topics of a trial, under their names in a page's navigation.
@@ -55,6 +57,7 @@ fn nodes(doc: &mut Document, &Shown { trial, .. }: &Shown<'_>) {
 }
 
 /// Warns if the history of `trial` is incomplete.
+#[deprecated = "warn_if_truncated"]
 pub(super) fn truncated(doc: &mut Document, trial: &TrialReport) {
     if trial.summary.torn {
         doc.paragraph(
@@ -70,6 +73,7 @@ fn latency(doc: &mut Document, shown: &Shown<'_>) {
     doc.section(Brief, "latency", |doc| {
         truncated(doc, trial);
         doc.chart(|| chart::latency(&Timeline::of(trial), &summary.seconds));
+        // In a short report on several trials, the overview stands in for these tables.
         if shown.is_only || doc.shows(Full) {
             invalid(doc, trial, shown.system.subject(), "");
             windows(doc, trial);
@@ -79,12 +83,16 @@ fn latency(doc: &mut Document, shown: &Shown<'_>) {
                 breakdown::averages(doc, window);
             }
         }
-        let (label, of): (_, fn(&Second) -> u64) = if chart::supports_p99(&summary.seconds) {
+        let (label, latency_of): (_, fn(&Second) -> u64) = if chart::supports_p99(&summary.seconds) {
             ("p99 per second", |second| second.p99)
         } else {
             ("max per second", |second| second.max)
         };
-        doc.sparkline(label, summary.seconds.iter().map(of).collect(), unit::nanos);
+        doc.sparkline(
+            label,
+            summary.seconds.iter().map(latency_of).collect(),
+            unit::nanos,
+        );
         doc.chart(|| chart::percentiles(summary));
         if summary.breakdown.is_some() {
             doc.chart(|| chart::latency_against_rate(summary));
@@ -95,10 +103,10 @@ fn latency(doc: &mut Document, shown: &Shown<'_>) {
 fn load(doc: &mut Document, shown: &Shown<'_>) {
     let Shown { trial, system, .. } = *shown;
     let summary = &trial.summary;
-    let time = Timeline::of(trial);
+    let timeline = Timeline::of(trial);
 
     doc.section(Brief, "load", |doc| {
-        doc.chart(|| chart::throughput(&time, &summary.seconds));
+        doc.chart(|| chart::throughput(&timeline, &summary.seconds));
         if let Some(window) = summary.window("") {
             if summary.breakdown.is_some() {
                 breakdown::traffic(doc, window);
@@ -109,13 +117,13 @@ fn load(doc: &mut Document, shown: &Shown<'_>) {
             }
         }
         if let Some(breakdown) = &summary.breakdown {
-            doc.chart(|| chart::errors(&time, "cause", breakdown.errors.iter().collect()));
-            super::users::users(doc, breakdown, &time);
+            doc.chart(|| chart::errors(&timeline, "cause", breakdown.errors.iter().collect()));
+            super::users::users(doc, breakdown, &timeline);
         }
         system.trial(doc, Slot::Load, trial);
     });
     if let Some(groups) = &summary.breakdown {
-        breakdown::groups(doc, groups, &time, shown.is_featured);
+        breakdown::groups(doc, groups, &timeline, shown.is_featured);
     }
 }
 
@@ -143,13 +151,16 @@ fn correctness(doc: &mut Document, shown: &Shown<'_>) {
     }
 
     doc.section(Summary, "correctness", |doc| match &trial.correctness {
-        Some(found) => {
+        Some(correctness) => {
             system.trial(doc, Slot::Correctness, trial);
             // A cluster has these lanes in its own section.
-            if trial.summary.cluster.is_none() && !trial.faults.is_empty() && !found.violations.is_empty() {
+            if trial.summary.cluster.is_none()
+                && !trial.faults.is_empty()
+                && !correctness.violations.is_empty()
+            {
                 doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
             }
-            evidence::all(doc, found, &trial.faults, shown.is_featured);
+            evidence::all(doc, correctness, &trial.faults, shown.is_featured);
         }
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
@@ -191,7 +202,7 @@ pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Sub
     let rows = trials
         .iter()
         .filter_map(|trial| Some((label(trial), trial.summary.window("")?)));
-    doc.table(table("", rows.collect()));
+    doc.table(window_table("", rows.collect()));
 }
 
 /// The name of a trial in a table.
@@ -205,9 +216,10 @@ pub(super) fn label(trial: &TrialReport) -> String {
 }
 
 /// Warns above the timings of an invalid trial.
+#[deprecated = "warn_if_invalid"]
 pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, prefix: &str) {
     if let Some(reason) = trial.validity().reason() {
-        // An expectation that holds is listed nearby, and must not seem to contradict this.
+        // The text says what still counts, so that an expectation listed nearby as held does not seem to contradict it.
         let name = subject.name;
         let text = if trial.validity().reasons() == [InvalidReason::GeneratorLate] {
             format!("{prefix}{reason}, so its timings are only upper bounds for the {name}")
@@ -289,16 +301,16 @@ fn windows(doc: &mut Document, trial: &TrialReport) {
         .iter()
         .filter(|(kind, window)| !is_repetition(*kind, window));
     let rows = rows.map(|(_, window)| (phrase::window(&window.name), *window));
-    doc.table(table("window", rows.collect()));
+    doc.table(window_table("window", rows.collect()));
 }
 
-fn table(first: &'static str, rows: Vec<(String, &WindowSummary)>) -> Table {
-    let rows = rows.into_iter().map(|(name, window)| numbers(name, window));
-    Table::new([first].into_iter().chain(COLUMNS), rows)
+fn window_table(first_heading: &'static str, rows: Vec<(String, &WindowSummary)>) -> Table {
+    let rows = rows.into_iter().map(|(name, window)| window_row(name, window));
+    Table::new([first_heading].into_iter().chain(COLUMNS), rows)
 }
 
 /// The row of [`COLUMNS`].
-fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
+fn window_row(name: String, window: &WindowSummary) -> Vec<Text> {
     let counts = &window.counts;
     let latency = &window.latency;
     let shares = [counts.answered, counts.refused + counts.failed + counts.timeout];
@@ -308,9 +320,10 @@ fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
         (0.95, latency.p95),
         (0.99, latency.p99),
         (0.999, latency.p999),
+        // Quantile 0 here means that one sample is enough.
         (0.0, latency.max),
     ];
-    let times = times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos));
+    let times = times.map(|(quantile, nanos)| phrase::percentile(latency.count, quantile, nanos));
     named_row(
         name,
         [unit::count(counts.offered)]
@@ -320,6 +333,7 @@ fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
     )
 }
 
+#[deprecated = "outcomes_and_errors"]
 pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
     outcomes(doc, window);
     super::errors::causes(doc, window);
@@ -327,8 +341,8 @@ pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
 
 fn outcomes(doc: &mut Document, window: &WindowSummary) {
     let counts = &window.counts;
-    let always = [(counts.offered, "in all"), (counts.answered, "succeeded")];
-    let rare = [
+    let always_listed = [(counts.offered, "in all"), (counts.answered, "succeeded")];
+    let listed_if_any = [
         (
             counts.refused + counts.failed + counts.timeout,
             "ended in an error",
@@ -341,9 +355,9 @@ fn outcomes(doc: &mut Document, window: &WindowSummary) {
         (counts.followed_redirect, "followed a redirect"),
         (counts.resent, "resent because an idle connection closed"),
     ];
-    let parts = always
+    let parts = always_listed
         .into_iter()
-        .chain(rare.into_iter().filter(|(count, _)| *count > 0));
+        .chain(listed_if_any.into_iter().filter(|(count, _)| *count > 0));
     let parts: Vec<String> = parts
         .map(|(count, name)| format!("{} {name}", unit::count(count)))
         .collect();
@@ -377,7 +391,7 @@ fn generator(doc: &mut Document, facts: &GeneratorFacts) {
     doc.paragraph(badge.then(format!(
         "send lag p50 {p50}, p99 {p99}, p99.9 {p999} (limit {limit}{excuse}), max {max}"
     )));
-    if let Some(cost) = cost(facts) {
+    if let Some(cost) = cpu_cost_note(facts) {
         doc.note(cost);
     }
 
@@ -399,7 +413,7 @@ fn generator(doc: &mut Document, facts: &GeneratorFacts) {
 }
 
 /// What sending cost; none in a simulation, which has no generator.
-fn cost(facts: &GeneratorFacts) -> Option<String> {
+fn cpu_cost_note(facts: &GeneratorFacts) -> Option<String> {
     let priority = if facts.realtime { "with" } else { "without" };
     let standby = match facts.relieved as usize {
         0 => String::new(),
@@ -422,7 +436,7 @@ mod tests {
     #[test]
     fn the_page_says_what_sending_took() {
         let cost = |cpu_seconds, realtime, relieved| {
-            cost(&GeneratorFacts {
+            cpu_cost_note(&GeneratorFacts {
                 realtime,
                 relieved,
                 cpu_seconds,

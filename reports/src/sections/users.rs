@@ -9,11 +9,11 @@ use crate::unit;
 
 const FUNCTIONS: [&str; 6] = ["sum", "min", "avg", "median", "p95", "max"];
 
-pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) {
+pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, timeline: &Timeline) {
     for line in load_lines(breakdown) {
         doc.paragraph(line);
     }
-    doc.chart(|| chart::users(time, &breakdown.users));
+    doc.chart(|| chart::users(timeline, &breakdown.users));
     let row = |metric: &CustomSummary| {
         let values = FUNCTIONS.map(|function| formatted_value(metric, function));
         named_row(
@@ -28,26 +28,28 @@ pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) 
 }
 
 /// Loads, streams and custom metrics in a few lines, for the summary.
+#[deprecated = "summary_lines"]
 pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
     const MAX_LINES: usize = 3;
     let loads = load_lines(breakdown);
-    let more = loads.len().saturating_sub(MAX_LINES);
+    let omitted = loads.len().saturating_sub(MAX_LINES);
     for line in loads.into_iter().take(MAX_LINES) {
         doc.paragraph(line);
     }
-    doc.more(more, "load");
+    doc.more(omitted, "load");
 
-    let named = |(name, _)| breakdown.metrics.iter().find(|metric| metric.name == name);
-    if let [Some(events), Some(first), Some(gap)] = tally_history::STREAM_SAMPLES.map(named) {
+    let find_metric = |(name, _is_duration)| breakdown.metrics.iter().find(|metric| metric.name == name);
+    if let [Some(events), Some(first_event), Some(gap)] = tally_history::STREAM_SAMPLES.map(find_metric) {
         doc.paragraph(format!(
             "{} with {} events; first event p95 {}, longest gap {}",
             unit::plural(events.count as usize, "stream"),
             formatted_value(events, "sum"),
-            formatted_value(first, "p95"),
+            formatted_value(first_event, "p95"),
             formatted_value(gap, "max")
         ));
     }
 
+    // Tally's own samples, such as `stream.events`, have a dot in their names.
     let custom = breakdown
         .metrics
         .iter()
@@ -68,6 +70,7 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
 fn formatted_value(metric: &CustomSummary, function: &str) -> String {
     match metric.values.get(function) {
         Some(nanos) if metric.is_duration => unit::nanos(*nanos as u64),
+        // Whole numbers are shown in full, in a range where an `f64` holds them exactly.
         Some(value) if value.fract() == 0.0 && (0.0..1e15).contains(value) => unit::count(*value as u64),
         Some(value) => unit::digits(*value),
         None => "-".to_owned(),
@@ -84,7 +87,7 @@ fn load_lines(breakdown: &Breakdown) -> Vec<String> {
             .find(|carriers| carriers.load == load.load);
         lines.push(
             match carriers.and_then(|carriers| connections_and_rows(carriers, load.users)) {
-                Some(carriers) => format!("{}; {carriers}", users_line(load)),
+                Some(usage) => format!("{}; {usage}", users_line(load)),
                 None => users_line(load),
             },
         );

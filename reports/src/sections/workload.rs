@@ -7,12 +7,12 @@ use crate::document::Document;
 use crate::table::Table;
 use crate::unit;
 
-/// Maximum reasons listed for stuck pods.
+/// The most reasons listed for each of: metric errors, missing decisions and stuck pods.
 const MAX_REASONS: usize = 5;
 
-pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Timeline) {
+pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, timeline: &Timeline) {
     doc.paragraph(sentence(summary));
-    doc.chart(|| chart::pods(time, summary));
+    doc.chart(|| chart::pods(timeline, summary));
     if summary.rises.is_empty() {
         doc.paragraph("The load did not rise, and there was no scale-up.");
     } else {
@@ -26,12 +26,12 @@ pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Tim
 
 /// The header of the table of scale-ups.
 fn scale_up_header() -> Vec<String> {
-    let later = WorkloadStage::ALL
+    let later_stages = WorkloadStage::ALL
         .iter()
         .skip(1)
         .map(|stage| stage.label().to_owned());
     let fixed = ["pods", "load rises at"].map(str::to_owned);
-    fixed.into_iter().chain(later).collect()
+    fixed.into_iter().chain(later_stages).collect()
 }
 
 /// The table row for one rise in load: the pods before and after, and the time from the rise to each later stage.
@@ -46,11 +46,13 @@ fn rise(rise: &WorkloadRise) -> Vec<String> {
         pods,
         load_rose_at.map_or_else(|| "not observed".to_owned(), unit::moment),
     ];
-    let later = WorkloadStage::ALL.iter().skip(1);
-    cells.extend(later.map(|stage| match (rise.at(*stage), load_rose_at) {
+    let later_stages = WorkloadStage::ALL.iter().skip(1);
+    cells.extend(later_stages.map(|stage| match (rise.at(*stage), load_rose_at) {
         (Some(at), Some(load_rose_at)) => unit::nanos(at.saturating_sub(load_rose_at)),
         (Some(at), None) => format!("at {}", unit::moment(at)),
+        // A fault was active, and its effect on latency hides that of the load.
         (None, _) if *stage == WorkloadStage::LatencyBack && rise.latency_masked => "unknown".to_owned(),
+        // Latency stayed within its bound, so there was nothing to recover from.
         (None, _)
             if *stage == WorkloadStage::LatencyBack && !rise.latency_affected && rise.bound.is_some() =>
         {
@@ -117,10 +119,10 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
 
 /// What was tested and what it cost, in one sentence.
 pub(super) fn sentence(summary: &WorkloadSummary) -> String {
-    let sizes = || summary.sizes.iter().map(|(_, [_, current, _])| *current);
-    let first = sizes().next().unwrap_or(0);
-    let most = sizes().max().unwrap_or(0);
-    let turns = match summary.flaps {
+    let pod_counts = || summary.sizes.iter().map(|(_, [_, existing, _])| *existing);
+    let first = pod_counts().next().unwrap_or(0);
+    let most = pod_counts().max().unwrap_or(0);
+    let direction_changes = match summary.flaps {
         0 => "never changed direction".to_owned(),
         1 => "changed direction once".to_owned(),
         more => format!("changed direction {more} times"),
@@ -131,7 +133,7 @@ pub(super) fn sentence(summary: &WorkloadSummary) -> String {
         more => format!(", {more} container restarts"),
     };
     format!(
-        "{}: {first} pods at first, {most} at most, {} pod-seconds, {turns}{restarts}. Kubernetes {}, load sent to {}.",
+        "{}: {first} pods at first, {most} at most, {} pod-seconds, {direction_changes}{restarts}. Kubernetes {}, load sent to {}.",
         summary.workload,
         unit::count(summary.pod_seconds.round() as u64),
         summary.server,

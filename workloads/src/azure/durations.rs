@@ -18,45 +18,46 @@ pub(super) struct Durations {
 /// Execution times by function, and by application where both tables name it.
 pub(super) struct DurationTable {
     by_name: BTreeMap<String, Durations>,
-    with_app: bool,
+    is_keyed_by_app: bool,
 }
 
 impl DurationTable {
-    /// Reads the whole table. A row without an average, or with one below 0 as some published ones have, says nothing of its function.
+    /// Reads the whole table. A row without an average, or with one below 0 as some published ones have, is skipped.
     pub(super) fn read(
         table: Option<Table>,
-        with_app: bool,
+        is_keyed_by_app: bool,
         problems: &mut Vec<TableError>,
     ) -> Result<Self, TableError> {
         let mut durations = Self {
             by_name: BTreeMap::new(),
-            with_app,
+            is_keyed_by_app,
         };
         let Some(mut table) = table else {
             return Ok(durations);
         };
 
-        let function = table.column("HashFunction")?;
-        let average = table.column("Average")?;
-        let app = table.optional_column("HashApp")?;
-        durations.with_app &= app.is_some();
-        let quartiles = (
-            table.optional_column("percentile_Average_25")?,
-            table.optional_column("percentile_Average_75")?,
-        );
+        let function_column = table.column("HashFunction")?;
+        let average_column = table.column("Average")?;
+        let app_column = table.optional_column("HashApp")?;
+        durations.is_keyed_by_app &= app_column.is_some();
+        let p25_column = table.optional_column("percentile_Average_25")?;
+        let p75_column = table.optional_column("percentile_Average_75")?;
 
         let mut rows = 0;
         while let Some(record) = table.advance()? {
             rows += 1;
-            let name = record.text(function)?;
-            if name.is_empty() || record.text(average)?.is_empty() {
+            let name = record.text(function_column)?;
+            if name.is_empty() || record.text(average_column)?.is_empty() {
                 continue;
             }
 
-            match record.number(average) {
+            match record.number(average_column) {
                 Ok(average) if average >= 0.0 => {
-                    let variation = variation(record, quartiles);
-                    let app = app.map(|app| record.text(app)).transpose()?.unwrap_or_default();
+                    let variation = variation(record, p25_column, p75_column);
+                    let app = app_column
+                        .map(|column| record.text(column))
+                        .transpose()?
+                        .unwrap_or_default();
                     let key = durations.key(&app, &name);
                     durations.by_name.insert(key, Durations { average, variation });
                 }
@@ -76,7 +77,7 @@ impl DurationTable {
     }
 
     fn key(&self, app: &str, function: &str) -> String {
-        if self.with_app {
+        if self.is_keyed_by_app {
             format!("{app}/{function}")
         } else {
             function.to_owned()
@@ -90,9 +91,9 @@ impl DurationTable {
 
 /// The squared coefficient of variation of the log-normal distribution through the quartiles, if these are above 0. The quartiles
 /// of a normal distribution are 0.6745 standard deviations from its mean.
-fn variation(record: Record<'_>, quartiles: (Option<usize>, Option<usize>)) -> Option<f64> {
-    let at = |column: Option<usize>| record.number(column?).ok().filter(|value| *value > 0.0);
-    let (low, high) = (at(quartiles.0)?, at(quartiles.1)?);
+fn variation(record: Record<'_>, p25_column: Option<usize>, p75_column: Option<usize>) -> Option<f64> {
+    let positive_value = |column: Option<usize>| record.number(column?).ok().filter(|value| *value > 0.0);
+    let (low, high) = (positive_value(p25_column)?, positive_value(p75_column)?);
     let sigma = (high.ln() - low.ln()) / (2.0 * 0.674_489_75);
     (sigma >= 0.0).then(|| (sigma * sigma).exp_m1())
 }

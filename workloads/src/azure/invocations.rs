@@ -23,21 +23,21 @@ pub(super) fn read(
         );
     }
 
-    let app = table.column("app")?;
-    let function = table.column("func")?;
-    let end = table.column("end_timestamp")?;
-    let duration = table.column("duration")?;
+    let app_column = table.column("app")?;
+    let function_column = table.column("func")?;
+    let end_column = table.column("end_timestamp")?;
+    let duration_column = table.column("duration")?;
 
     let mut filter = FunctionFilter::new(part.function);
     let mut recorded = Recorded::default();
-    let mut all = Invocations::default();
+    let mut selected = Invocations::default();
     let mut by_function = BTreeMap::<String, Invocations>::new();
     let mut last_minute = 0;
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
             break;
         }
-        let (end, duration) = match (record.number(end), record.number(duration)) {
+        let (end, duration) = match (record.number(end_column), record.number(duration_column)) {
             (Ok(end), Ok(duration)) => (end, duration),
             (Err(problem), _) | (_, Err(problem)) => {
                 problems.push(problem);
@@ -48,7 +48,7 @@ pub(super) fn read(
         // What began before the trace did is counted in its first minute.
         let minute = ((end - duration.max(0.0)).max(0.0) / 60.0) as usize;
         last_minute = last_minute.max(minute);
-        let (app, function) = (record.text(app)?, record.text(function)?);
+        let (app, function) = (record.text(app_column)?, record.text(function_column)?);
         if !filter.selects(&app, &function) {
             continue;
         }
@@ -59,7 +59,7 @@ pub(super) fn read(
             .checked_sub(part.from)
             .filter(|index| *index < part.minutes)
         {
-            all.add(index, duration);
+            selected.add(index, duration);
             // One function beyond the limit is kept, which tells the caller that there are too many.
             if by_function.len() <= MAX_SEPARATE_FUNCTIONS {
                 by_function
@@ -74,17 +74,17 @@ pub(super) fn read(
         filter.check().map_err(|problem| problem.in_file(table.file()))?;
     }
 
-    let length = (last_minute + 1).saturating_sub(part.from).min(part.minutes);
-    if !all.counts.is_empty() {
-        all.counts.resize(length, 0);
+    let minute_count = (last_minute + 1).saturating_sub(part.from).min(part.minutes);
+    if !selected.counts.is_empty() {
+        selected.counts.resize(minute_count, 0);
     }
-    recorded.counts = all.counts;
-    recorded.mean = all.times.mean();
+    recorded.counts = selected.counts;
+    recorded.mean = selected.times.mean();
     if part.function.is_some() {
-        recorded.variation = all.times.variation();
+        recorded.variation = selected.times.variation();
     }
     for (name, Invocations { mut counts, times }) in by_function {
-        counts.resize(length, 0);
+        counts.resize(minute_count, 0);
         recorded.functions.push(RecordedFunction {
             name,
             counts,
@@ -109,13 +109,14 @@ impl Invocations {
             self.counts.resize(minute + 1, 0);
         }
         self.counts[minute] += 1;
+        // A negative duration is no measurement, but the invocation still counts.
         if seconds >= 0.0 {
             self.times.add(seconds * 1_000.0);
         }
     }
 }
 
-/// Mean and variance of numbers that are seen once (Welford, 1962).
+/// Mean and variance of a stream of numbers, without storing them (Welford, 1962).
 #[derive(Default)]
 struct RunningStatistics {
     count: f64,

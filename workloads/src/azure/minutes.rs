@@ -20,41 +20,41 @@ pub(super) fn read(
     part: TracePart<'_>,
     problems: &mut Vec<TableError>,
 ) -> Result<Recorded, TableError> {
-    let minutes = minute_columns(table)?;
-    let function = table.column("HashFunction")?;
-    let app = table.optional_column("HashApp")?;
-    let mut labels = Vec::new();
+    let minute_columns = find_minute_columns(table)?;
+    let function_column = table.column("HashFunction")?;
+    let app_column = table.optional_column("HashApp")?;
+    let mut label_columns = Vec::new();
     for name in LABEL_COLUMNS {
-        labels.extend(table.optional_column(name)?);
+        label_columns.extend(table.optional_column(name)?);
     }
-    let strays = stray_columns(&minutes, &labels, table.headers().len());
-    let duration_table = DurationTable::read(durations, app.is_some(), problems)?;
+    let extra_columns = find_extra_columns(&minute_columns, &label_columns, table.headers().len());
+    let duration_table = DurationTable::read(durations, app_column.is_some(), problems)?;
 
     let mut filter = FunctionFilter::new(part.function);
-    let end = part.from.saturating_add(part.minutes).min(minutes.len());
+    let end_minute = part.from.saturating_add(part.minutes).min(minute_columns.len());
     let mut recorded = Recorded {
-        counts: vec![0; end.saturating_sub(part.from)],
+        counts: vec![0; end_minute.saturating_sub(part.from)],
         ..Recorded::default()
     };
     let (mut total_ms, mut timed_invocations) = (0.0, 0.0);
     let mut variations = Vec::new();
-    let mut column_sums = vec![0_u64; minutes.len()];
-    let mut counts = Vec::with_capacity(minutes.len());
+    let mut column_sums = vec![0_u64; minute_columns.len()];
+    let mut counts = Vec::with_capacity(minute_columns.len());
 
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
             break;
         }
 
-        let name = record.text(function)?;
+        let name = record.text(function_column)?;
         counts.clear();
-        match minutes
+        match minute_columns
             .iter()
             .map(|column| record.count(*column))
             .collect::<Result<Vec<_>, _>>()
         {
             Ok(row) => counts.extend(row),
-            Err(_) if name.is_empty() && is_note(record, &minutes) => continue,
+            Err(_) if name.is_empty() && is_note(record, &minute_columns) => continue,
             Err(problem) => {
                 problems.push(problem);
                 continue;
@@ -64,20 +64,20 @@ pub(super) fn read(
         // Skip a row of totals. It lacks a label that all functions so far have, and either equals their sum or is
         // labelled as a total.
         let is_filled = |column: &usize| !record.text(*column).is_ok_and(|text| text.is_empty());
-        let has_all_labels = labels.iter().all(is_filled);
-        if !has_all_labels && (counts == column_sums || is_labelled_total(record, &labels)) {
+        let has_all_labels = label_columns.iter().all(is_filled);
+        if !has_all_labels && (counts == column_sums || is_labelled_total(record, &label_columns)) {
             continue;
         }
         if name.is_empty() {
             let help = "name it, or leave the row out";
-            problems.push(record.problem(function, "this row has counts and no function", help));
+            problems.push(record.problem(function_column, "this row has counts and no function", help));
             continue;
         }
 
         // An extra column may hold the row's total. Any other count in it could be a minute that would be lost.
         let total: u64 = counts.iter().fold(0, |sum, count| sum.saturating_add(*count));
-        let is_stray = |column: &&usize| record.count(**column).is_ok_and(|count| count != total);
-        if let Some(column) = strays.iter().find(is_stray) {
+        let holds_other_count = |column: &&usize| record.count(**column).is_ok_and(|count| count != total);
+        if let Some(column) = extra_columns.iter().find(holds_other_count) {
             let help = "name it as the others are, `1`, `2` and so on, or remove it";
             return Err(record.problem(
                 *column,
@@ -87,12 +87,15 @@ pub(super) fn read(
         }
 
         // A label that one function leaves empty cannot tell functions from totals.
-        labels.retain(is_filled);
+        label_columns.retain(is_filled);
         for (sum, count) in column_sums.iter_mut().zip(&counts) {
             *sum = sum.saturating_add(*count);
         }
 
-        let app = app.map(|app| record.text(app)).transpose()?.unwrap_or_default();
+        let app = app_column
+            .map(|column| record.text(column))
+            .transpose()?
+            .unwrap_or_default();
         if !filter.selects(&app, &name) {
             continue;
         }
@@ -104,7 +107,8 @@ pub(super) fn read(
             total_ms += durations.average * invocations;
             timed_invocations += invocations;
         }
-        let wanted = counts.get(part.from..end).unwrap_or_default();
+        let wanted = counts.get(part.from..end_minute).unwrap_or_default();
+        // One function beyond the limit is kept, which tells the caller that there are too many.
         if wanted.iter().any(|count| *count > 0) && recorded.functions.len() <= MAX_SEPARATE_FUNCTIONS {
             recorded.functions.push(RecordedFunction {
                 name: qualified_name(&app, &name),
@@ -145,11 +149,15 @@ fn add_counts(recorded: &mut Recorded, counts: &[u64], first_wanted: usize) {
 }
 
 /// Columns among the minutes and beside them that have other names: totals, or minutes whose names were lost.
-fn stray_columns(minutes: &[usize], labels: &[usize], columns: usize) -> Vec<usize> {
+fn find_extra_columns(minutes: &[usize], labels: &[usize], column_count: usize) -> Vec<usize> {
+    // From one column before the first minute to one after the last; `end` is exclusive.
     let first = minutes.iter().min().map_or(0, |first| first.saturating_sub(1));
-    let end = minutes.iter().max().map_or(0, |last| (last + 2).min(columns));
-    let is_stray = |column: &usize| !minutes.contains(column) && !labels.contains(column);
-    (first..end).filter(is_stray).collect()
+    let end = minutes
+        .iter()
+        .max()
+        .map_or(0, |last| (last + 2).min(column_count));
+    let is_extra = |column: &usize| !minutes.contains(column) && !labels.contains(column);
+    (first..end).filter(is_extra).collect()
 }
 
 /// Whether a row is named by nothing but a word for totals.
@@ -170,8 +178,8 @@ fn is_note(record: Record<'_>, minutes: &[usize]) -> bool {
 }
 
 /// The columns of the minutes in the order of time: `1`, `2`, ... or `minute_1`, `minute_2`, ..., from any number on.
-fn minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
-    let number = |(column, header): (usize, &String)| {
+fn find_minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
+    let minute_and_column = |(column, header): (usize, &String)| {
         let name = header.to_lowercase();
         let digits = name
             .strip_prefix("minute")
@@ -182,11 +190,17 @@ fn minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
         let is_minute = (0.0..1e9).contains(&minute) && minute.fract() == 0.0;
         is_minute.then_some((minute as u32, column))
     };
-    let mut minutes: Vec<(u32, usize)> = table.headers().iter().enumerate().filter_map(number).collect();
+    let mut minutes: Vec<(u32, usize)> = table
+        .headers()
+        .iter()
+        .enumerate()
+        .filter_map(minute_and_column)
+        .collect();
     minutes.sort_unstable();
     if minutes.is_empty() {
         let help = match table.optional_column("Average") {
             Ok(Some(_)) => "this is a table of execution times: name the one of invocations first".to_owned(),
+            // Reuse the table's own advice for a missing column.
             _ => match table.column("1") {
                 Err(problem) => problem.help,
                 Ok(_) => String::new(),

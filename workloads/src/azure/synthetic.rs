@@ -19,11 +19,11 @@ struct LoadProfile {
     name: &'static str,
     trigger: &'static str,
     /// Mean invocations per minute at night.
-    night: u64,
-    /// And at noon.
-    noon: u64,
-    /// Invocations of a minute of a burst.
-    burst: u64,
+    night_rate: u64,
+    /// Mean invocations per minute at noon.
+    noon_rate: u64,
+    /// Additional invocations per minute during a burst.
+    burst_rate: u64,
     /// Minutes between the starts of bursts, on average; 0 for none.
     burst_interval: u64,
     /// Median execution time in microseconds.
@@ -35,54 +35,54 @@ const LOAD_PROFILES: [LoadProfile; 6] = [
     LoadProfile {
         name: "steady",
         trigger: "http",
-        night: 900,
-        noon: 1_100,
-        burst: 0,
+        night_rate: 900,
+        noon_rate: 1_100,
+        burst_rate: 0,
         burst_interval: 0,
         median_micros: 12_000,
     },
     LoadProfile {
         name: "diurnal",
         trigger: "http",
-        night: 200,
-        noon: 2_400,
-        burst: 0,
+        night_rate: 200,
+        noon_rate: 2_400,
+        burst_rate: 0,
         burst_interval: 0,
         median_micros: 18_000,
     },
     LoadProfile {
         name: "timer",
         trigger: "timer",
-        night: 0,
-        noon: 0,
-        burst: 600,
+        night_rate: 0,
+        noon_rate: 0,
+        burst_rate: 600,
         burst_interval: 15,
         median_micros: 9_000,
     },
     LoadProfile {
         name: "bursty",
         trigger: "event",
-        night: 150,
-        noon: 300,
-        burst: 3_000,
+        night_rate: 150,
+        noon_rate: 300,
+        burst_rate: 3_000,
         burst_interval: 90,
         median_micros: 20_000,
     },
     LoadProfile {
         name: "rare",
         trigger: "http",
-        night: 1,
-        noon: 4,
-        burst: 0,
+        night_rate: 1,
+        noon_rate: 4,
+        burst_rate: 0,
         burst_interval: 0,
         median_micros: 45_000,
     },
     LoadProfile {
         name: "queue",
         trigger: "queue",
-        night: 400,
-        noon: 700,
-        burst: 1_800,
+        night_rate: 400,
+        noon_rate: 700,
+        burst_rate: 1_800,
         burst_interval: 200,
         median_micros: 15_000,
     },
@@ -104,10 +104,11 @@ pub fn synthetic(seed: u64) -> (String, String) {
         let labels = format!("owner,app,{}", profile.name);
         // Writing to a String cannot fail.
         let _ = writeln!(invocations, "{labels},{},{}", profile.trigger, texts.join(","));
-        // Multiples of the median, in thousandths: a log-normal law with sigma 0.8 has about these.
-        let values =
-            [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500].map(|part| profile.median_micros * part / 1_000);
-        let values = values.map(|micros| format!("{}.{:03}", micros / 1_000, micros % 1_000));
+        // The `PERCENTILES` of a log-normal distribution with sigma 0.8, roughly, in thousandths of its median.
+        let percentiles = [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500]
+            .map(|thousandths| profile.median_micros * thousandths / 1_000);
+        let percentiles = percentiles.map(|micros| format!("{}.{:03}", micros / 1_000, micros % 1_000));
+        let [minimum, .., maximum] = &percentiles;
         // The mean of that distribution is exp(0.8^2 / 2) = 1.377 times its median.
         let average = profile.median_micros * 1_377 / 1_000;
         let _ = writeln!(
@@ -115,9 +116,9 @@ pub fn synthetic(seed: u64) -> (String, String) {
             "{labels},{}.{:03},{total},{},{},{}",
             average / 1_000,
             average % 1_000,
-            values[0],
-            values[6],
-            values.join(",")
+            minimum,
+            maximum,
+            percentiles.join(",")
         );
     }
     (invocations, durations)
@@ -127,18 +128,21 @@ pub fn synthetic(seed: u64) -> (String, String) {
 fn counts(profile: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
     let day = MINUTES_PER_DAY;
     let mut burst_minutes_left = 0;
-    let minute = |minute: u64| {
+    let count_in_minute = |minute: u64| {
+        // Divided by `day * day`, this is 0 at midnight and 1 at noon.
         let height = 4 * minute * (day - minute);
-        let mean = profile.night + (profile.noon - profile.night) * height / (day * day);
+        let mean = profile.night_rate + (profile.noon_rate - profile.night_rate) * height / (day * day);
         // A tenth up or down.
         let noisy = mean * 9 / 10 + stream.below(mean / 5 + 1);
         if burst_minutes_left == 0 && profile.burst_interval > 0 && stream.below(profile.burst_interval) == 0
         {
             burst_minutes_left = 5 + stream.below(16);
         }
-        let is_in_burst = burst_minutes_left > 0;
-        burst_minutes_left -= u64::from(is_in_burst);
-        noisy + u64::from(is_in_burst) * profile.burst
+        if burst_minutes_left == 0 {
+            return noisy;
+        }
+        burst_minutes_left -= 1;
+        noisy + profile.burst_rate
     };
-    (0..day).map(minute).collect()
+    (0..day).map(count_in_minute).collect()
 }
