@@ -51,7 +51,7 @@ pub(crate) struct Import {
     /// Write the extracted secrets to this file, as a shell script that only you can read.
     #[arg(long, value_name = "FILE", help_heading = "Requests (HAR, curl)")]
     pub(crate) secrets: Option<PathBuf>,
-    /// Import only this function: FUNCTION or APP/FUNCTION; `*` adds all up to one [default: each by itself].
+    /// Import only this function: FUNCTION or APP/FUNCTION; `*` sums all into one load [default: each by itself].
     #[arg(long, help_heading = "Trace")]
     pub(crate) function: Option<String>,
     /// The first minute to import.

@@ -7,21 +7,7 @@ use serde_json::Value;
 use tally_model::{Protocol, Scaler};
 use tally_reports::{Arm, ArmTrials, Comparison};
 
-use crate::settings::StoredSettings;
-
-/// `threshold`, `fixed-4`: the name that experiment files use for a scaler in `resolved.json`.
-pub fn scaler_name(value: &Value) -> String {
-    match value {
-        Value::String(name) => name.clone(),
-        // A scaler with a parameter is stored as `{"fixed": 4}`.
-        Value::Object(fields) => match fields.iter().next() {
-            Some((name, Value::Number(number))) => format!("{name}-{number}"),
-            Some((name, _)) => name.clone(),
-            None => "unknown".into(),
-        },
-        _ => "unknown".into(),
-    }
-}
+use crate::settings::{StoredSettings, scaler_name};
 
 /// A real Kubernetes controller that manages an arm's workers in place of the platform.
 #[derive(Clone, Copy, Debug)]

@@ -15,7 +15,6 @@ mod sections;
 mod settings;
 mod simulation_error;
 
-pub use arms::scaler_name;
 pub use calibration::{Calibration, CalibrationError};
 pub use evaluation::{
     Evaluation, EvaluationSection, SecondBaseline, Venue, evaluation_html, evaluation_markdown,
@@ -29,4 +28,5 @@ pub use policies::{
 pub use reaction::{Part, Reached, Reaction};
 pub use recovery::Recovery;
 pub use sections::Platform;
+pub use settings::scaler_name;
 pub use simulation_error::{Prediction, SimulationError};

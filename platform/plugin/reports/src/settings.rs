@@ -9,7 +9,19 @@ use serde::Deserialize;
 use serde_json::Value;
 use tally_model::{Layer, PlatformConfig, Protocol};
 
-use crate::arms::scaler_name;
+/// `threshold`, `fixed-4`: the name that experiment files use for a scaler in `resolved.json`.
+pub fn scaler_name(value: &Value) -> String {
+    match value {
+        Value::String(name) => name.clone(),
+        // A scaler with a parameter is stored as `{"fixed": 4}`.
+        Value::Object(fields) => match fields.iter().next() {
+            Some((name, Value::Number(number))) => format!("{name}-{number}"),
+            Some((name, _)) => name.clone(),
+            None => "unknown".into(),
+        },
+        _ => "unknown".into(),
+    }
+}
 
 /// The settings that the platform's reports read.
 #[derive(Debug)]

@@ -138,7 +138,7 @@ impl World {
             }
         }
         if let Some(event) = event {
-            self.send_to_role(crate::ports::to_role_event(role, event));
+            self.send_to_role(crate::world_event::to_role_event(role, event));
         }
     }
 }

@@ -11,17 +11,7 @@ use crate::coverage::Sometimes;
 use crate::pods::PodState;
 use crate::port_faults::CallOutcome;
 use crate::world::World;
-use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
-
-pub(crate) fn to_role_event(role: Role, event: PortEvent) -> RoleEvent {
-    match role {
-        Role::Gateway => RoleEvent::Gateway(GatewayEvent::Port(event)),
-        Role::Scheduler => RoleEvent::Scheduler(scheduler::Event::Port(event)),
-        Role::Fleet => RoleEvent::Fleet(fleet::Event::Port(event)),
-        Role::Admin => RoleEvent::Admin(admin::Event::Port(event)),
-        Role::Autoscaler => RoleEvent::Autoscaler(autoscaler::Event::Port(event)),
-    }
-}
+use crate::world_event::{Generation, Role, RoleEvent, WorldEvent, to_role_event};
 
 impl World {
     /// Schedules a role's port command for the time at which it takes effect.

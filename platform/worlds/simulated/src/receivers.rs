@@ -7,9 +7,9 @@ use tally_model::QueueName;
 use tally_roles::port::PortEvent;
 
 use crate::coverage::Sometimes;
-use crate::ports::to_role_event;
 use crate::state::Waiter;
 use crate::world::World;
+use crate::world_event::to_role_event;
 use crate::world_event::{Role, WakeTarget, WorldEvent};
 
 impl World {

@@ -12,9 +12,9 @@ use tally_roles::port::{PortEvent, Token};
 use tally_substrate::MessageId;
 
 use crate::coverage::Sometimes;
-use crate::ports::to_role_event;
 use crate::state::PendingSend;
 use crate::world::World;
+use crate::world_event::to_role_event;
 use crate::world_event::{Role, WorldEvent};
 
 impl World {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tally_model::{AnswerMessage, NodeId, QueueName, TaskId};
 use tally_roles::gateway::{CallId, GatewayEvent, Response};
 use tally_roles::packet::Packet;
-use tally_roles::port::PortCommand;
+use tally_roles::port::{PortCommand, PortEvent};
 use tally_roles::{admin, autoscaler, fleet, scheduler};
 use tally_substrate::PodIndex;
 
@@ -173,4 +173,14 @@ pub(crate) enum ClientEvent {
     Reread,
     /// Requests whose acceptance is unknown are sent again under their keys.
     Resolve,
+}
+
+pub(crate) fn to_role_event(role: Role, event: PortEvent) -> RoleEvent {
+    match role {
+        Role::Gateway => RoleEvent::Gateway(GatewayEvent::Port(event)),
+        Role::Scheduler => RoleEvent::Scheduler(scheduler::Event::Port(event)),
+        Role::Fleet => RoleEvent::Fleet(fleet::Event::Port(event)),
+        Role::Admin => RoleEvent::Admin(admin::Event::Port(event)),
+        Role::Autoscaler => RoleEvent::Autoscaler(autoscaler::Event::Port(event)),
+    }
 }

@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn slots_compute_at_the_same_time() {
         let mut computed = Computed::new(2);
-        let done = [1, 2, 3].map(|left| computed.ready(Instant::ZERO, &job(left), Duration::from_nanos(100)));
+        let done =
+            [1, 2, 3].map(|left| computed.schedule(Instant::ZERO, &job(left), Duration::from_nanos(100)));
         assert_eq!(done, [100, 100, 200].map(Instant::from_nanos));
     }
 
@@ -111,12 +112,12 @@ mod tests {
     fn old_jobs_are_forgotten() {
         let mut computed = Computed::new(1);
         for left in 0..=MAX_REMEMBERED_JOBS as u32 {
-            computed.ready(Instant::ZERO, &job(left), Duration::ZERO);
+            computed.schedule(Instant::ZERO, &job(left), Duration::ZERO);
         }
         assert_eq!(
-            (computed.ready.len(), computed.order.len()),
+            (computed.done_at.len(), computed.order.len()),
             (MAX_REMEMBERED_JOBS, MAX_REMEMBERED_JOBS)
         );
-        assert!(!computed.ready.contains_key(&job(0)));
+        assert!(!computed.done_at.contains_key(&job(0)));
     }
 }

@@ -151,7 +151,7 @@ fn slots_share_one_cpu() {
     let mut worker = WorkerRole::new(config, CLUSTER, WORKER, 0, keys(0)).unwrap();
     let mut out = Vec::new();
     for number in 1..=3 {
-        worker.assign(Instant::ZERO, task(number), &mut out);
+        worker.on_assign(Instant::ZERO, task(number), &mut out);
     }
     assert!(matches!(out[..], [WorkerCommand::Spin { .. }]), "{out:?}");
 
