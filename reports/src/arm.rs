@@ -33,8 +33,7 @@ pub struct ComparedRun {
     /// Its page, as a link from the folder that the comparison is written to; none if nothing links to it.
     pub page: Option<String>,
     /// A description of the files that changed after the run ended; none if all are intact.
-    #[deprecated = "changed_files"]
-    pub changed: Option<String>,
+    pub changed_files: Option<String>,
 }
 
 /// One arm: runs that are trials of the same thing.
@@ -54,8 +53,7 @@ pub struct ComparedTrial<'a> {
     /// Its results.
     pub trial: &'a TrialReport,
     /// Its index among the arm's trials that have the same seed and plan.
-    #[deprecated = "repetition"]
-    pub(crate) nth: usize,
+    pub(crate) repetition: usize,
     /// The ready pods with which it began, and those of its partner in the first arm, if they differ.
     pub(crate) unequal_start: Option<[u32; 2]>,
 }
@@ -81,8 +79,7 @@ impl ComparedTrial<'_> {
     }
 
     /// Its seed and plan: trials of different arms with the same values are a pair.
-    #[deprecated = "seed_and_plan"]
-    pub(crate) fn draw(&self) -> (u64, &str) {
+    pub(crate) fn seed_and_plan(&self) -> (u64, &str) {
         (self.seed(), self.plan())
     }
 
@@ -99,8 +96,7 @@ impl ComparedTrial<'_> {
     }
 
     /// The ready pods with which a trial of a workload began.
-    #[deprecated = "initial_ready_pods"]
-    pub(crate) fn first_pods(&self) -> Option<u32> {
+    pub(crate) fn initial_ready_pods(&self) -> Option<u32> {
         let (_, [_, _, ready]) = self.trial.workload.as_ref()?.sizes.first()?;
         Some(*ready)
     }
@@ -125,7 +121,7 @@ impl Arm {
             trials.map(move |trial| ComparedTrial {
                 run,
                 trial,
-                nth: 0,
+                repetition: 0,
                 unequal_start: None,
             })
         });
@@ -136,8 +132,8 @@ impl Arm {
         });
         for index in 0..distinct_trials.len() {
             let earlier = distinct_trials[..index].iter();
-            distinct_trials[index].nth = earlier
-                .filter(|other| other.draw() == distinct_trials[index].draw())
+            distinct_trials[index].repetition = earlier
+                .filter(|other| other.seed_and_plan() == distinct_trials[index].seed_and_plan())
                 .count();
         }
         distinct_trials

@@ -74,7 +74,7 @@ impl RateRun {
         let [p50, p95, p99] = self.percentiles().map(show);
         let rate = Text::default().then_link(format!("{}/s", unit::count(self.rate)), self.page.clone());
         let succeeded = unit::share(self.succeeded, self.sent);
-        let (tone, _) = phrase::held(self.held);
+        let (tone, _) = phrase::tone_and_word(self.held);
         let result = Text::badge(tone, self.word()).note(&self.reason);
         row![rate, succeeded, p50, p95, p99, result]
     }
@@ -113,7 +113,7 @@ impl Capacity {
             1 => Some(false),
             _ => None,
         };
-        let (tone, _) = phrase::held(was_found);
+        let (tone, _) = phrase::tone_and_word(was_found);
         doc.verdict(tone, &self.verdict, self.headline(), self.exit_code);
         if doc.shows(Full) {
             doc.title("The highest rate that holds");

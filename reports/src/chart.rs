@@ -24,7 +24,7 @@ mod workload;
 use serde::Serialize;
 
 pub(crate) use arms::latency as latency_of_arms;
-pub use arms::{longest_trial, median_over_time, median_per_second, per_arm};
+pub use arms::{longest_trial_seconds, median_over_time, median_per_second, per_arm};
 pub use axis::Axis;
 pub(crate) use cluster::lanes;
 pub use cost::latency_against_cost;
@@ -32,7 +32,7 @@ pub(crate) use curve::{lag, percentiles};
 pub(crate) use differences::forest;
 use faults::Band;
 pub(crate) use latency::{latency, supports_p99};
-pub use line::{Line, Mark, Point, per_row, thin, values};
+pub use line::{Line, Mark, Point, items_per_row, thin, values};
 pub(crate) use overview::overview;
 pub use palette::Style;
 pub(crate) use per_second::{cpu, errors, latency_by_group, memory, users};
@@ -52,8 +52,7 @@ use crate::run_report::TrialReport;
 use crate::table::Table;
 
 /// The most rows in the data table of a chart.
-#[deprecated = "MAX_DATA_ROWS"]
-pub const ROWS: usize = 120;
+pub const MAX_DATA_ROWS: usize = 120;
 /// The most faults drawn behind a chart; more would hide it.
 const MAX_BANDS: usize = 24;
 /// The most faults or roles that the pointer names in one panel.
@@ -103,8 +102,7 @@ impl Chart {
     }
 
     /// Adds its data as a table, with a note on what a row covers.
-    #[deprecated = "with_data"]
-    pub fn data(mut self, table: Table, note: Option<String>) -> Self {
+    pub fn with_data(mut self, table: Table, note: Option<String>) -> Self {
         (self.data, self.data_note) = (Some(table), note.unwrap_or_default());
         self
     }
@@ -138,8 +136,7 @@ impl Panel {
 
     /// Adds the clock time and `periods` to what the pointer shows. If there are too many periods, none is added,
     /// since a partial list would mislead.
-    #[deprecated = "with_pointer_notes"]
-    fn annotated(mut self, started: Option<u64>, periods: Vec<Period>) -> Self {
+    fn with_pointer_notes(mut self, started: Option<u64>, periods: Vec<Period>) -> Self {
         if let Some(readout) = self
             .drawings
             .iter_mut()
@@ -257,25 +254,24 @@ impl Timeline {
         let panel = Panel::new(label, heights, |size| {
             let x = Axis::time(self.end, size.time_ticks());
             Plot {
-                outside: &self.unmeasured_spans,
+                shaded: &self.unmeasured_spans,
                 bands: &self.bands,
                 marks,
                 ..Plot::new(size, &x, y, lines)
             }
             .draw()
         })?;
-        Ok(panel.annotated(self.started, self.bands.iter().filter_map(Band::period).collect()))
+        Ok(panel.with_pointer_notes(self.started, self.bands.iter().filter_map(Band::period).collect()))
     }
 
     /// A legend of `lines` and of the background.
     pub fn legend(&self, lines: impl IntoIterator<Item = LegendEntry>) -> Vec<LegendEntry> {
         let entries = lines.into_iter().chain(faults::legend(&self.bands));
-        entries.chain(self.unmeasured()).collect()
+        entries.chain(self.unmeasured_legend_entry()).collect()
     }
 
-    #[deprecated = "unmeasured_legend_entry"]
-    fn unmeasured(&self) -> Option<LegendEntry> {
+    fn unmeasured_legend_entry(&self) -> Option<LegendEntry> {
         (!self.unmeasured_spans.is_empty())
-            .then(|| LegendEntry::filled(Style::Outside, "area", "not measured (warm-up, drain)"))
+            .then(|| LegendEntry::filled(Style::Shaded, "area", "not measured (warm-up, drain)"))
     }
 }

@@ -49,7 +49,7 @@ impl CheckedHistory {
                 .iter()
                 .map(|doubt| format!("{}; {}", doubt.cause, doubt.remedy)),
         );
-        let max_violations = doc.limit(3, doc.charted(24));
+        let max_violations = doc.limit(3, doc.chart_limit(24));
         for violation in self.violations.iter().take(max_violations) {
             doc.section(Detail::Summary, &violation.kind, |doc| {
                 doc.paragraph(&violation.detail);

@@ -19,9 +19,9 @@ use crate::comparison::{ArmResult, Comparison, ExpectationOutcome, ExpectationRe
 use crate::metric::{self, ComparedMetric, FAULT_METRICS, METRICS, MetricResult, Values, WORKLOAD_METRICS};
 use crate::plugin::{Plugins, Sections, Subject};
 use crate::run_report::{Correctness, RunReport, TrialReport};
-use crate::service::{claimant, sections_of};
+use crate::service::{plugin_for, sections_of};
 pub use fairness::{NotComparable, check_comparable};
-pub use sentence::{safety, title, title_lists_labels};
+pub use sentence::{safety_sentence, title, title_lists_labels};
 
 /// For each arm, the trials that are compared.
 type TrialsByArm<'a> = Vec<Vec<ComparedTrial<'a>>>;
@@ -45,7 +45,7 @@ impl ComparedRun {
             report,
             directory: run.directory().to_owned(),
             page: None,
-            changed: describe_changes(&run.changed()?),
+            changed_files: describe_changes(&run.changed()?),
         })
     }
 }
@@ -59,7 +59,7 @@ impl Comparison {
         let subject = sections_of_arms(arms, plugins).subject();
         // Both checks run even if one fails, so that the error names every problem.
         let (settings, (trials_by_arm, notes)) = match (
-            fairness::settings(arms, plugins),
+            fairness::differing_settings(arms, plugins),
             trials_with_shared_plans(arms, subject),
         ) {
             (Ok(settings), Ok(shared_trials)) => (settings, shared_trials),
@@ -70,7 +70,7 @@ impl Comparison {
             }
         };
 
-        let pair_key = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
+        let pair_key = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.repetition);
         let pair_keys = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(pair_key).collect() };
         let has_same_keys = trials_by_arm
             .iter()
@@ -84,7 +84,8 @@ impl Comparison {
 
         let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
         let runs = || arms.iter().flat_map(|arm| &arm.runs);
-        let change_notes = runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
+        let change_notes =
+            runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed_files.as_ref()?)));
         let result = |(arm, trials): (&Arm, &Vec<_>)| arm_result(arm, trials, subject);
         let mut comparison = Self {
             schema_version: SCHEMA_VERSION,
@@ -94,7 +95,7 @@ impl Comparison {
                 .unwrap_or_default(),
             title: title(&arms[0], &labels),
             sentences: Vec::new(),
-            of_service: claimant(plugins, all_trials(arms)).is_none(),
+            of_service: plugin_for(plugins, all_trials(arms)).is_none(),
             pairing: if paired {
                 Pairing::Paired
             } else {
@@ -105,7 +106,7 @@ impl Comparison {
             gates: Vec::new(),
             numbers: compare_metrics(&trials_by_arm, paired, subject),
             settings,
-            environment: fairness::environment(arms),
+            environment: fairness::differing_environment(arms),
             notes: change_notes.chain(notes).collect(),
             extra: Extra::default(),
         };
@@ -115,7 +116,7 @@ impl Comparison {
             plugin.complete_comparison(&mut comparison, &valid);
         }
         comparison.notes.extend(sentence::notes(&comparison, interleaved));
-        comparison.sentences = sentence::sentences(&comparison, subject.cost);
+        comparison.sentences = sentence::sentences(&comparison, subject.cost_metric);
         Ok(comparison)
     }
 }
@@ -163,7 +164,7 @@ fn compare_metrics(trials_by_arm: &TrialsByArm<'_>, paired: bool, subject: &Subj
     let values = |metric: &&ComparedMetric| -> Values {
         // An invalid trial has no value.
         let value = |entry: &ComparedTrial<'_>| {
-            (metric.of)(entry.trial).filter(|value| entry.is_valid() && value.is_finite())
+            (metric.value_of)(entry.trial).filter(|value| entry.is_valid() && value.is_finite())
         };
         trials_by_arm
             .iter()
@@ -172,7 +173,7 @@ fn compare_metrics(trials_by_arm: &TrialsByArm<'_>, paired: bool, subject: &Subj
     };
     let values_by_metric: Vec<Values> = metrics.iter().map(values).collect();
     // The more metrics are compared, the likelier one differs by chance, so each result takes their number into account.
-    let families = metric::families(&values_by_metric);
+    let families = metric::family_sizes(&values_by_metric);
     let result = |(metric, values)| MetricResult::of(metric, values, paired, &families);
     metrics.into_iter().zip(values_by_metric).map(result).collect()
 }
@@ -197,7 +198,10 @@ fn trials_with_shared_plans<'a>(
 
     if shared_plans.is_empty() {
         let shown = arms.iter().zip(&trials_by_arm).map(|(arm, trials)| {
-            let plans: BTreeSet<&str> = trials.iter().map(|entry| short(entry.plan())).collect();
+            let plans: BTreeSet<&str> = trials
+                .iter()
+                .map(|entry| short_fingerprint(entry.plan()))
+                .collect();
             let plans: Vec<&str> = plans.into_iter().take(4).collect();
             let plans = if plans.is_empty() {
                 "none".to_owned()
@@ -236,7 +240,7 @@ fn trials_with_shared_plans<'a>(
                 arm.label
             ));
         }
-        trials.sort_by(|a, b| (a.draw(), a.nth).cmp(&(b.draw(), b.nth)));
+        trials.sort_by(|a, b| (a.seed_and_plan(), a.repetition).cmp(&(b.seed_and_plan(), b.repetition)));
         kept.push(trials);
     }
 
@@ -245,8 +249,7 @@ fn trials_with_shared_plans<'a>(
 }
 
 /// The first characters of a fingerprint.
-#[deprecated = "short_fingerprint"]
-pub(crate) fn short(plan: &str) -> &str {
+pub(crate) fn short_fingerprint(plan: &str) -> &str {
     plan.get(..12).unwrap_or(plan)
 }
 
@@ -256,12 +259,13 @@ fn mark_unequal_starts(arms: &mut [Vec<ComparedTrial<'_>>]) {
         return;
     };
     for entry in others.iter_mut().flatten() {
-        let partner = baseline
-            .iter()
-            .find(|partner| (partner.draw(), partner.nth) == (entry.draw(), entry.nth));
-        if let (Some(pods), Some(baseline_pods)) =
-            (entry.first_pods(), partner.and_then(ComparedTrial::first_pods))
-        {
+        let partner = baseline.iter().find(|partner| {
+            (partner.seed_and_plan(), partner.repetition) == (entry.seed_and_plan(), entry.repetition)
+        });
+        if let (Some(pods), Some(baseline_pods)) = (
+            entry.initial_ready_pods(),
+            partner.and_then(ComparedTrial::initial_ready_pods),
+        ) {
             entry.unequal_start = (pods != baseline_pods).then_some([pods, baseline_pods]);
         }
     }

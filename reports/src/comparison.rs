@@ -196,11 +196,10 @@ impl Comparison {
     }
 
     /// `held`, `held in all 10 trials`, `failed in 3 of 10 trials`; none if the arm does not have the expectation.
-    #[deprecated = "describe_outcome"]
-    pub(crate) fn outcome(&self, expected: &ExpectationResults, arm: usize) -> Option<String> {
+    pub(crate) fn describe_outcome(&self, expected: &ExpectationResults, arm: usize) -> Option<String> {
         let outcomes = expected.arms.get(arm)?;
         let held = expected.held(arm);
-        let (_, word) = phrase::held(held);
+        let (_, word) = phrase::tone_and_word(held);
         // A stored run with several trials evaluated them together.
         let is_per_trial = self.arms.get(arm)?.trials.len() == outcomes.len();
         let noun = if is_per_trial { "trials" } else { "runs" };
@@ -214,8 +213,7 @@ impl Comparison {
     }
 
     /// The distinct values that decided the result, each linked to the page of the first trial that had it.
-    #[deprecated = "deciding_values"]
-    pub(crate) fn measured(&self, expected: &ExpectationResults, arm: usize) -> Text {
+    pub(crate) fn deciding_values(&self, expected: &ExpectationResults, arm: usize) -> Text {
         let held = expected.held(arm);
         let mut distinct: Vec<(&ExpectationOutcome, usize)> = Vec::new();
         for outcome in expected.arms[arm].iter().filter(|outcome| outcome.held == held) {

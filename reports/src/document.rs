@@ -8,8 +8,7 @@ use crate::table::{Badge, Table, Text, Tone};
 use crate::unit;
 
 /// The most rows of a [short table](Document::short_table).
-#[deprecated = "SHORT_TABLE_ROWS"]
-pub(crate) const SHORT_TABLE: usize = 8;
+pub(crate) const SHORT_TABLE_ROWS: usize = 8;
 
 /// How much a format shows. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,8 +102,7 @@ impl Document {
     }
 
     /// How many trials, arms or cases get charts: `most`, or fewer if the page would be too large.
-    #[deprecated = "chart_limit"]
-    pub fn charted(&self, most: usize) -> usize {
+    pub fn chart_limit(&self, most: usize) -> usize {
         (most >> self.halvings).max(1)
     }
 
@@ -230,12 +228,12 @@ impl Document {
         if !table.rows.is_empty() {
             self.blocks.push(Block::Table(table));
         }
-        self.omitted(omitted_rows, source);
+        self.mention_omitted(omitted_rows, source);
     }
 
     /// A table of which a page shows a few rows and folds the others. Rows with a bad or doubtful result come first.
     pub(crate) fn short_table(&mut self, mut table: Table, noun: &str) {
-        if !self.shows(Detail::Full) || table.rows.len() <= SHORT_TABLE {
+        if !self.shows(Detail::Full) || table.rows.len() <= SHORT_TABLE_ROWS {
             return self.table(table);
         }
 
@@ -246,7 +244,7 @@ impl Document {
                 .all(|badge| badge.tone == Tone::Good)
         });
         // The fold takes some of the room.
-        let rows = table.rows.split_off(SHORT_TABLE - 2);
+        let rows = table.rows.split_off(SHORT_TABLE_ROWS - 2);
         self.table(table.clone());
         self.fold(format!("{} more {noun}", rows.len()), false, |doc| {
             doc.table(Table { rows, ..table });
@@ -254,8 +252,7 @@ impl Document {
     }
 
     /// Says that `count` items are only in the file `source`, if there are any.
-    #[deprecated = "mention_omitted"]
-    pub fn omitted(&mut self, count: usize, source: &str) {
+    pub fn mention_omitted(&mut self, count: usize, source: &str) {
         if count > 0 {
             let text = Text::from(format!("{} more are in ", unit::count(count as u64)));
             self.paragraph(text.then_code(source).then("."));
@@ -263,8 +260,7 @@ impl Document {
     }
 
     /// Says that `count` items need `-v`, if there are any.
-    #[deprecated = "mention_verbose_only"]
-    pub(crate) fn more(&mut self, count: usize, noun: &str) {
+    pub(crate) fn mention_verbose_only(&mut self, count: usize, noun: &str) {
         if count > 0 {
             self.paragraph(format!(
                 "and {} (-v)",

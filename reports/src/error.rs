@@ -22,7 +22,7 @@ pub enum Error {
     TooLarge {
         /// The size that the page would have.
         bytes: usize,
-        /// See [`crate::MOST_BYTES`].
+        /// See [`crate::MAX_PAGE_BYTES`].
         limit: usize,
     },
 }

@@ -30,14 +30,12 @@ pub struct Format {
     pub name: &'static str,
     /// One line for `--help`.
     pub help: &'static str,
-    /// Whether rendering runs needs [`MeasuredRun::times`], which takes a pass over each history.
+    /// Whether rendering runs needs [`MeasuredRun::histograms`], which takes a pass over each history.
     pub needs_histograms: bool,
     /// Renders runs as one document.
-    #[deprecated = "render_runs"]
-    pub runs: fn(&[MeasuredRun], Options<'_>) -> Result<String, Error>,
+    pub render_runs: fn(&[MeasuredRun], Options<'_>) -> Result<String, Error>,
     /// Renders a comparison, if the format can.
-    #[deprecated = "render_comparison"]
-    pub comparison: Option<fn(&Comparison, &[Arm], Options<'_>) -> Result<String, Error>>,
+    pub render_comparison: Option<fn(&Comparison, &[Arm], Options<'_>) -> Result<String, Error>>,
 }
 
 impl Format {
@@ -53,8 +51,7 @@ pub struct MeasuredRun {
     /// Its results.
     pub report: RunReport,
     /// For each trial, its number and its histograms of latency and send lag.
-    #[deprecated = "histograms"]
-    pub times: Vec<(u32, [Distribution; 2])>,
+    pub histograms: Vec<(u32, [Distribution; 2])>,
 }
 
 /// How to render.

@@ -30,13 +30,15 @@ pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
 pub use capacity::{Capacity, RateRun};
 pub use checked_history::CheckedHistory;
 pub use claim::{Claim, ClaimState, ClaimSubject, Reason};
-pub use compare::{NotComparable, check_comparable, safety, title, title_lists_labels, valid_trials};
+pub use compare::{
+    NotComparable, check_comparable, safety_sentence, title, title_lists_labels, valid_trials,
+};
 pub use comparison::{
     ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, GateResult, Pairing, TrialLine,
 };
 pub use document::{Detail, Document};
 pub use error::Error;
-pub use format::html::{MOST_BYTES, comparison_html, html, to_html, to_svg};
+pub use format::html::{MAX_PAGE_BYTES, comparison_html, html, to_html, to_svg};
 pub use format::junit::{JunitFound, JunitSuite, junit};
 pub use format::markdown::{comparison_markdown, markdown, to_markdown};
 pub use format::text::{comparison_text, grid, screen, text, to_text};

@@ -40,8 +40,7 @@ pub struct ComparedMetric {
     pub(crate) key: &'static str,
     pub(crate) name: &'static str,
     unit: Unit,
-    #[deprecated = "value_of"]
-    pub(crate) of: fn(&TrialReport) -> Option<f64>,
+    pub(crate) value_of: fn(&TrialReport) -> Option<f64>,
 }
 
 impl ComparedMetric {
@@ -56,7 +55,7 @@ impl ComparedMetric {
             key,
             name,
             unit,
-            of: value_of,
+            value_of,
         }
     }
 
@@ -303,8 +302,7 @@ impl MetricResult {
 
 /// For each arm, how many metrics differ from the first arm at all. Those that are the same in every trial, such as a share of
 /// 100 %, cannot differ by chance.
-#[deprecated = "family_sizes"]
-pub(crate) fn families(metrics: &[Values]) -> Vec<usize> {
+pub(crate) fn family_sizes(metrics: &[Values]) -> Vec<usize> {
     let arm_count = metrics.iter().map(Vec::len).max().unwrap_or(0);
     let varies = |values: &Values, arm: usize| {
         let (Some(base), Some(other)) = (values.first(), values.get(arm)) else {
@@ -353,7 +351,10 @@ pub(crate) fn shift(
             .zip(other)
             .filter_map(|(base, other)| base.zip(*other));
         let differences: Vec<f64> = pairs.map(|(base, other)| scaled(other) - scaled(base)).collect();
-        return Some((statistics::paired(&differences, family_size)?, differences.len()));
+        return Some((
+            statistics::paired_shift(&differences, family_size)?,
+            differences.len(),
+        ));
     }
     let observed = |values: &[Option<f64>]| {
         values
@@ -364,7 +365,7 @@ pub(crate) fn shift(
     };
     let (base, other) = (observed(base), observed(other));
     Some((
-        statistics::unpaired(&base, &other, family_size)?,
+        statistics::unpaired_shift(&base, &other, family_size)?,
         base.len().min(other.len()),
     ))
 }
@@ -485,7 +486,7 @@ mod tests {
             vec![Some(1.0), None],
             vec![Some(2.0), None],
         ];
-        assert_eq!(families(&[same, one.clone(), one]), [0, 0, 2]);
+        assert_eq!(family_sizes(&[same, one.clone(), one]), [0, 0, 2]);
     }
 
     /// A pair counts only if both sides were seen; what was never observed has no difference.

@@ -6,8 +6,7 @@ use crate::table::Tone;
 use crate::unit;
 
 /// The tone and the word for the result of an expectation.
-#[deprecated = "tone_and_word"]
-pub(crate) const fn held(held: Option<bool>) -> (Tone, &'static str) {
+pub(crate) const fn tone_and_word(held: Option<bool>) -> (Tone, &'static str) {
     match held {
         Some(true) => (Tone::Good, "held"),
         Some(false) => (Tone::Bad, "failed"),
@@ -16,8 +15,7 @@ pub(crate) const fn held(held: Option<bool>) -> (Tone, &'static str) {
 }
 
 /// The display name of a time window of a trial. The empty name stands for the whole measure phase.
-#[deprecated = "window_label"]
-pub(crate) fn window(name: &str) -> String {
+pub(crate) fn window_label(name: &str) -> String {
     match name {
         "" | "always" | "measure" => "whole measurement".into(),
         "steady" => "outside faults".into(),
@@ -30,10 +28,9 @@ pub(crate) fn window(name: &str) -> String {
 }
 
 /// The window of an expectation; empty for the whole measurement.
-#[deprecated = "window_label_unless_whole"]
-pub(crate) fn scope(name: &str) -> String {
-    let display_name = window(name);
-    if display_name == window("") {
+pub(crate) fn window_label_unless_whole(name: &str) -> String {
+    let display_name = window_label(name);
+    if display_name == window_label("") {
         String::new()
     } else {
         display_name
@@ -51,8 +48,7 @@ pub(crate) fn percentile(count: u64, quantile: f64, nanos: u64) -> String {
 }
 
 /// The kind of a fault and its victims.
-#[deprecated = "describe_fault"]
-pub(crate) fn fault(fault: &FaultRecord) -> String {
+pub(crate) fn describe_fault(fault: &FaultRecord) -> String {
     let FaultRecord {
         kind, role, target, ..
     } = fault;
@@ -124,7 +120,7 @@ mod tests {
         ] {
             let mut fault = FaultRecord::planned("fault", kind, role, 0, 1);
             fault.target = target.to_owned();
-            assert_eq!(super::fault(&fault), expected);
+            assert_eq!(describe_fault(&fault), expected);
         }
     }
 }

@@ -100,8 +100,7 @@ pub struct Subject {
     /// Its own metrics for trials with faults.
     pub fault_metrics: &'static [ComparedMetric],
     /// The key of the metric that a comparison states as the cost of an arm.
-    #[deprecated = "cost_metric"]
-    pub cost: Option<&'static str>,
+    pub cost_metric: Option<&'static str>,
     /// Paths in `resolved.json` that must be equal on all arms.
     pub shared_settings: &'static [&'static str],
     /// Exceptions within `shared_settings`: paths that may differ between arms.

@@ -242,7 +242,7 @@ impl RecoveryComparison {
                     )
                     .layout(Layout::Dense),
                 );
-                if index < doc.charted(16) {
+                if index < doc.chart_limit(16) {
                     doc.chart(|| chart(systems));
                 }
             });
@@ -272,7 +272,7 @@ fn caveats(arm: &Arm) -> Vec<String> {
         notes.push(format!("{} did not pass: {}.", run.id, run.report.verdict));
     }
     for run in &arm.runs {
-        if let Some(change) = &run.changed {
+        if let Some(change) = &run.changed_files {
             notes.push(format!("{}: {change}.", run.id));
         }
     }
@@ -340,7 +340,7 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
                     rows: &rows,
                     x: [&wide_axis, &narrow_axis],
                     shaded: None,
-                    upright: None,
+                    vertical_line: None,
                 }
                 .panel(name)?,
             );

@@ -240,8 +240,7 @@ impl std::fmt::Display for Violation {
 
 impl Correctness {
     /// The faults that lost or corrupted a write, or may have. A name may repeat.
-    #[deprecated = "suspected_faults"]
-    pub fn suspects(&self) -> impl Iterator<Item = &String> {
+    pub fn suspected_faults(&self) -> impl Iterator<Item = &String> {
         self.by_fault.keys().chain(self.maybe_by_fault.keys())
     }
 
@@ -272,8 +271,7 @@ impl Correctness {
 
     /// The result in one line: `clean: of 30 that succeeded, 0 lost, 0 wrong`. There, `qualifier` is
     /// `that succeeded`, and `counts` holds the number and name of each kind of violation.
-    #[deprecated = "summary_line"]
-    pub fn summary<'a>(
+    pub fn summary_line<'a>(
         &self,
         violations: u64,
         qualifier: &str,

@@ -9,8 +9,7 @@ use crate::table::{Layout, Table, Text, Tone};
 use crate::{row, unit};
 
 /// The first plug-in that applies to any of `trials`.
-#[deprecated = "plugin_for"]
-pub(crate) fn claimant<'a, 't>(
+pub(crate) fn plugin_for<'a, 't>(
     plugins: Plugins<'a>,
     trials: impl Iterator<Item = &'t TrialReport> + Clone,
 ) -> Option<&'a dyn Sections> {
@@ -23,7 +22,7 @@ pub(crate) fn sections_of<'a, 't>(
     plugins: Plugins<'a>,
     trials: impl Iterator<Item = &'t TrialReport> + Clone,
 ) -> &'a dyn Sections {
-    claimant(plugins, trials).unwrap_or(&Service)
+    plugin_for(plugins, trials).unwrap_or(&Service)
 }
 
 #[derive(Debug)]
@@ -35,7 +34,7 @@ static SERVICE: Subject = Subject {
     needs_read_back: true,
     metrics: &[],
     fault_metrics: &[],
-    cost: None,
+    cost_metric: None,
     shared_settings: &[],
     varying_settings: &[],
     ignored_settings: &[],
@@ -167,7 +166,7 @@ fn correctness(doc: &mut Document, findings: &Correctness, recovery: Option<Vec<
     let of_successes = listed_kinds().filter(|kind| kind.name != FAILED_CHECK);
     let counts = of_successes.map(|kind| (kind.count, kind.name)).chain(late);
     if doc.shows(Detail::Summary) || findings.checkers.is_empty() {
-        let line = findings.summary(violations, "that succeeded", counts);
+        let line = findings.summary_line(violations, "that succeeded", counts);
         doc.paragraph(line.then(format!("; {} {FAILED_CHECK}", unit::count(failed_checks))));
     }
 

@@ -70,8 +70,7 @@ pub fn median_interval(values: &[f64]) -> Option<Interval> {
 }
 
 /// The shift of paired differences by Wilcoxon's signed ranks, one of a family of `family_size`; none without pairs.
-#[deprecated = "paired_shift"]
-pub(crate) fn paired(differences: &[f64], family_size: usize) -> Option<Shift> {
+pub(crate) fn paired_shift(differences: &[f64], family_size: usize) -> Option<Shift> {
     // The Walsh averages: the mean of every two differences, including each difference with itself.
     let mut averages = Vec::with_capacity(differences.len() * (differences.len() + 1) / 2);
     for (index, one) in differences.iter().enumerate() {
@@ -81,18 +80,17 @@ pub(crate) fn paired(differences: &[f64], family_size: usize) -> Option<Shift> {
                 .map(|other| f64::midpoint(*one, *other)),
         );
     }
-    let outside = signed_ranks_outside(differences.len(), tail(family_size));
+    let outside = signed_ranks_outside(differences.len(), tail_probability(family_size));
     shift(averages, outside)
 }
 
 /// The shift from `base` to `other` for unpaired trials, by Mann and Whitney's rank sum, one of a family of
 /// `family_size`; none without trials.
-#[deprecated = "unpaired_shift"]
-pub(crate) fn unpaired(base: &[f64], other: &[f64], family_size: usize) -> Option<Shift> {
+pub(crate) fn unpaired_shift(base: &[f64], other: &[f64], family_size: usize) -> Option<Shift> {
     let differences = base
         .iter()
         .flat_map(|base| other.iter().map(move |other| other - base));
-    let outside = rank_sums_outside(base.len(), other.len(), tail(family_size));
+    let outside = rank_sums_outside(base.len(), other.len(), tail_probability(family_size));
     shift(differences.collect(), outside)
 }
 
@@ -109,8 +107,7 @@ fn shift(differences: Vec<f64>, outside: Option<usize>) -> Option<Shift> {
 }
 
 /// The tail probability on each side of one interval in a family.
-#[deprecated = "tail_probability"]
-fn tail(family_size: usize) -> f64 {
+fn tail_probability(family_size: usize) -> f64 {
     TAIL_PROBABILITY / family_size.max(1) as f64
 }
 
@@ -180,13 +177,16 @@ fn critical_value(ways: &[f64], tail: f64) -> Option<usize> {
 
 /// The critical value by the normal approximation; 0.5 is the continuity correction.
 fn approximate_critical_value(mean: f64, variance: f64, tail: f64) -> Option<usize> {
-    Some((mean - normal(tail) * variance.sqrt() - 0.5).floor().max(0.0) as usize)
+    Some(
+        (mean - normal_quantile(tail) * variance.sqrt() - 0.5)
+            .floor()
+            .max(0.0) as usize,
+    )
 }
 
 /// The quantile of the normal distribution that leaves `tail` above, within 0.00045: Abramowitz and Stegun, *Handbook of Mathematical
 /// Functions*, 26.2.23.
-#[deprecated = "normal_quantile"]
-fn normal(tail: f64) -> f64 {
+fn normal_quantile(tail: f64) -> f64 {
     let t = (-2.0 * tail.ln()).sqrt();
     let numerator = 2.515_517 + t * (0.802_853 + t * 0.010_328);
     let denominator = 1.0 + t * (1.432_788 + t * (0.189_269 + t * 0.001_308));

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use tally_history::Extra;
-use tally_reports::{Arm, Comparison, MOST_BYTES, Significance};
+use tally_reports::{Arm, Comparison, MAX_PAGE_BYTES, Significance};
 
 use crate::arms::{self, arm, three};
 use crate::golden::golden;
@@ -143,7 +143,7 @@ fn the_page_is_whole_and_small() {
         let comparison = compare(&arms);
         let page = comparison_html(&arms);
         markup::check(&page).unwrap_or_else(|problem| panic!("{name}: {problem}"));
-        assert!(page.len() < MOST_BYTES, "{name}: {}", page.len());
+        assert!(page.len() < MAX_PAGE_BYTES, "{name}: {}", page.len());
         assert_eq!(page, comparison_html(&arms.clone()), "{name}");
         for outside in [
             "http:",

@@ -13,7 +13,7 @@ fn suite<'a>(name: &'a str, report: Option<&'a tally_reports::RunReport>) -> Jun
         verdict: report.map_or("BAD INPUT", |report| report.verdict.as_str()),
         passed: report.is_some_and(|report| report.exit_code == 0),
         seconds: 12.3456,
-        found: report.map_or(JunitFound::Nothing, JunitFound::Run),
+        results: report.map_or(JunitFound::Nothing, JunitFound::Run),
     }
 }
 
@@ -158,9 +158,9 @@ fn no_xml_has_a_character_that_xml_forbids() {
         }],
         x: [&axis; 2],
         shaded: None,
-        upright: None,
+        vertical_line: None,
     };
-    let legend = vec![LegendEntry::line(Style::Bound, &name)];
+    let legend = vec![LegendEntry::line(Style::Limit, &name)];
     let chart = Chart::new(&name, &name, vec![rows.panel(&name).unwrap()], legend);
 
     for written in [

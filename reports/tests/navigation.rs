@@ -1,7 +1,7 @@
 //! The page of a run opens with an overview, has the rest behind links, and shows values under the pointer.
 
 use tally_history::{Breakdown, Group};
-use tally_reports::{Claim, ClaimState, ClaimSubject, ExpectedLatency, MOST_BYTES, Reason, RunReport};
+use tally_reports::{Claim, ClaimState, ClaimSubject, ExpectedLatency, MAX_PAGE_BYTES, Reason, RunReport};
 
 use crate::browser::{browser, inspect};
 use crate::render::html;
@@ -94,7 +94,7 @@ fn eight_hours_with_a_fault_every_minute_make_a_small_page() {
     }
 
     let page = html(&report).unwrap();
-    assert!(page.len() < MOST_BYTES / 2, "{}", page.len());
+    assert!(page.len() < MAX_PAGE_BYTES / 2, "{}", page.len());
     assert!(page.contains("active faults") && page.contains("F480 kill-leader"));
     crate::browser::assert_nothing_clipped(&[("soak", page)]);
 }

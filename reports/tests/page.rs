@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use tally_history::{Extra, Validity};
-use tally_reports::{ExpectedLatency, MOST_BYTES, RunReport, sanitize};
+use tally_reports::{ExpectedLatency, MAX_PAGE_BYTES, RunReport, sanitize};
 
 use crate::render::{html, markdown, text};
 use crate::{markup, synthetic};
@@ -187,7 +187,7 @@ fn the_same_report_gives_the_same_bytes() {
 #[test]
 fn the_page_stays_small() {
     let hour = synthetic::run(3_600);
-    assert!(html(&hour).unwrap().len() < MOST_BYTES / 2);
+    assert!(html(&hour).unwrap().len() < MAX_PAGE_BYTES / 2);
     let mut many = hour;
     let mut has_room = synthetic::trial(1, 3_600);
     let fault = has_room.faults[0].clone();
@@ -203,7 +203,7 @@ fn the_page_stays_small() {
         })
         .collect();
     let page = html(&many).unwrap();
-    assert!(page.len() < MOST_BYTES, "{}", page.len());
+    assert!(page.len() < MAX_PAGE_BYTES, "{}", page.len());
     assert!(page.contains("more are in <code>faults.jsonl</code>"));
 }
 

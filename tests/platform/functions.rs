@@ -252,7 +252,7 @@ fn requests_keep_their_version_through_replacements_and_faults() {
         let mut client = Client::new(state(&sandbox).http, Duration::from_mins(1));
         assert_eq!(
             client
-                .change("PUT", "/v1/functions/f", None, &next)
+                .change_function("PUT", "/v1/functions/f", None, &next)
                 .unwrap()
                 .status,
             200

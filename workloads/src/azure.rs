@@ -32,8 +32,7 @@ pub struct TracePart<'n> {
     /// A function, `FUNCTION` or `APP/FUNCTION`; without it all together.
     pub function: Option<&'n str>,
     /// The first minute, from 0.
-    #[deprecated = "first_minute"]
-    pub from: usize,
+    pub first_minute: usize,
     /// How many minutes at most.
     pub minutes: usize,
 }
@@ -44,13 +43,11 @@ pub struct Recorded {
     /// Invocations in each minute; as many as wanted, unless the trace ends before.
     pub counts: Vec<u64>,
     /// Mean execution time in milliseconds, if the trace has it.
-    #[deprecated = "mean_millis"]
-    pub mean: Option<f64>,
+    pub mean_millis: Option<f64>,
     /// Squared coefficient of variation of the execution times, if it is one function and the trace has it.
     pub variation: Option<f64>,
     /// The first and last minute of the whole trace in which the selected functions were invoked.
-    #[deprecated = "active_minutes"]
-    pub busy: Option<(usize, usize)>,
+    pub active_minutes: Option<(usize, usize)>,
     /// Each function that is invoked in the wanted part; none if there are more than [`MAX_SEPARATE_FUNCTIONS`].
     pub functions: Vec<RecordedFunction>,
 }
@@ -63,8 +60,7 @@ pub struct RecordedFunction {
     /// Invocations in each of the minutes of [`Recorded::counts`].
     pub counts: Vec<u64>,
     /// Mean execution time in milliseconds, if the trace has it.
-    #[deprecated = "mean_millis"]
-    pub mean: Option<f64>,
+    pub mean_millis: Option<f64>,
     /// Squared coefficient of variation of the execution times, if the trace has it.
     pub variation: Option<f64>,
 }
@@ -132,8 +128,7 @@ impl<'n> FunctionFilter<'n> {
     }
 
     /// Whether a row of this function is selected. Also collects names for error messages.
-    #[deprecated = "note_and_select"]
-    fn selects(&mut self, app: &str, function: &str) -> bool {
+    fn note_and_select(&mut self, app: &str, function: &str) -> bool {
         if self.example_names.len() < MAX_EXAMPLE_NAMES
             && !self.example_names.iter().any(|name| name == function)
         {

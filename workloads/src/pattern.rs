@@ -102,8 +102,7 @@ pub enum Pattern {
 
 impl Pattern {
     /// The largest number of users; none for an open loop.
-    #[deprecated = "max_users"]
-    pub fn users(&self) -> Option<u32> {
+    pub fn max_users(&self) -> Option<u32> {
         match self {
             Self::Closed { users, .. } => Some(*users),
             Self::Users { stages } => stages.iter().map(|stage| stage.target).max(),
@@ -149,10 +148,10 @@ impl Pattern {
                     format_duration(*bucket)
                 )
             }
-            Self::Stages { stages } => format!("up to {} in {} stage(s)", self.peak(), stages.len()),
+            Self::Stages { stages } => format!("up to {} in {} stage(s)", self.peak_rate(), stages.len()),
             Self::Users { stages } => format!(
                 "up to {} users in {} stage(s)",
-                self.users().unwrap_or(0),
+                self.max_users().unwrap_or(0),
                 stages.len()
             ),
             Self::Closed { users, think } if think.is_zero() => format!("{users} users"),
@@ -165,9 +164,9 @@ impl Pattern {
     /// True if it never sends anything.
     pub fn is_silent(&self) -> bool {
         match self {
-            Self::Closed { .. } | Self::Users { .. } => self.users() == Some(0),
+            Self::Closed { .. } | Self::Users { .. } => self.max_users() == Some(0),
             Self::Burst { base, length, .. } if length.is_zero() => *base == Rate::default(),
-            other => other.peak() == Rate::default(),
+            other => other.peak_rate() == Rate::default(),
         }
     }
 }

@@ -212,8 +212,7 @@ fn trace(warmup: u64, end: u64, counts: &[u32], bucket: u64) -> Vec<Piece> {
 
 impl Pattern {
     /// The peak rate; zero for a closed load, whose rate depends on the responses.
-    #[deprecated = "peak_rate"]
-    pub fn peak(&self) -> Rate {
+    pub fn peak_rate(&self) -> Rate {
         match *self {
             Self::Constant { rate } | Self::Poisson { rate } => rate,
             Self::Ramp { from, to } | Self::Step { from, to, .. } => from.max(to),

@@ -14,7 +14,7 @@ const DURATIONS: &str = "HashOwner,HashApp,HashFunction,Average,Count,Minimum,Ma
 /// All minutes of everything.
 const ALL: TracePart<'_> = TracePart {
     function: None,
-    from: 0,
+    first_minute: 0,
     minutes: 60,
 };
 
@@ -46,20 +46,23 @@ fn only(function: &str) -> TracePart<'_> {
 fn counts_and_execution_times_are_joined_by_function() {
     let all = read(INVOCATIONS, DURATIONS, ALL).unwrap();
     assert_eq!(all.counts, [300, 6, 365]);
-    assert_eq!(all.busy, Some((0, 2)));
+    assert_eq!(all.active_minutes, Some((0, 2)));
     let mean = (20.0 * 103.0 + 5_000.0 * 568.0) / 671.0;
-    assert!((all.mean.unwrap() - mean).abs() < 1e-9);
+    assert!((all.mean_millis.unwrap() - mean).abs() < 1e-9);
     let one = read(
         INVOCATIONS,
         DURATIONS,
         TracePart {
-            from: 1,
+            first_minute: 1,
             minutes: 1,
             ..only("aa/fa")
         },
     )
     .unwrap();
-    assert_eq!((one.counts.as_slice(), one.mean), ([1].as_slice(), Some(20.0)));
+    assert_eq!(
+        (one.counts.as_slice(), one.mean_millis),
+        ([1].as_slice(), Some(20.0))
+    );
     // ln(27.1828 / 10) is 1, so sigma is 1 / 1.349 and the variation exp(0.5495) - 1.
     assert!((one.variation.unwrap() - 0.732).abs() < 0.002, "{one:?}");
 }
@@ -121,10 +124,10 @@ fn a_negative_average_is_no_duration() {
     let some = DURATIONS.replace("fa,20,", "fa,-3,");
     let all = read(INVOCATIONS, &some, ALL).unwrap();
     assert_eq!(
-        (all.counts.as_slice(), all.mean),
+        (all.counts.as_slice(), all.mean_millis),
         ([300, 6, 365].as_slice(), Some(5_000.0))
     );
-    assert_eq!(read(INVOCATIONS, &some, only("fa")).unwrap().mean, None);
+    assert_eq!(read(INVOCATIONS, &some, only("fa")).unwrap().mean_millis, None);
 }
 
 /// One row an invocation: it counts in the minute in which it began.
@@ -135,10 +138,10 @@ fn single_invocations_are_counted_by_their_start() {
     assert_eq!(all.counts, [2, 0, 2, 0, 0, 1]);
     let one = read_trace(table(trace, "2021.csv"), None, only("f")).unwrap();
     assert_eq!(
-        (one.counts.as_slice(), one.busy),
+        (one.counts.as_slice(), one.active_minutes),
         ([2, 0, 1, 0, 0, 0].as_slice(), Some((0, 2)))
     );
-    assert!((one.mean.unwrap() - 3_050.0 / 3.0).abs() < 1e-6, "{one:?}");
+    assert!((one.mean_millis.unwrap() - 3_050.0 / 3.0).abs() < 1e-6, "{one:?}");
     let twice = trace.replace("b,h", "b,f");
     let problem = reported(read_trace(table(&twice, "2021.csv"), None, only("f")));
     assert_eq!(
@@ -231,7 +234,7 @@ fn the_synthetic_files_are_those_of_the_generator() {
     };
     let recorded = read(&invocations, &durations, day).unwrap();
     assert_eq!(recorded.counts.len(), 1_440);
-    assert!(recorded.mean.is_some());
+    assert!(recorded.mean_millis.is_some());
 }
 
 #[test]

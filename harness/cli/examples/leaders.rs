@@ -138,8 +138,8 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
     world.submit_timeline(Timeline {
         schedule: Box::new(shots),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: EVERY * REQUESTS as u32,
+        closed_loop_end: Duration::ZERO,
+        drain_start: EVERY * REQUESTS as u32,
         tag: "leaders".to_owned(),
         timeout: Duration::from_secs(30),
     });
@@ -166,7 +166,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
     let mut done: Vec<Instant> = world
         .take_finished()
         .iter()
-        .filter_map(|request| request.done)
+        .filter_map(|request| request.answered_at)
         .collect();
     assert_eq!(
         done.len() as u64,

@@ -23,7 +23,7 @@ pub(crate) struct Compare {
     #[arg(long = "out", alias = "into", value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
     /// Print the comparison in this format.
-    #[arg(long, value_parser = crate::report::formats(|format| format.comparison.is_some()))]
+    #[arg(long, value_parser = crate::report::formats(|format| format.render_comparison.is_some()))]
     pub(crate) format: Option<&'static tally_reports::Format>,
     /// Exit with 1 if the confidence interval shows this difference from the baseline, and with 3 if there are too few trials:
     /// `p99 > +10%`, `success_rate < -1%`, `shopper.read: p95 > +5ms`. May be repeated.

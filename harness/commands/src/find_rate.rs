@@ -53,9 +53,9 @@ impl<'a> ScalableExperiment<'a> {
                 .map_or(think, |scenario| scenario.pauses(think));
             // A closed loop has no rate. The estimate is one iteration per user and think time, and at most one per user
             // and second.
-            rates.push(match load.pattern.users() {
+            rates.push(match load.pattern.max_users() {
                 Some(users) => f64::from(users) / iteration_pauses.as_secs_f64().max(1.0),
-                None => load.pattern.peak().micro() as f64 / 1e6,
+                None => load.pattern.peak_rate().micro() as f64 / 1e6,
             });
 
             table.retain(|key, _| !is_amount_key(key));

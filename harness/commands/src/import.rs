@@ -109,7 +109,7 @@ fn experiment_from_trace(args: &Import) -> Result<String, Vec<TableError>> {
     let durations = args.durations.as_deref().map(open).transpose()?;
     let part = TracePart {
         function: args.function.as_deref().filter(|name| *name != ALL_AS_ONE),
-        from: args.from,
+        first_minute: args.from,
         minutes: args.minutes,
     };
     let recorded = read_trace(invocations, durations, part)?;
@@ -162,7 +162,7 @@ fn check_flags(args: &Import) -> Result<Duration, TableError> {
 
 fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
     // `busy` is the first and the last minute of the whole trace that have invocations.
-    let help = match recorded.busy {
+    let help = match recorded.active_minutes {
         Some(_) if recorded.counts.iter().any(|count| *count > 0) => {
             "a larger --scale leaves some".to_owned()
         }

@@ -81,12 +81,13 @@ fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Out
             .map_err(|error| error.to_string())?;
         Ok(MeasuredRun {
             report,
-            times: Vec::new(),
+            histograms: Vec::new(),
         })
     };
     let options = registry().report_options().color(output.is_colored());
     let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, String>>();
-    let printed = runs.and_then(|runs| (format.runs)(&runs, options).map_err(|error| error.to_string()));
+    let printed =
+        runs.and_then(|runs| (format.render_runs)(&runs, options).map_err(|error| error.to_string()));
     match printed {
         Ok(text) => {
             output.line(text.trim_end());
@@ -114,7 +115,10 @@ fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, St
             analysis.verify().map_err(|error| error.to_string())?;
         }
     }
-    Ok(MeasuredRun { report, times })
+    Ok(MeasuredRun {
+        report,
+        histograms: times,
+    })
 }
 
 /// A run and its results as they were stored, with a warning if they were edited.

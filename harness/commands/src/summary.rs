@@ -111,7 +111,7 @@ pub(super) fn write_junit(file: &Path, entries: &[Entry], output: &Output) -> Ex
             verdict: entry.finished.exit.word(),
             passed: entry.finished.exit == Exit::Pass,
             seconds: entry.seconds,
-            found: entry
+            results: entry
                 .finished
                 .report
                 .as_ref()

@@ -41,7 +41,7 @@ impl Plan {
 
         for (index, load) in (0..).zip(&experiment.loads) {
             let earlier_requests = plan.schedule.len();
-            match load.pattern.users() {
+            match load.pattern.max_users() {
                 Some(users) => plan.closed.push(ClosedLoad {
                     load: index,
                     name: load.name.clone(),
@@ -118,7 +118,7 @@ fn arrivals(experiment: &Experiment, load: &Load) -> Arrivals {
 /// The due times of a service's open-loop loads. A closed-loop load keeps its index, with no arrivals.
 fn service_arrivals(experiment: &Experiment, service: &Service) -> Generated {
     let loads = experiment.loads.iter().zip(&service.loads).map(|(load, spec)| {
-        let max_requests = match load.pattern.users() {
+        let max_requests = match load.pattern.max_users() {
             Some(_) => 0,
             None => spec.iterations.total.map_or(MAX_OPEN_SERVICE, u64::from),
         };

@@ -30,7 +30,7 @@ impl Iterations {
 
     /// The number of iterations of a load with this pattern, if it is fixed.
     pub fn count(&self, pattern: &Pattern) -> Option<u64> {
-        let total_of_all_users = || Some(u64::from(self.per_user?) * u64::from(pattern.users()?));
+        let total_of_all_users = || Some(u64::from(self.per_user?) * u64::from(pattern.max_users()?));
         self.total.map(u64::from).or_else(total_of_all_users)
     }
 
@@ -42,7 +42,7 @@ impl Iterations {
             "leave one out",
             diagnostics,
         );
-        if pattern.users().is_none() {
+        if pattern.max_users().is_none() {
             load.no_effect(
                 &["iterations_per_user", "pace"],
                 "at a rate",

@@ -181,7 +181,7 @@ pub(crate) fn pattern(
     {
         *pattern_think = constant_think.min;
     }
-    if pattern.users().is_none() && !table.has("steps") {
+    if pattern.max_users().is_none() && !table.has("steps") {
         table.no_effect(
             &["think"],
             "on single requests at a rate",

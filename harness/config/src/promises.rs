@@ -29,7 +29,7 @@ impl Experiment {
     pub fn promises(&self, plan: &Plan) -> Promises {
         let loads = self.loads.iter().map(|load| {
             let mut promises = LoadPromises {
-                is_closed: load.pattern.users().is_some(),
+                is_closed: load.pattern.max_users().is_some(),
                 ..LoadPromises::default()
             };
             for expectation in &self.expectations {

@@ -186,7 +186,11 @@ fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut 
     }
 
     // The number of requests of a closed loop is not known in advance.
-    if experiment.loads.iter().any(|load| load.pattern.users().is_some()) {
+    if experiment
+        .loads
+        .iter()
+        .any(|load| load.pattern.max_users().is_some())
+    {
         return;
     }
     let requests: u64 = experiment

@@ -30,14 +30,12 @@ pub struct Function {
     pub variables: &'static [&'static str],
     /// The settings that an experiment may use to interpret the response: `value` extracts the result, `applied` tells
     /// whether the operation took effect, and `capture` saves parts of the response as variables.
-    #[deprecated = "response_settings"]
-    pub result_keys: &'static [&'static str],
+    pub response_settings: &'static [&'static str],
     /// The kind of result in its response.
     pub returns: Returns,
     /// The HTTP statuses which mean that its condition did not hold, such as 412 for a compare-and-set. Empty for an
     /// unconditional operation. A conditional one must have the `applied` setting.
-    #[deprecated = "condition_failed_statuses"]
-    pub declined_by: &'static [u16],
+    pub condition_failed_statuses: &'static [u16],
     /// Whether it removes data, as a delete or a dequeue does. A response that the data is absent then counts as success.
     pub removes: bool,
     /// Its name in the recorded history, which follows Jepsen's names; none if it is not recorded.
@@ -51,9 +49,9 @@ impl Function {
             name,
             help,
             variables: &["key", "value"],
-            result_keys: &["applied"],
+            response_settings: &["applied"],
             returns: Returns::Nothing,
-            declined_by: &[],
+            condition_failed_statuses: &[],
             removes: false,
             recorded_as: Some(name),
         }
@@ -63,7 +61,7 @@ impl Function {
     pub(crate) const fn read(returns: Returns) -> Self {
         Self {
             variables: &["key"],
-            result_keys: &["value"],
+            response_settings: &["value"],
             returns,
             ..Self::write(
                 "read",
@@ -76,7 +74,7 @@ impl Function {
     pub(crate) const fn auxiliary(name: &'static str, help: &'static str) -> Self {
         Self {
             variables: &["key?", "value?"],
-            result_keys: &[],
+            response_settings: &[],
             recorded_as: None,
             ..Self::write(name, help)
         }

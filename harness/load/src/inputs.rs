@@ -43,7 +43,7 @@ pub(crate) fn read_for(
             .as_ref()
             .is_some_and(|scenario| !scenario.login.is_empty());
         // With a login, each user takes a row; otherwise each iteration does.
-        let rows_needed = match planned.pattern.users() {
+        let rows_needed = match planned.pattern.max_users() {
             Some(users) if has_login => u64::from(users),
             _ => spec
                 .iterations

@@ -25,7 +25,7 @@ pub(crate) struct Numbers<'a> {
 impl<'a> Numbers<'a> {
     pub(crate) fn of(plan: &'a Plan, loads: &BoundLoads) -> Self {
         let has_own_run = |load: &u16| {
-            let is_closed_loop = plan.loads[usize::from(*load)].pattern.users().is_some();
+            let is_closed_loop = plan.loads[usize::from(*load)].pattern.max_users().is_some();
             loads.load(*load).has_users || is_closed_loop
         };
         let (dedicated_loads, shared): (Vec<u16>, Vec<u16>) =
@@ -135,7 +135,7 @@ impl<'a> Requests<'a> {
             Some(overtime) => overtime.users,
             None => self
                 .load()
-                .and_then(|load| self.numbers.plan.loads[usize::from(load)].pattern.users()),
+                .and_then(|load| self.numbers.plan.loads[usize::from(load)].pattern.max_users()),
         };
         users.map_or(Loop::Open, |users| Loop::Closed {
             users: self.share.len(users.into()) as u32,

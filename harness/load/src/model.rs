@@ -126,7 +126,7 @@ impl<'a> ModelLoad<'a> {
                 writes_per_key: spec.writes_per_key,
                 distinct_values: spec.values,
                 hold: nanos(spec.hold),
-                users: plan.loads[usize::from(load)].pattern.users(),
+                users: plan.loads[usize::from(load)].pattern.max_users(),
                 is_spread: spread_nodes(service) > 1,
                 is_only_load: service.loads.len() == 1,
                 starts_empty: initial == InitialState::Empty,

@@ -70,17 +70,20 @@ pub(crate) struct Overtime<'a> {
 impl<'a> Overtime<'a> {
     pub(crate) fn new(plan: &Plan, load: u16, from: u64, until: u64, unused: &'a Unused) -> Self {
         let planned = &plan.loads[usize::from(load)];
-        let users = planned.pattern.users().map(|peak_users| match &planned.pattern {
-            // The peak of the stages may overload the service, so only the users that were active when the last fault
-            // began go on.
-            Pattern::Users { stages } => {
-                let last_fault = plan.faults.iter().map(|fault| fault.start).max().unwrap_or(0);
-                let active = (0..peak_users)
-                    .take_while(|user| next_active(stages, *user, last_fault) == Some(last_fault));
-                active.count() as u32
-            }
-            _ => peak_users,
-        });
+        let users = planned
+            .pattern
+            .max_users()
+            .map(|peak_users| match &planned.pattern {
+                // The peak of the stages may overload the service, so only the users that were active when the last fault
+                // began go on.
+                Pattern::Users { stages } => {
+                    let last_fault = plan.faults.iter().map(|fault| fault.start).max().unwrap_or(0);
+                    let active = (0..peak_users)
+                        .take_while(|user| next_active(stages, *user, last_fault) == Some(last_fault));
+                    active.count() as u32
+                }
+                _ => peak_users,
+            });
         let average_interval = plan.measure_end() / planned.requests.max(1);
         let shortest_interval = SECOND / u64::from(MAX_OVERTIME_PACE);
         Self {

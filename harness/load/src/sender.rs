@@ -175,7 +175,7 @@ impl Sender<'_> {
         if let Some(model) = self.models.iter().find(|model| model.load == load) {
             return Box::new(ModelUsers::new(model));
         }
-        let is_open_loop = self.plan.loads[usize::from(load)].pattern.users().is_none();
+        let is_open_loop = self.plan.loads[usize::from(load)].pattern.max_users().is_none();
         Box::new(Single::new(self.loads, load, is_open_loop))
     }
 

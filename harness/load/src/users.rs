@@ -158,7 +158,7 @@ impl<'a> Users<'a> {
             None => bound
                 .iterations
                 .count(pattern)
-                .zip(pattern.users().map(u64::from)),
+                .zip(pattern.max_users().map(u64::from)),
         };
         let first_ordinal = requests.overtime.map_or(0, |overtime| overtime.first_ordinal);
         behavior.skip_iterations(first_ordinal);
@@ -210,7 +210,7 @@ impl<'a> Users<'a> {
         match requests.mode() {
             Loop::Open => users.set_next_arrival(users.iterations_begun),
             Loop::Closed { users: count, .. } => {
-                let total_users = pattern.users().unwrap_or(count);
+                let total_users = pattern.max_users().unwrap_or(count);
                 let iterations = fixed_totals.map(|(iterations, _)| iterations);
                 let spread = start::spread(bound, users.think, total_users, iterations, plan.measure_end());
                 for user in 0..count {

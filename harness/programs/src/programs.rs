@@ -199,7 +199,7 @@ impl Programs {
     /// The current state of each instance.
     pub fn states(&self) -> Vec<State> {
         // The supervisors are children of this process.
-        let all = Process::family(std::process::id());
+        let all = Process::with_descendants(std::process::id());
         (0..self.instances.len())
             .map(|index| self.state(index, &all))
             .collect()

@@ -156,8 +156,8 @@ fn count_reproduced_decisions(recorded_hpa: &AverageObject, record: &Record) -> 
 /// The workload's `scale` subresource, as the autoscaler reads it.
 fn scale(requested: u32, ready: u32) -> Scale {
     Scale {
-        spec: requested as i32,
-        status: requested as i32,
+        requested: requested as i32,
+        existing: requested as i32,
         ready: ready as i32,
         selector: Selector::Valid,
     }
@@ -191,7 +191,7 @@ fn metrics(hpa: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metric> 
             );
             PodReading {
                 pods: counted.chain(uncounted).collect(),
-                superfluous: Vec::new(),
+                unmatched_samples: Vec::new(),
             }
         });
         Metric::Resource {

@@ -69,12 +69,12 @@ impl Reading {
         let machine = CpuTimes::parse(&stat, |cpu| cpu < CpuSet::MAX_CPU && allowed_cpus.is_set(cpu))?;
         let mut processes = vec![Process::read(std::process::id())?];
         if with_descendants {
-            let family = Process::family(std::process::id());
+            let family = Process::with_descendants(std::process::id());
             processes.extend(Process::descendants(std::process::id(), &family));
         }
         let cpu_by_process = processes.iter().map(|process| {
             let time: Duration = process.cpu_times().into_iter().sum();
-            ((process.id, process.started), time.as_nanos() as u64)
+            ((process.id, process.start_ticks), time.as_nanos() as u64)
         });
         let trial_cpu = cpu_by_process.collect();
         Some(Self { machine, trial_cpu })

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt, discovery};
 
-use crate::error::{Error, in_time};
+use crate::error::{Error, call_with_timeout};
 
 /// Versions of the autoscaling API with metrics other than CPU, newest first.
 const AUTOSCALING_VERSIONS: [&str; 2] = ["v2", "v2beta2"];
@@ -25,7 +25,7 @@ pub struct NodeInfo {
 /// # Errors
 /// If the API call fails.
 pub async fn server_version(client: &Client) -> Result<String, Error> {
-    let version = in_time("get the server version".into(), client.apiserver_version()).await?;
+    let version = call_with_timeout("get the server version".into(), client.apiserver_version()).await?;
     Ok(version.git_version)
 }
 
@@ -34,7 +34,7 @@ pub async fn server_version(client: &Client) -> Result<String, Error> {
 /// # Errors
 /// If the API call fails, or the server offers neither.
 pub async fn autoscaling_version(client: &Client) -> Result<&'static str, Error> {
-    let group = in_time(
+    let group = call_with_timeout(
         "discover autoscaling".into(),
         discovery::group(client, "autoscaling"),
     )
@@ -56,7 +56,7 @@ pub async fn autoscaling_version(client: &Client) -> Result<&'static str, Error>
 /// If the API call fails.
 pub async fn nodes(client: &Client) -> Result<Vec<NodeInfo>, Error> {
     let api: Api<Node> = Api::all(client.clone());
-    let list = in_time("list nodes".into(), api.list(&ListParams::default())).await?;
+    let list = call_with_timeout("list nodes".into(), api.list(&ListParams::default())).await?;
     Ok(list.items.iter().map(read_node).collect())
 }
 

@@ -104,8 +104,7 @@ fn with_causes(error: &dyn std::error::Error) -> String {
 ///
 /// # Errors
 /// If the call fails or times out.
-#[deprecated = "call_with_timeout"]
-pub async fn in_time<T>(
+pub async fn call_with_timeout<T>(
     call: String,
     work: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Error> {

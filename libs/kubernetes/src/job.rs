@@ -6,7 +6,7 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-use crate::error::{Error, in_time};
+use crate::error::{Error, call_with_timeout};
 
 /// The Jobs of a namespace. They are untyped, so that a pod keeps the fields of newer versions of Kubernetes.
 pub fn jobs(client: Client, namespace: &str) -> Api<DynamicObject> {
@@ -23,7 +23,7 @@ fn resource() -> ApiResource {
 /// # Errors
 /// If the API server refuses it.
 pub async fn run_job(jobs: &Api<DynamicObject>, pod: &Value, limit: Duration) -> Result<String, Error> {
-    let created = in_time("create the Job of the agents".to_owned(), async {
+    let created = call_with_timeout("create the Job of the agents".to_owned(), async {
         let job = serde_json::from_value(manifest(pod, limit)).map_err(kube::Error::SerdeError)?;
         jobs.create(&PostParams::default(), &job).await
     });

@@ -60,7 +60,7 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let config = watcher::Config::default().labels(labels);
-    Objects::of(events(move || watcher(api.clone(), config.clone()).boxed()))
+    Objects::from_events(events(move || watcher(api.clone(), config.clone()).boxed()))
 }
 
 /// Watches the object that is called `name`.
@@ -69,7 +69,7 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-    Objects::of(events(move || watcher(api.clone(), config.clone()).boxed()))
+    Objects::from_events(events(move || watcher(api.clone(), config.clone()).boxed()))
 }
 
 /// The events of the watcher that `open` makes. After a forbidden watch kube would only ask for the same watch again, so a new
@@ -91,8 +91,7 @@ fn events<K: Send + 'static>(open: impl Fn() -> Events<K> + Send + 'static) -> E
 
 impl<K: Resource + Clone> Objects<K> {
     /// Tracks the objects in a watcher's events.
-    #[deprecated = "from_events"]
-    pub const fn of(events: Events<K>) -> Self {
+    pub const fn from_events(events: Events<K>) -> Self {
         Self {
             events,
             known: BTreeMap::new(),
@@ -238,7 +237,7 @@ mod tests {
             Ok(Event::InitDone),
             Ok(Event::Delete(pod("b", "Running"))),
         ];
-        let mut objects = Objects::of(stream::iter(events).boxed());
+        let mut objects = Objects::from_events(stream::iter(events).boxed());
         let mut seen = Vec::new();
         while let Some(changes) = objects.next().await {
             seen.push(names(&changes));
@@ -257,7 +256,7 @@ mod tests {
             [Ok(Event::Init), Ok(Event::InitApply(pod)), Ok(Event::InitDone)]
         };
         let events: Vec<_> = ["1", "1", "2"].into_iter().flat_map(list).collect();
-        let mut objects = Objects::of(stream::iter(events).boxed());
+        let mut objects = Objects::from_events(stream::iter(events).boxed());
         for expected in [&["+a"][..], &["+a"], &["-a", "+a"]] {
             assert_eq!(names(&objects.next().await.unwrap()), expected);
         }
@@ -277,7 +276,7 @@ mod tests {
             ];
             stream::iter(events).boxed()
         };
-        let (mut objects, began) = (Objects::of(events(open)), tokio::time::Instant::now());
+        let (mut objects, began) = (Objects::from_events(events(open)), tokio::time::Instant::now());
         assert_eq!(names(&objects.next().await.unwrap()), ["+a"]);
         assert_eq!(names(&objects.next().await.unwrap()), ["-a", "+b"]);
         assert_eq!(began.elapsed(), RELIST);

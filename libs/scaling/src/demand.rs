@@ -23,8 +23,7 @@ pub(crate) struct Demand {
     /// The predicted backlog when new sets become ready.
     pub(crate) backlog: f64,
     /// The time allowed for draining that backlog.
-    #[deprecated = "drain_time"]
-    pub(crate) drain: f64,
+    pub(crate) drain_time: f64,
 }
 
 impl Demand {
@@ -55,7 +54,7 @@ impl Demand {
         let unavoidably_late = idle_station.tail_probability(self.objective, 1);
         let allowed_late = MAX_LATE_FRACTION.max(unavoidably_late + MIN_IMPROVEMENT);
         let drains_in_time =
-            self.backlog <= 0.0 || self.backlog * station.service <= self.drain * spare_slots;
+            self.backlog <= 0.0 || self.backlog * station.service <= self.drain_time * spare_slots;
         drains_in_time && station.tail_probability(self.objective, slots) <= allowed_late
     }
 }
@@ -76,7 +75,7 @@ mod tests {
             },
             objective: 0.5,
             backlog,
-            drain: 2.0,
+            drain_time: 2.0,
         }
     }
 

@@ -30,8 +30,7 @@ pub struct LoadForecast {
 impl LoadForecast {
     /// Mean service time in seconds at this time of the plan, and its squared coefficient of variation. The mean is at least a
     /// hundredth of a millisecond.
-    #[deprecated = "service_mean_and_variation"]
-    pub(crate) fn service(&self, at: Duration) -> (f64, f64) {
+    pub(crate) fn service_mean_and_variation(&self, at: Duration) -> (f64, f64) {
         let Some(service) = self.service else {
             return (MIN_SERVICE_SECONDS, 0.0);
         };

@@ -73,7 +73,8 @@ impl Estimator {
             count: interval.completions,
             busy: correction * interval.busy.as_secs_f64(),
             busy_squares: correction * correction * interval.busy_squares,
-            unqueued: correction * interval.response.saturating_sub(interval.waiting).as_secs_f64(),
+            response_without_waiting: correction
+                * interval.response.saturating_sub(interval.waiting).as_secs_f64(),
         });
         let rate = interval.arrivals as f64 / length;
         self.peaks.add(now, rate, Self::PEAK_WINDOW);

@@ -75,8 +75,7 @@ impl Reserve {
     }
 
     /// The most work, in busy slots, of the surges that are remembered; 0 if there is none.
-    #[deprecated = "busy_slots"]
-    pub(crate) fn work(&self) -> f64 {
+    pub(crate) fn busy_slots(&self) -> f64 {
         let last = if self.last_seen.is_some() { self.work } else { 0.0 };
         self.earlier.map_or(last, |earlier| earlier.work.max(last))
     }

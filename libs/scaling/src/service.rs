@@ -94,8 +94,7 @@ pub struct Completions {
     /// Their squares added up.
     pub busy_squares: f64,
     /// Response times without waiting, added up.
-    #[deprecated = "response_without_waiting"]
-    pub unqueued: f64,
+    pub response_without_waiting: f64,
 }
 
 impl ServiceFilter {
@@ -139,7 +138,8 @@ impl ServiceFilter {
 
         let count = completions.count as f64;
         let service = (completions.busy / count).max(Self::MIN_SERVICE);
-        let overhead = ((completions.unqueued - completions.busy) / count).max(Self::MIN_OVERHEAD);
+        let overhead =
+            ((completions.response_without_waiting - completions.busy) / count).max(Self::MIN_OVERHEAD);
         let is_outlier = self.service.update(service, completions.count, self.variation);
         if !is_outlier {
             // Compared with the estimated mean: the mean of a few tasks would hide half of their variation.
@@ -167,8 +167,7 @@ impl ServiceFilter {
     }
 
     /// Whether the tasks so far outweigh the prior.
-    #[deprecated = "outweighs_prior"]
-    pub(crate) const fn is_measured(&self) -> bool {
+    pub(crate) const fn outweighs_prior(&self) -> bool {
         self.samples >= Self::PRIOR_SAMPLES
     }
 

@@ -200,14 +200,11 @@ pub struct Rules {
 
 impl Rules {
     /// The default of [`Rules::scale_down_after`].
-    #[deprecated = "DEFAULT_SCALE_DOWN_AFTER"]
-    pub const SCALE_DOWN_AFTER: Duration = Duration::from_secs(10);
+    pub const DEFAULT_SCALE_DOWN_AFTER: Duration = Duration::from_secs(10);
     /// The default of [`Rules::objective`].
-    #[deprecated = "DEFAULT_OBJECTIVE"]
-    pub const OBJECTIVE: Duration = Duration::from_millis(500);
+    pub const DEFAULT_OBJECTIVE: Duration = Duration::from_millis(500);
     /// The default of [`Rules::interval`].
-    #[deprecated = "DEFAULT_INTERVAL"]
-    pub const INTERVAL: Duration = Duration::from_secs(1);
+    pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Rules with these bounds; a maximum below the minimum counts as the minimum, a threshold of 0 as 1.
     pub fn new(bounds: Bounds, threshold: u32, scale_down_after: Duration, stale_after: Duration) -> Self {
@@ -218,15 +215,14 @@ impl Rules {
             slots: 1,
             scale_down_after,
             stale_after,
-            objective: Self::OBJECTIVE,
-            interval: Self::INTERVAL,
+            objective: Self::DEFAULT_OBJECTIVE,
+            interval: Self::DEFAULT_INTERVAL,
             hpa: HpaRules::default(),
         }
     }
 
     /// The same rules with a minimum of at least one set.
-    #[deprecated = "with_at_least_one_set"]
-    pub(crate) fn at_least_one(self) -> Self {
+    pub(crate) fn with_at_least_one_set(self) -> Self {
         Self {
             min: self.min.max(1),
             max: self.max.max(1),

@@ -47,6 +47,9 @@ pub(crate) fn pods_metric(pods: Vec<PodSample>) -> Metric {
     let superfluous = Vec::new();
     Metric::Pods {
         target: 10_000,
-        reading: Ok(PodReading { pods, superfluous }),
+        reading: Ok(PodReading {
+            pods,
+            unmatched_samples: superfluous,
+        }),
     }
 }

@@ -63,7 +63,7 @@ fn a_step_of_the_service_time_is_followed_quickly() {
             count,
             busy,
             busy_squares: times.iter().map(|time| time * time).sum(),
-            unqueued: busy + 0.005 * count as f64,
+            response_without_waiting: busy + 0.005 * count as f64,
         }
     };
     for seed in SEEDS {
@@ -112,7 +112,7 @@ fn rare_long_tasks_do_not_inflate_the_service_time() {
                 count,
                 busy,
                 busy_squares: times.iter().map(|time| time * time).sum(),
-                unqueued: busy + 0.005 * count as f64,
+                response_without_waiting: busy + 0.005 * count as f64,
             });
             if second >= 30 {
                 let is_inflated = filter.service(0.0) > 0.150;

@@ -123,14 +123,12 @@ impl AsyncChild {
     }
 
     /// Its next line of output; none once it has exited. Cancellation loses no line.
-    #[deprecated = "next_line"]
-    pub async fn line(&mut self) -> Option<String> {
+    pub async fn next_line(&mut self) -> Option<String> {
         self.output.next_line().await.ok().flatten()
     }
 
     /// Waits for it to exit, and describes how it did.
-    #[deprecated = "wait_for_exit"]
-    pub async fn exited(&mut self) -> String {
+    pub async fn wait_for_exit(&mut self) -> String {
         let status = self.child.wait().await;
         status.map_or_else(|error| format!("cannot be waited for: {error}"), describe_exit)
     }

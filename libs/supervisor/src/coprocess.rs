@@ -42,8 +42,7 @@ impl Script {
     }
 
     /// The command line for settings, valid from any folder. Nothing is quoted, so a path must have no spaces.
-    #[deprecated = "command_line"]
-    pub fn line(&self) -> String {
+    pub fn command_line(&self) -> String {
         let file = self.file.display().to_string();
         std::iter::once(&file)
             .chain(&self.arguments)

@@ -26,8 +26,7 @@ pub struct Process {
     /// The kernel's state letter: `T` is stopped, `Z` is a zombie.
     pub state: char,
     /// Its start time in clock ticks since boot, which distinguishes processes with a reused id.
-    #[deprecated = "start_ticks"]
-    pub started: u64,
+    pub start_ticks: u64,
     /// The thread through which `/proc` shows it: the main thread, unless that has exited while others run.
     thread: u32,
 }
@@ -60,8 +59,7 @@ impl Process {
     /// `root` and its descendants, found without scanning all processes (proc_tid_children(5)); every process if the
     /// kernel cannot list children. It may miss a process whose sibling is exiting, so use it for measuring, not for
     /// signalling.
-    #[deprecated = "with_descendants"]
-    pub fn family(root: u32) -> Vec<Self> {
+    pub fn with_descendants(root: u32) -> Vec<Self> {
         if !std::path::Path::new("/proc/thread-self/children").exists() {
             return Self::all();
         }
@@ -112,7 +110,7 @@ impl Process {
             state: fields.first()?.chars().next()?,
             parent: number(STAT_PARENT)? as u32,
             session: number(STAT_SESSION)? as u32,
-            started: number(STAT_START_TIME)?,
+            start_ticks: number(STAT_START_TIME)?,
             thread: id,
         })
     }
@@ -129,7 +127,7 @@ impl Process {
 
     /// Whether this same process is alive now.
     pub fn is_still_running(&self) -> bool {
-        Self::read(self.id).is_some_and(|now| now.started == self.started && now.is_alive())
+        Self::read(self.id).is_some_and(|now| now.start_ticks == self.start_ticks && now.is_alive())
     }
 
     /// Its resident set size, including memory shared with other processes; 0 if it is gone.
@@ -229,7 +227,7 @@ mod tests {
             parent,
             session: 1,
             state,
-            started: 7,
+            start_ticks: 7,
             thread: id,
         }
     }
@@ -241,7 +239,7 @@ mod tests {
             "42 (a) S 1 (b)) T 7 42 9 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 8812 100 25 18446744073709551615";
         let read = Process::parse(42, stat).unwrap();
         assert_eq!(
-            (read.state, read.parent, read.session, read.started),
+            (read.state, read.parent, read.session, read.start_ticks),
             ('T', 7, 9, 8812)
         );
         assert_eq!(Process::parse(42, "42 (a"), None);
@@ -278,7 +276,7 @@ mod tests {
         while ids(&Process::all()).len() < 3 {
             std::thread::yield_now();
         }
-        let (family, scanned) = (Process::family(shell.id()), ids(&Process::all()));
+        let (family, scanned) = (Process::with_descendants(shell.id()), ids(&Process::all()));
         let found = ids(&family);
         for id in &scanned {
             signal(*id, Signal::KILL);

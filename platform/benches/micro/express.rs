@@ -22,7 +22,7 @@ pub(crate) fn bench(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("dag-and-frontier");
     for (name, text) in texts() {
         let expression = parse(&text).unwrap();
-        group.throughput(Throughput::Elements(expression.dag().work() as u64));
+        group.throughput(Throughput::Elements(expression.dag().task_count() as u64));
         group.bench_function(name, |bencher| {
             bencher.iter_batched(
                 || expression.dag(),

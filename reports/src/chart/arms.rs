@@ -23,8 +23,7 @@ pub(super) fn timeline(arm: Option<&ArmTrials<'_>>, end: f64) -> Timeline {
 }
 
 /// The length of the longest trial of all arms, in seconds: at least 1, and at most a day.
-#[deprecated = "longest_trial_seconds"]
-pub fn longest_trial(arms: &[ArmTrials<'_>]) -> f64 {
+pub fn longest_trial_seconds(arms: &[ArmTrials<'_>]) -> f64 {
     let trials = arms.iter().flat_map(|arm| &arm.trials);
     let seconds = trials.map(|entry| entry.trial.summary.seconds.len() as f64);
     seconds.fold(1.0, f64::max).min(86_400.0)
@@ -65,8 +64,7 @@ pub fn median_over_time(
 }
 
 /// The name and the value of the tail latency that the arms have enough requests for.
-#[deprecated = "tail_latency"]
-pub(super) fn tail(arms: &[ArmTrials<'_>]) -> (&'static str, fn(&Second) -> u64) {
+pub(super) fn tail_latency(arms: &[ArmTrials<'_>]) -> (&'static str, fn(&Second) -> u64) {
     let trials = arms.iter().flat_map(|arm| &arm.trials);
     if supports_p99(trials.flat_map(|entry| &entry.trial.summary.seconds)) {
         ("p99", |second| second.p99)
@@ -76,7 +74,7 @@ pub(super) fn tail(arms: &[ArmTrials<'_>]) -> (&'static str, fn(&Second) -> u64)
 }
 
 pub(crate) fn latency(arms: &[ArmTrials<'_>]) -> Result<Chart, Error> {
-    let (name, value_of) = tail(arms);
+    let (name, value_of) = tail_latency(arms);
     let lines = |arm: &ArmTrials<'_>| {
         [
             Line::straight(Style::series(1), median_per_second(&arm.trials, value_of)),
@@ -109,7 +107,7 @@ pub fn per_arm(
     name: &str,
     show: fn(f64) -> String,
 ) -> Result<Chart, Error> {
-    let end = longest_trial(arms);
+    let end = longest_trial_seconds(arms);
     let heights = if arms.len() > 6 { [110, 110] } else { [170, 160] };
     for (arm, lines) in arms.iter().zip(lines) {
         chart
@@ -136,5 +134,5 @@ pub fn per_arm(
         )
     });
     let table = Table::new([name.to_owned()].into_iter().chain(column_headings), rows);
-    Ok(chart.data(table, Some("The highest value in each interval.".into())))
+    Ok(chart.with_data(table, Some("The highest value in each interval.".into())))
 }

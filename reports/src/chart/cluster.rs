@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tally_history::{ClusterSummary, FaultRecord, RolePeriod};
 
 use super::readout::Period;
-use super::{Axis, Band, Chart, Error, LegendEntry, ROWS, Row, Rows, Style, Timeline};
+use super::{Axis, Band, Chart, Error, LegendEntry, MAX_DATA_ROWS, Row, Rows, Style, Timeline};
 use crate::run_report::{Correctness, TrialReport};
 use crate::table::{Layout, Table};
 use crate::unit;
@@ -16,7 +16,7 @@ const NO_LEADER: Style = Style::Series(1);
 const SEVERAL_LEADERS: Style = Style::Series(3);
 const UNREACHABLE: Style = Style::Series(5);
 const FAILOVER: Style = Style::Series(6);
-const VIOLATION: Style = Style::Bound;
+const VIOLATION: Style = Style::Limit;
 /// The most lanes of nodes, and of links.
 const MAX_LANES: usize = 32;
 /// Time is rounded to this many steps, which keeps the shortest bar visible and bounds the size of the drawing.
@@ -64,7 +64,7 @@ impl Lanes {
 
     /// Shades the whole length of `lane`, so that it shows even without other bars.
     fn add_background(&mut self, lane: &str) {
-        self.add_bar(lane, (0.0, self.end), Style::Outside, "");
+        self.add_bar(lane, (0.0, self.end), Style::Shaded, "");
     }
 
     fn add_period(&mut self, lane: &str, period: &RolePeriod, style: Style, meaning: &str) {
@@ -104,7 +104,7 @@ impl Lanes {
     }
 
     fn mark_violations(&mut self, correctness: &Correctness) {
-        for loss in correctness.losses.iter().take(ROWS) {
+        for loss in correctness.losses.iter().take(MAX_DATA_ROWS) {
             self.mark_violation(
                 loss.node.as_deref(),
                 [loss.from, loss.to],
@@ -247,7 +247,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
     if cluster.nodes.is_empty() {
         let mut by_victim = Vec::from_iter(faults);
         by_victim.sort_by_key(|fault| &fault.role);
-        for fault in by_victim.into_iter().take(ROWS) {
+        for fault in by_victim.into_iter().take(MAX_DATA_ROWS) {
             lanes.add_fault(&fault.role, fault);
         }
     }
@@ -270,30 +270,34 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         rows: &lanes.rows,
         x: [&wide_axis, &narrow_axis],
         shaded: None,
-        upright: None,
+        vertical_line: None,
     }
     .panel("")?
-    .annotated(time.started, lanes.periods);
+    .with_pointer_notes(time.started, lanes.periods);
 
     let mut description = "A lane for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
     if cluster.nodes.len().max(links.len()) > MAX_LANES {
         description += &format!(" The first {MAX_LANES} of each are shown.");
     }
 
-    let rows = cluster.roles.iter().take(ROWS).map(|RolePeriod { seen, .. }| {
-        [
-            unit::moment(seen.at),
-            seen.role.clone(),
-            seen.holders.join(", "),
-            seen.unreachable.join(", "),
-        ]
-    });
+    let rows = cluster
+        .roles
+        .iter()
+        .take(MAX_DATA_ROWS)
+        .map(|RolePeriod { seen, .. }| {
+            [
+                unit::moment(seen.at),
+                seen.role.clone(),
+                seen.holders.join(", "),
+                seen.unreachable.join(", "),
+            ]
+        });
     let table = Table::new(["from", "role", "claimed by", "not responding"], rows).layout(Layout::Words);
-    let note = (cluster.roles.len() > ROWS).then(|| "The rest is in roles.jsonl.".to_owned());
+    let note = (cluster.roles.len() > MAX_DATA_ROWS).then(|| "The rest is in roles.jsonl.".to_owned());
     let chart = Chart::new("Nodes over time", description, vec![panel], lanes.legend);
     Ok(if cluster.roles.is_empty() {
         chart
     } else {
-        chart.data(table, note)
+        chart.with_data(table, note)
     })
 }

@@ -20,7 +20,7 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
         .filter(|window| window.latency.count > 0)
         // Without faults everything is steady, and the same curve twice would only hide one of them.
         .filter(|window| window.name != "steady" || !summary.faults.is_empty())
-        .map(|window| (phrase::window(&window.name), window.latency))
+        .map(|window| (phrase::window_label(&window.name), window.latency))
         .collect();
     let Some((_, overall)) = curves.first() else {
         return Ok(None);
@@ -111,7 +111,7 @@ fn chart(
     let panel = Panel::new("", [240, 220], |size| {
         let x = Axis::nines(size.is_narrow());
         Plot {
-            level,
+            limit: level,
             ..Plot::new(size, &x, &y, &lines)
         }
         .draw()
@@ -123,12 +123,12 @@ fn chart(
         .collect();
     legend.extend(limit_nanos.map(|limit_nanos| {
         LegendEntry::line(
-            Style::Bound,
+            Style::Limit,
             &format!("limit for p99.9: {}", unit::nanos(limit_nanos)),
         )
     }));
     let note = "Percentiles with too few requests are left out; each curve ends at the maximum.";
-    Ok(Chart::new(title, description, vec![panel], legend).data(table(curves), Some(note.into())))
+    Ok(Chart::new(title, description, vec![panel], legend).with_data(table(curves), Some(note.into())))
 }
 
 fn table(curves: &[(String, Quantiles)]) -> Table {

@@ -30,7 +30,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
             rows: &difference_rows(&comparison.arms, metric),
             x: [&wide_axis, &narrow_axis],
             shaded: Some((1.0 - NOISE, 1.0 + NOISE)),
-            upright: Some(1.0),
+            vertical_line: Some(1.0),
         }
         .panel(&metric.name)
     };
@@ -39,7 +39,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     let legend = vec![
         LegendEntry::filled(Style::series(0), "dot", "estimate"),
         LegendEntry::line(Style::Series(5), "95 % interval, if there are enough trials"),
-        LegendEntry::filled(Style::Outside, "area", "within 2 %: not counted as a difference"),
+        LegendEntry::filled(Style::Shaded, "area", "within 2 %: not counted as a difference"),
     ];
 
     let rows = metrics.iter().flat_map(|metric| {
@@ -64,7 +64,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     );
     let panels = metrics.iter().map(panel).collect::<Result<_, _>>()?;
     Ok(Some(
-        Chart::new(format!("Ratios to {baseline}"), description, panels, legend).data(table, None),
+        Chart::new(format!("Ratios to {baseline}"), description, panels, legend).with_data(table, None),
     ))
 }
 

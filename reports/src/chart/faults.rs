@@ -58,8 +58,7 @@ impl Band {
     }
 
     /// When it took effect or, if it never did, when it was requested.
-    #[deprecated = "label_position"]
-    pub(crate) fn start(&self) -> f64 {
+    pub(crate) fn label_position(&self) -> f64 {
         self.active.map_or(self.requested, |(from, _)| from)
     }
 }
@@ -77,8 +76,8 @@ pub(super) fn legend(bands: &[Band]) -> Vec<LegendEntry> {
         legend.push(LegendEntry::filled(Style::Band(2), "area", &more));
     }
     if !bands.is_empty() {
-        legend.push(LegendEntry::line(Style::Requested, "fault requested"));
-        legend.push(LegendEntry::line(Style::Edge, "observed effect and healing"));
+        legend.push(LegendEntry::line(Style::FaultRequested, "fault requested"));
+        legend.push(LegendEntry::line(Style::FaultEdge, "observed effect and healing"));
     }
     legend
 }

@@ -2,8 +2,8 @@
 
 use tally_history::{Second, has_enough_samples};
 
-use super::line::{Point, per_row};
-use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, values};
+use super::line::{Point, items_per_row};
+use super::{Axis, Chart, Error, LegendEntry, Line, MAX_DATA_ROWS, Style, Timeline, values};
 use crate::table::Table;
 use crate::unit;
 
@@ -51,11 +51,11 @@ pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Erro
             .iter()
             .map(|(name, style, _)| LegendEntry::line(*style, name)),
     );
-    let seconds_per_row = per_row(seconds.len(), ROWS);
+    let seconds_per_row = items_per_row(seconds.len(), MAX_DATA_ROWS);
     let note = (seconds_per_row > 1)
         .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     let chart = Chart::new("Latency over time", describe(seconds), vec![panel], legend);
-    Ok(chart.data(table(seconds, &series, seconds_per_row), note))
+    Ok(chart.with_data(table(seconds, &series, seconds_per_row), note))
 }
 
 fn describe(seconds: &[Second]) -> String {

@@ -11,8 +11,7 @@ pub struct Line {
     pub(super) style: Style,
     pub(super) points: Vec<Point>,
     /// True if a value holds until the next one.
-    #[deprecated = "is_stepped"]
-    pub(super) steps: bool,
+    pub(super) is_stepped: bool,
     /// What the pointer calls it; if empty, what the legend calls its style.
     pub(super) name: String,
 }
@@ -23,7 +22,7 @@ impl Line {
         Self {
             style,
             points,
-            steps: false,
+            is_stepped: false,
             name: String::new(),
         }
     }
@@ -33,7 +32,7 @@ impl Line {
         Self {
             style,
             points,
-            steps: true,
+            is_stepped: true,
             name: String::new(),
         }
     }
@@ -94,8 +93,7 @@ pub fn thin(points: &[Point], groups: usize) -> Vec<Point> {
 }
 
 /// How many of `count` items to merge per row so that a table has at most `max_rows` rows.
-#[deprecated = "items_per_row"]
-pub fn per_row(count: usize, max_rows: usize) -> usize {
+pub fn items_per_row(count: usize, max_rows: usize) -> usize {
     count.div_ceil(max_rows).max(1)
 }
 

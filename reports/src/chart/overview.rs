@@ -2,7 +2,7 @@
 //!
 //! An arm is one of the configurations that are compared.
 
-use super::arms::{longest_trial, median_over_time, median_per_second, tail, timeline};
+use super::arms::{longest_trial_seconds, median_over_time, median_per_second, tail_latency, timeline};
 use super::{Arrangement, Axis, Chart, Error, LegendEntry, Line, Point, Style, values};
 use crate::arm::{ArmTrials, ComparedTrial};
 use crate::run_report::TrialReport;
@@ -31,7 +31,7 @@ pub(crate) fn overview(
     ready: &dyn Fn(&TrialReport, u64) -> Option<f64>,
 ) -> Result<Chart, Error> {
     let arms = &all_arms[..all_arms.len().min(MAX_ARMS)];
-    let end = longest_trial(arms);
+    let end = longest_trial_seconds(arms);
     let mut panel_data = vec![load(arms)];
 
     let lines = line_per_arm(arms, |style, trials| {
@@ -46,7 +46,7 @@ pub(crate) fn overview(
         });
     }
 
-    let (name, value_of) = tail(arms);
+    let (name, value_of) = tail_latency(arms);
     let lines = line_per_arm(arms, |style, trials| {
         Line::straight(style, median_per_second(trials, value_of))
     });
@@ -76,8 +76,9 @@ pub(crate) fn overview(
         .zip(arms)
         .map(|(index, arm)| LegendEntry::line(Style::series(index), &arm.arm.label))
         .collect();
-    legend.extend((!time.bands.is_empty()).then(|| LegendEntry::line(Style::Requested, "fault injected")));
-    legend.extend(time.unmeasured());
+    legend
+        .extend((!time.bands.is_empty()).then(|| LegendEntry::line(Style::FaultRequested, "fault injected")));
+    legend.extend(time.unmeasured_legend_entry());
 
     // Pixels in a wide and in a narrow window, for load, ready workers (if known) and latency.
     let heights = [[90, 80], [130, 110], [170, 140]];
@@ -101,7 +102,7 @@ pub(crate) fn overview(
     let note = format!("The highest value in each {seconds_per_row} s.");
     Ok(chart
         .arranged(Arrangement::Opening)
-        .data(table(arms, &panel_data, end, seconds_per_row), Some(note)))
+        .with_data(table(arms, &panel_data, end, seconds_per_row), Some(note)))
 }
 
 fn line_per_arm(arms: &[ArmTrials<'_>], line: impl Fn(Style, &[ComparedTrial<'_>]) -> Line) -> Vec<Line> {

@@ -17,19 +17,15 @@ pub enum Style {
     /// One of seven series, distinguished by colour and dashes.
     Series(u8),
     /// A limit.
-    #[deprecated = "Limit"]
-    Bound,
+    Limit,
     /// A fault's window, by pattern: 0 kill, 1 pause, 2 another.
     Band(u8),
     /// Edge of a fault's window: its observed effect or healing.
-    #[deprecated = "FaultEdge"]
-    Edge,
+    FaultEdge,
     /// When a fault was requested.
-    #[deprecated = "FaultRequested"]
-    Requested,
+    FaultRequested,
     /// A neutral background, such as for the time that was not measured.
-    #[deprecated = "Shaded"]
-    Outside,
+    Shaded,
     /// A scaling decision.
     Decision,
     /// A set of workers that became ready.
@@ -51,13 +47,13 @@ impl Style {
         Self::Series(4),
         Self::Series(5),
         Self::Series(6),
-        Self::Bound,
+        Self::Limit,
         Self::Band(0),
         Self::Band(1),
         Self::Band(2),
-        Self::Edge,
-        Self::Requested,
-        Self::Outside,
+        Self::FaultEdge,
+        Self::FaultRequested,
+        Self::Shaded,
         Self::Decision,
         Self::Ready,
     ];
@@ -88,11 +84,11 @@ impl Style {
             Self::Axis => "a".into(),
             Self::Grid => "g".into(),
             Self::Series(n) => format!("l{n}"),
-            Self::Bound => "limit".into(),
+            Self::Limit => "limit".into(),
             Self::Band(n) => format!("b{n}"),
-            Self::Edge => "edge".into(),
-            Self::Requested => "requested".into(),
-            Self::Outside => "o".into(),
+            Self::FaultEdge => "edge".into(),
+            Self::FaultRequested => "requested".into(),
+            Self::Shaded => "o".into(),
             Self::Decision => "decision".into(),
             Self::Ready => "ready".into(),
         };

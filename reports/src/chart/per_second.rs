@@ -2,7 +2,7 @@
 
 use tally_history::{Group, ProgramUsage};
 
-use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_row, values};
+use super::{Axis, Chart, Error, LegendEntry, Line, MAX_DATA_ROWS, Style, Timeline, items_per_row, values};
 use crate::table::{Table, named_row};
 use crate::unit;
 
@@ -147,7 +147,7 @@ fn chart(
         }),
     };
 
-    let seconds_per_row = per_row(second_count, ROWS / 2);
+    let seconds_per_row = items_per_row(second_count, MAX_DATA_ROWS / 2);
     let rows = (0..second_count).step_by(seconds_per_row).map(|from| {
         let highest = series
             .iter()
@@ -168,6 +168,6 @@ fn chart(
     let note = (seconds_per_row > 1)
         .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     Ok(Some(
-        Chart::new(title, description, vec![panel], time.legend(legend)).data(table, note),
+        Chart::new(title, description, vec![panel], time.legend(legend)).with_data(table, note),
     ))
 }

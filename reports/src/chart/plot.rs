@@ -63,15 +63,13 @@ pub(crate) struct Plot<'a> {
     pub(crate) x: &'a Axis,
     pub(crate) y: &'a Axis,
     /// Ranges of the x axis that are shaded, such as warm-up and drain.
-    #[deprecated = "shaded"]
-    pub(crate) outside: &'a [(f64, f64)],
+    pub(crate) shaded: &'a [(f64, f64)],
     /// The periods of faults.
     pub(crate) bands: &'a [Band],
     pub(crate) lines: &'a [Line],
     pub(crate) marks: &'a [Mark],
     /// A limit across the chart.
-    #[deprecated = "limit"]
-    pub(crate) level: Option<f64>,
+    pub(crate) limit: Option<f64>,
 }
 
 /// A small panel of `lines` over `end` seconds, for [`Arrangement::Multiples`](super::Arrangement::Multiples).
@@ -94,11 +92,11 @@ impl<'a> Plot<'a> {
             size,
             x,
             y,
-            outside: &[],
+            shaded: &[],
             bands: &[],
             lines,
             marks: &[],
-            level: None,
+            limit: None,
         }
     }
 
@@ -165,9 +163,9 @@ impl<'a> Plot<'a> {
             (from < to).then(|| Rectangle::new([(from, bottom), (to, top)], style.color().filled()))
         };
         chart.draw_series(
-            self.outside
+            self.shaded
                 .iter()
-                .filter_map(|(from, to)| filled(Style::Outside, *from, *to)),
+                .filter_map(|(from, to)| filled(Style::Shaded, *from, *to)),
         )?;
         chart.draw_series(self.bands.iter().filter_map(|band| {
             let (from, to) = band.active?;
@@ -178,8 +176,11 @@ impl<'a> Plot<'a> {
             Some(PathElement::new([(at, bottom), (at, top)], stroke(style)))
         };
         chart.draw_series(self.bands.iter().flat_map(|band| {
-            let requested = vertical_line(Style::Requested, band.requested);
-            let edges = band.edges.iter().filter_map(|at| vertical_line(Style::Edge, *at));
+            let requested = vertical_line(Style::FaultRequested, band.requested);
+            let edges = band
+                .edges
+                .iter()
+                .filter_map(|at| vertical_line(Style::FaultEdge, *at));
             requested.into_iter().chain(edges).collect::<Vec<_>>()
         }))?;
         Ok(())
@@ -187,7 +188,7 @@ impl<'a> Plot<'a> {
 
     fn draw_line(&self, chart: &mut Context, line: &Line) -> Result<(), Error> {
         let points = thin(&line.points, self.size.thinning_groups());
-        let points = if line.steps { stairs(&points) } else { points };
+        let points = if line.is_stepped { stairs(&points) } else { points };
         let placed = |point: &Point| Some((self.x.place(point.0)?, self.y.place(point.1?)?));
         let segments: Vec<Vec<(f64, f64)>> = points
             .split(|point| placed(point).is_none())
@@ -212,9 +213,9 @@ impl<'a> Plot<'a> {
 
     /// The limit and the marks, over the lines.
     fn draw_limit_and_marks(&self, chart: &mut Context) -> Result<(), Error> {
-        if let Some(level) = self.level.and_then(|level| self.y.place(level)) {
+        if let Some(level) = self.limit.and_then(|level| self.y.place(level)) {
             let across = [(self.x.from, level), (self.x.to, level)];
-            chart.draw_series([PathElement::new(across, stroke(Style::Bound))])?;
+            chart.draw_series([PathElement::new(across, stroke(Style::Limit))])?;
         }
         let place = |mark: &Mark| Some((self.x.place(mark.at)?, self.y.place(mark.value)?));
         let marks_of = |style: Style| {
@@ -232,7 +233,7 @@ impl<'a> Plot<'a> {
         let dots = self
             .marks
             .iter()
-            .filter(|mark| matches!(mark.style, Style::Series(_) | Style::Bound));
+            .filter(|mark| matches!(mark.style, Style::Series(_) | Style::Limit));
         chart.draw_series(
             dots.filter_map(|mark| Some(Circle::new(place(mark)?, 5, mark.style.color().filled()))),
         )?;
@@ -243,7 +244,7 @@ impl<'a> Plot<'a> {
     fn draw_fault_numbers(&self, root: &Root, chart: &Context) -> Result<(), Error> {
         let mut next_free_x = 0;
         for band in self.bands {
-            let Some(at) = self.x.place(band.start()) else {
+            let Some(at) = self.x.place(band.label_position()) else {
                 continue;
             };
             let (x, _) = chart.backend_coord(&(at, self.y.to));

@@ -2,7 +2,7 @@
 
 use tally_history::{Second, Summary, Window};
 
-use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Style, per_row, supports_p99, values};
+use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Style, items_per_row, supports_p99, values};
 use crate::statistics::median;
 use crate::table::{Table, named_row};
 use crate::unit;
@@ -31,7 +31,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     }
 
     seconds.sort_by_key(|second| second.offered);
-    let seconds_per_dot = per_row(seconds.len(), MAX_DOTS);
+    let seconds_per_dot = items_per_row(seconds.len(), MAX_DOTS);
     let dot = |group: &[&Second]| {
         let median_of = |value_of: fn(&Second) -> u64| {
             median(
@@ -75,7 +75,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
             latencies.map(|nanos| unit::nanos(nanos.unwrap_or(0.0) as u64)),
         )
     });
-    Ok(Some(chart.data(
+    Ok(Some(chart.with_data(
         Table::new(["requests/s"].into_iter().chain(names), rows),
         None,
     )))
@@ -93,7 +93,7 @@ pub(crate) fn rate_curve(dots: &[(f64, [Option<f64>; 3])], fails_at: Option<f64>
         ));
         legend.push(LegendEntry::line(Style::series(index), name));
     }
-    legend.extend(fails_at.map(|_| LegendEntry::filled(Style::Outside, "area", "does not hold")));
+    legend.extend(fails_at.map(|_| LegendEntry::filled(Style::Shaded, "area", "does not hold")));
     let panel = panel(dots, lines, fails_at.map(|from| (from, f64::MAX)).as_slice())?;
     Ok(Chart::new(
         TITLE,
@@ -128,7 +128,7 @@ fn panel<const N: usize>(
     let y = Axis::durations(values(&lines));
     Panel::new("", [240, 220], |size| {
         Plot {
-            outside,
+            shaded: outside,
             ..Plot::new(size, &x, &y, &lines)
         }
         .draw()

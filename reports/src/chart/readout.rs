@@ -115,7 +115,7 @@ fn widen_extremes(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes
         }
         let first_stop = stops.partition_point(|stop| *stop <= at).saturating_sub(1);
         // The value of a stepped line also applies to every stop before its next point.
-        let next: Option<&Point> = if line.steps {
+        let next: Option<&Point> = if line.is_stepped {
             line.points.get(index + 1)
         } else {
             None
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn a_step_holds_its_value_and_a_gap_has_none() {
         let points = vec![(0.0, Some(2.0)), (2.5, Some(5.0)), (4.0, None), (5.0, Some(0.0))];
-        let readout = read(5.0, Line::stepped(Style::Bound, points));
+        let readout = read(5.0, Line::stepped(Style::Limit, points));
         assert_eq!(readout.series[0].values, "2|2|2 to 5|5|");
     }
 
@@ -171,7 +171,7 @@ mod tests {
         };
         let readout = read(
             28_800.0,
-            Line::straight(Style::Bound, (0..28_800).map(point).collect()),
+            Line::straight(Style::Limit, (0..28_800).map(point).collect()),
         );
         assert_eq!(readout.series[0].values, "9|".repeat(239) + "0 to 9");
         assert!(readout.labels.ends_with("|7:58:00 to 8:00:00"));

@@ -42,8 +42,7 @@ pub struct Rows<'a> {
     /// Shaded from one value to another.
     pub shaded: Option<(f64, f64)>,
     /// A line from top to bottom.
-    #[deprecated = "vertical_line"]
-    pub upright: Option<f64>,
+    pub vertical_line: Option<f64>,
 }
 
 /// Truncates `text` to `max_chars` characters; the last is an ellipsis if it was longer.
@@ -97,11 +96,11 @@ impl Rows<'_> {
 
             let shaded = self.shaded.and_then(|(from, to)| x.place(from).zip(x.place(to)));
             chart.draw_series(shaded.map(|(from, to)| {
-                Rectangle::new([(from, y.from), (to, y.to)], Style::Outside.color().filled())
+                Rectangle::new([(from, y.from), (to, y.to)], Style::Shaded.color().filled())
             }))?;
-            let upright = self.upright.and_then(|at| x.place(at));
+            let upright = self.vertical_line.and_then(|at| x.place(at));
             chart.draw_series(
-                upright.map(|at| PathElement::new([(at, y.from), (at, y.to)], stroke(Style::Edge))),
+                upright.map(|at| PathElement::new([(at, y.from), (at, y.to)], stroke(Style::FaultEdge))),
             )?;
 
             for (place, row) in y.places().zip(self.rows) {

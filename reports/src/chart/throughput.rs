@@ -2,7 +2,7 @@
 
 use tally_history::Second;
 
-use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_row, values};
+use super::{Axis, Chart, Error, LegendEntry, Line, MAX_DATA_ROWS, Style, Timeline, items_per_row, values};
 use crate::table::{Table, named_row};
 use crate::unit;
 
@@ -47,7 +47,7 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
     let [offered, succeeded, _, errors] = totals(seconds).map(unit::count);
     let description =
         format!("Of {offered} requests in all phases, {succeeded} succeeded and {errors} ended in an error.");
-    let seconds_per_row = per_row(seconds.len(), ROWS);
+    let seconds_per_row = items_per_row(seconds.len(), MAX_DATA_ROWS);
     let rows = seconds
         .chunks(seconds_per_row)
         .map(|group| named_row(format!("{} s", group[0].second), totals(group).map(unit::count)));
@@ -58,7 +58,7 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
         vec![panel],
         time.legend(legend),
     );
-    Ok(chart.data(
+    Ok(chart.with_data(
         table,
         (seconds_per_row > 1).then(|| format!("Each row is the sum of {seconds_per_row} seconds.")),
     ))

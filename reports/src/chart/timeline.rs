@@ -3,8 +3,8 @@
 use tally_history::{Second, Window};
 
 use super::{
-    Arrangement, Axis, Band, Chart, Error, LegendEntry, Line, MAX_BANDS, Mark, Point, ROWS, Style, Timeline,
-    per_row, supports_p99, values,
+    Arrangement, Axis, Band, Chart, Error, LegendEntry, Line, MAX_BANDS, MAX_DATA_ROWS, Mark, Point, Style,
+    Timeline, items_per_row, supports_p99, values,
 };
 use crate::run_report::{ExpectedLatency, TrialReport};
 use crate::table::{Table, named_row};
@@ -80,7 +80,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
             &strip.marks,
         )?;
         // Only the first panel gets the periods, so the page stores them once.
-        panels.push(panel.annotated(time.started, std::mem::take(&mut periods)));
+        panels.push(panel.with_pointer_notes(time.started, std::mem::take(&mut periods)));
 
         legend.extend(
             strip
@@ -90,7 +90,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         );
         if !strip.marks.is_empty() {
             legend.push(LegendEntry::filled(
-                Style::Bound,
+                Style::Limit,
                 "dot",
                 "first and last lost write",
             ));
@@ -106,14 +106,14 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         description += " A limit applies to its whole window, not to each second.";
     }
 
-    let seconds_per_row = per_row(seconds.len(), ROWS / 2);
+    let seconds_per_row = items_per_row(seconds.len(), MAX_DATA_ROWS / 2);
     let note = (seconds_per_row > 1)
         .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     let chart = Chart::new("Timeline", description, panels, time.legend(legend));
     Ok(Some(
         chart
             .arranged(Arrangement::Opening)
-            .data(table(&strips, seconds.len(), seconds_per_row), note),
+            .with_data(table(&strips, seconds.len(), seconds_per_row), note),
     ))
 }
 
@@ -206,8 +206,12 @@ fn limit_lines(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator
                 (span.to as f64 / 1e9, None),
             ]
         });
-        let name = format!("limit for {} {}", expected.name, phrase::scope(when));
-        Some(Line::stepped(Style::Bound, points.collect()).named(name.trim_end()))
+        let name = format!(
+            "limit for {} {}",
+            expected.name,
+            phrase::window_label_unless_whole(when)
+        );
+        Some(Line::stepped(Style::Limit, points.collect()).named(name.trim_end()))
     })
 }
 
@@ -221,9 +225,9 @@ fn error_strip(trial: &TrialReport) -> Strip {
         .correctness
         .iter()
         .flat_map(|correctness| &correctness.losses)
-        .take(ROWS);
+        .take(MAX_DATA_ROWS);
     let marks = losses.flat_map(|loss| [loss.from, loss.to]).map(|at| Mark {
-        style: Style::Bound,
+        style: Style::Limit,
         at: at as f64 / 1e9,
         value: 0.0,
     });
@@ -242,7 +246,7 @@ fn active_faults(bands: &[Band], second_count: usize) -> Strip {
         }
     }
 
-    let line = line_per_second(Style::Edge, "active faults", active.into_iter().map(Some));
+    let line = line_per_second(Style::FaultEdge, "active faults", active.into_iter().map(Some));
     Strip::of_counts("active faults", 70, vec![line])
 }
 
@@ -251,7 +255,7 @@ fn table(strips: &[Strip], second_count: usize, seconds_per_row: usize) -> Table
         .iter()
         .flat_map(|strip| strip.lines.iter().map(|line| (line, strip.y.show)));
     // Limits have no point per second, so they get no column.
-    let columns: Vec<_> = lines.filter(|(line, _)| line.style != Style::Bound).collect();
+    let columns: Vec<_> = lines.filter(|(line, _)| line.style != Style::Limit).collect();
 
     let rows = (0..second_count).step_by(seconds_per_row).map(|from| {
         let cells = columns.iter().map(|(line, show)| {

@@ -2,7 +2,7 @@
 
 use tally_history::WorkloadSummary;
 
-use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_row};
+use super::{Axis, Chart, Error, LegendEntry, Line, MAX_DATA_ROWS, Style, Timeline, items_per_row};
 use crate::table::{Table, named_row};
 use crate::unit;
 
@@ -55,14 +55,14 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     let y = Axis::counts(max_pods + 0.5);
     let panel = time.panel("", [150, 150], &y, &lines, &[])?;
 
-    let changes_per_row = per_row(summary.sizes.len(), ROWS);
+    let changes_per_row = items_per_row(summary.sizes.len(), MAX_DATA_ROWS);
     let rows = summary.sizes.iter().step_by(changes_per_row);
     let rows = rows.map(|(at, size)| named_row(unit::moment(*at), size.map(|pods| pods.to_string())));
     let table = Table::new(["at", "desired", "current", "ready"], rows);
 
     let description = "Where more pods are desired than ready, some are starting or cannot be scheduled.";
     let chart = Chart::new("Pods", description, vec![panel], time.legend(legend));
-    Ok(Some(chart.data(
+    Ok(Some(chart.with_data(
         table,
         (changes_per_row > 1).then(|| format!("One in {changes_per_row} changes.")),
     )))

@@ -50,8 +50,10 @@ pub fn check_comparable(
 }
 
 /// Like [`check_comparable`], for stored runs.
-#[deprecated = "differing_settings"]
-pub(super) fn settings(arms: &[Arm], plugins: Plugins<'_>) -> Result<Vec<Differing>, NotComparable> {
+pub(super) fn differing_settings(
+    arms: &[Arm],
+    plugins: Plugins<'_>,
+) -> Result<Vec<Differing>, NotComparable> {
     let per_arm = arms.iter().map(|arm| {
         let runs = arm
             .runs
@@ -112,8 +114,7 @@ fn allowed_differences<'a>(
 }
 
 /// The differences between the environments of the arms.
-#[deprecated = "differing_environment"]
-pub(super) fn environment(arms: &[Arm]) -> Vec<Differing> {
+pub(super) fn differing_environment(arms: &[Arm]) -> Vec<Differing> {
     let facts = |run: &ComparedRun| {
         let mut facts = flatten(&serde_json::to_value(&run.environment).unwrap_or_default());
         // The load average differs between any two runs.

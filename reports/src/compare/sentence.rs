@@ -146,7 +146,7 @@ pub(super) fn sentences(comparison: &Comparison, cost: Option<&str>) -> Vec<Stri
             list(&low_rates)
         ));
     }
-    sentences.push(safety(comparison));
+    sentences.push(safety_sentence(comparison));
     sentences
 }
 
@@ -348,8 +348,7 @@ fn best_arms_sentence(comparison: &Comparison, cost: Option<&MetricResult>) -> O
 }
 
 /// One sentence on whether any trial lost or corrupted a request.
-#[deprecated = "safety_sentence"]
-pub fn safety(comparison: &Comparison) -> String {
+pub fn safety_sentence(comparison: &Comparison) -> String {
     let trials: usize = comparison.arms.iter().map(|arm| arm.trials.len()).sum();
     let accepted: u64 = comparison.arms.iter().map(|arm| arm.accepted).sum();
     let unsafe_arms: Vec<String> = comparison

@@ -20,16 +20,15 @@ pub(super) const FORMAT: Format = Format {
     name: "html",
     help: "The page with charts, for one run or comparison",
     needs_histograms: false,
-    runs: |runs, options| match runs {
+    render_runs: |runs, options| match runs {
         [run] => html(&run.report, options),
         _ => Err(Error::OneRunOnly),
     },
-    comparison: Some(comparison_html),
+    render_comparison: Some(comparison_html),
 };
 
 /// The size limit of a page: 2 MiB, so that it can be mailed and opens at once.
-#[deprecated = "MAX_PAGE_BYTES"]
-pub const MOST_BYTES: usize = 2 * 1024 * 1024;
+pub const MAX_PAGE_BYTES: usize = 2 * 1024 * 1024;
 
 /// How often the number of charts is halved before a page counts as too large.
 const MAX_HALVINGS: u32 = 6;
@@ -59,7 +58,7 @@ pub fn comparison_html(comparison: &Comparison, arms: &[Arm], options: Options<'
 /// Renders what `write` writes, with fewer and fewer charts until the page is small enough.
 ///
 /// # Errors
-/// If a chart cannot be drawn or the page exceeds [`MOST_BYTES`]. Both are bugs, because every part is bounded.
+/// If a chart cannot be drawn or the page exceeds [`MAX_PAGE_BYTES`]. Both are bugs, because every part is bounded.
 pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Error> {
     // The page's policy lets only the script with this hash run.
     let hash = &BASE64_STANDARD.encode(digest(&SHA256, SCRIPT.as_bytes()));
@@ -72,13 +71,13 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
         }
         let blocks = Value::from(Serde(document.blocks()));
         let values = context! { title, blocks, hash, style => STYLE, script => SCRIPT };
-        let page = fill(include_str!("../../templates/page.html"), values)?;
+        let page = fill_template(include_str!("../../templates/page.html"), values)?;
         bytes = page.len();
-        if bytes <= MOST_BYTES {
+        if bytes <= MAX_PAGE_BYTES {
             return Ok(page);
         }
     }
-    let limit = MOST_BYTES;
+    let limit = MAX_PAGE_BYTES;
     Err(Error::TooLarge { bytes, limit })
 }
 
@@ -114,12 +113,11 @@ pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
     }
     let (legend, panels) = (Value::from(Serde(&legend)), Value::from(Serde(&panels)));
     let values = context! { title, legend, panels, width, height, style => STYLE };
-    fill(include_str!("../../templates/chart.svg"), values)
+    fill_template(include_str!("../../templates/chart.svg"), values)
 }
 
 /// Fills in a template of HTML or XML. Every string is sanitised and escaped here.
-#[deprecated = "fill_template"]
-pub(super) fn fill(template: &'static str, values: Value) -> Result<String, Error> {
+pub(super) fn fill_template(template: &'static str, values: Value) -> Result<String, Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_syntax(

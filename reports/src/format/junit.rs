@@ -7,7 +7,7 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Serialize;
 
-use super::html::fill;
+use super::html::fill_template;
 use super::{Format, MeasuredRun};
 use crate::claim::{Claim, ClaimState, ClaimSubject};
 use crate::comparison::{ArmResult, Comparison, ExpectationResults};
@@ -19,8 +19,8 @@ pub(super) const FORMAT: Format = Format {
     name: "junit",
     help: "JUnit XML for CI systems: a test case per expectation",
     needs_histograms: false,
-    runs: |runs, _| junit(&runs.iter().map(JunitSuite::of_stored).collect::<Vec<_>>()),
-    comparison: Some(|comparison, _, _| {
+    render_runs: |runs, _| junit(&runs.iter().map(JunitSuite::of_stored).collect::<Vec<_>>()),
+    render_comparison: Some(|comparison, _, _| {
         let name = |arm: &ArmResult| format!("{}: {}", comparison.name, arm.label);
         let names: Vec<String> = comparison.arms.iter().map(name).collect();
         junit(&JunitSuite::of_arms(comparison, &names, 0.0))
@@ -39,8 +39,7 @@ pub struct JunitSuite<'a> {
     /// How long it took.
     pub seconds: f64,
     /// Its results.
-    #[deprecated = "results"]
-    pub found: JunitFound<'a>,
+    pub results: JunitFound<'a>,
 }
 
 /// The results that a suite reports.
@@ -62,7 +61,7 @@ impl<'a> JunitSuite<'a> {
             verdict: &report.verdict,
             passed: report.exit_code == 0,
             seconds: seconds.sum::<usize>() as f64,
-            found: JunitFound::Run(report),
+            results: JunitFound::Run(report),
         }
     }
 
@@ -80,7 +79,7 @@ impl<'a> JunitSuite<'a> {
                 verdict: worst_trial.map_or("PASS", |trial| trial.verdict.as_str()),
                 passed: worst_trial.is_none(),
                 seconds: seconds / comparison.arms.len() as f64,
-                found: JunitFound::Arm(comparison, index),
+                results: JunitFound::Arm(comparison, index),
             }
         };
         arms.map(suite).collect()
@@ -121,12 +120,12 @@ pub fn junit(suites: &[JunitSuite<'_>]) -> Result<String, Error> {
     );
     let suites = Value::from(Serde(&suites));
     let values = context! { tests, failures, errors, suites };
-    let document = fill(include_str!("../../templates/junit.xml"), values)?;
+    let document = fill_template(include_str!("../../templates/junit.xml"), values)?;
     Ok(document + "\n")
 }
 
 fn suite<'a>(source: &JunitSuite<'a>) -> Suite<'a> {
-    let mut cases: Vec<Case> = match source.found {
+    let mut cases: Vec<Case> = match source.results {
         JunitFound::Nothing => Vec::new(),
         JunitFound::Run(report) => {
             let claim_cases = report
@@ -149,17 +148,17 @@ fn suite<'a>(source: &JunitSuite<'a>) -> Suite<'a> {
 
     // A suite that did not pass must have a failing case. Without claims (a target that did not start, an older
     // report, an arm), data loss has no case of its own, so it gets one even if an expectation failed too.
-    let has_claims = matches!(source.found, JunitFound::Run(report) if !report.claims.is_empty());
+    let has_claims = matches!(source.results, JunitFound::Run(report) if !report.claims.is_empty());
     let hides_loss = !has_claims && Verdict::from_word(source.verdict) == Verdict::Unsafe;
     if !source.passed && (hides_loss || cases.iter().all(|case| case.element.is_none())) {
         cases.push(Case {
             name: "verdict".to_owned(),
             element: Some("error"),
-            reason: format!("{}: {}", source.verdict, verdict_reason(source.found)),
+            reason: format!("{}: {}", source.verdict, verdict_reason(source.results)),
         });
     }
 
-    if let JunitFound::Arm(comparison, arm) = source.found {
+    if let JunitFound::Arm(comparison, arm) = source.results {
         let gates = comparison
             .gates
             .iter()
@@ -179,7 +178,7 @@ fn suite<'a>(source: &JunitSuite<'a>) -> Suite<'a> {
         failures: count("failure"),
         errors: count("error"),
         seconds: format!("{:.3}", source.seconds),
-        properties: match source.found {
+        properties: match source.results {
             JunitFound::Run(report) => properties(report),
             JunitFound::Nothing | JunitFound::Arm(..) => vec![("verdict", source.verdict.to_owned())],
         },
@@ -225,8 +224,8 @@ fn case_of_claim(report: &RunReport, claim: &Claim) -> Option<Case> {
 
 /// None if the arm does not have this expectation.
 fn case_of_arm(comparison: &Comparison, expected: &ExpectationResults, arm: usize) -> Option<Case> {
-    let outcome = comparison.outcome(expected, arm)?;
-    let shown = comparison.measured(expected, arm).plain("");
+    let outcome = comparison.describe_outcome(expected, arm)?;
+    let shown = comparison.deciding_values(expected, arm).plain("");
     Some(Case {
         name: case_name(&expected.text, &expected.when),
         element: problem_element(expected.held(arm)),

@@ -12,11 +12,11 @@ pub(super) const FORMAT: Format = Format {
     name: "markdown",
     help: "For a pull request, or the summary of a CI job",
     needs_histograms: false,
-    runs: |runs, options| {
+    render_runs: |runs, options| {
         let texts: Vec<String> = runs.iter().map(|run| markdown(&run.report, options)).collect();
         Ok(texts.join("\n"))
     },
-    comparison: Some(|comparison, arms, options| Ok(comparison_markdown(comparison, arms, options))),
+    render_comparison: Some(|comparison, arms, options| Ok(comparison_markdown(comparison, arms, options))),
 };
 
 /// The width of `---`, the line below a table heading.

@@ -16,8 +16,8 @@ pub(super) const FORMAT: Format = Format {
     name: "openmetrics",
     help: "For Prometheus: requests by outcome, latency and lag as histograms",
     needs_histograms: true,
-    runs: |runs, _| Ok(openmetrics(runs)?),
-    comparison: None,
+    render_runs: |runs, _| Ok(openmetrics(runs)?),
+    render_comparison: None,
 };
 
 /// Labels of a sample.
@@ -260,7 +260,7 @@ impl Figures {
             }
         }
 
-        for (number, times) in &run.times {
+        for (number, times) in &run.histograms {
             let labels = run_labels(&[("trial", &number.to_string())]);
             for (all, histogram) in self.histograms.iter_mut().zip(times) {
                 all.push((labels.clone(), histogram.clone()));

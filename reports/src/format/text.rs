@@ -12,11 +12,11 @@ pub(super) const FORMAT: Format = Format {
     name: "text",
     help: "The whole report, for a terminal",
     needs_histograms: false,
-    runs: |runs, options| {
+    render_runs: |runs, options| {
         let texts: Vec<String> = runs.iter().map(|run| text(&run.report, options)).collect();
         Ok(texts.join("\n"))
     },
-    comparison: Some(|comparison, arms, options| Ok(comparison_text(comparison, arms, options))),
+    render_comparison: Some(|comparison, arms, options| Ok(comparison_text(comparison, arms, options))),
 };
 
 /// The maximum width of a column at the default line width; a longer cell pushes the rest of its row aside.

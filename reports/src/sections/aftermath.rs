@@ -42,7 +42,7 @@ fn damaged_files(doc: &mut Document, trial: &TrialReport) {
             || trial
                 .correctness
                 .as_ref()
-                .is_some_and(|correctness| correctness.suspects().any(|name| *name == fault.name))
+                .is_some_and(|correctness| correctness.suspected_faults().any(|name| *name == fault.name))
     };
     // Lost files are normal, and worth the space only on a page or if they may explain a failure.
     let is_violated = trial
@@ -71,7 +71,7 @@ fn damaged_files(doc: &mut Document, trial: &TrialReport) {
             .layout(Layout::Words)
             .source("faults.jsonl"),
     );
-    doc.omitted(file_count.saturating_sub(limit), "faults.jsonl");
+    doc.mention_omitted(file_count.saturating_sub(limit), "faults.jsonl");
 
     if let Some(fault) = faults.first().filter(|fault| is_blamed(fault)) {
         last_calls(doc, fault);

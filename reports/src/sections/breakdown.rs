@@ -6,7 +6,7 @@ use tally_history::{Breakdown, Cause, Group, ProgramUsage, WindowSummary};
 
 use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full};
-use crate::document::{Document, SHORT_TABLE};
+use crate::document::{Document, SHORT_TABLE_ROWS};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
@@ -172,7 +172,7 @@ pub(super) fn table(doc: &mut Document, dimension: &str, groups: &[Group]) {
     let is_page = doc.shows(Full);
     let mut sorted: Vec<&Group> = groups.iter().collect();
     // A long table is cut, so failures come first.
-    if sorted.len() > doc.limit(20, SHORT_TABLE) {
+    if sorted.len() > doc.limit(20, SHORT_TABLE_ROWS) {
         sorted
             .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
     }

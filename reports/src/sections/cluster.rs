@@ -51,7 +51,7 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
     let limit = doc.limit(8, 40);
     let omitted = notable_terms.len().saturating_sub(limit);
     doc.lines(notable_terms.into_iter().take(limit));
-    doc.omitted(omitted, "roles.jsonl");
+    doc.mention_omitted(omitted, "roles.jsonl");
 
     if !cluster.roles.is_empty() {
         doc.note("Roles are what the nodes say when they are probed, so a change is seen up to one probe late, and a write may be acknowledged before it. \

@@ -5,7 +5,7 @@
 
 use crate::arm::{Arm, ArmTrials};
 use crate::chart::{self, Chart};
-use crate::compare::{sections_of_arms, short, valid_trials};
+use crate::compare::{sections_of_arms, short_fingerprint, valid_trials};
 use crate::comparison::{Comparison, Differing, ExpectationResults, Pairing};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
@@ -49,7 +49,7 @@ const METHOD: [(&str, &str); 6] = [
 pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Arm], plugins: Plugins<'_>) {
     let system = sections_of_arms(arms, plugins);
     let trials_by_arm = valid_trials(arms, plugins);
-    let charted_arms = &trials_by_arm[..trials_by_arm.len().min(doc.charted(24))];
+    let charted_arms = &trials_by_arm[..trials_by_arm.len().min(doc.chart_limit(24))];
 
     doc.title(&comparison.title);
     // The last sentence is about correctness; if it reports a violation, it is moved to the front.
@@ -91,7 +91,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     doc.section(Summary, "medians over the trials", |doc| medians(doc, comparison));
     doc.section(Brief, "expectations by arm", |doc| expectations(doc, comparison));
     doc.section(Full, "latency", |doc| {
-        latency(doc, charted_arms, trials_by_arm.len())
+        latency(doc, charted_arms, trials_by_arm.len());
     });
     system.comparison(doc, comparison, charted_arms);
 
@@ -142,7 +142,7 @@ pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error
 
 fn gates(doc: &mut Document, comparison: &Comparison) {
     let rows = comparison.gates.iter().map(|gate| {
-        let (tone, _) = phrase::held(gate.passed);
+        let (tone, _) = phrase::tone_and_word(gate.passed);
         let word = gate
             .passed
             .map_or("cannot tell", |passed| if passed { "passed" } else { "failed" });
@@ -208,7 +208,7 @@ fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
         }
     }
     // The baseline has no table of its own, so it does not count as omitted.
-    doc.omitted(comparison.arms.len().saturating_sub(max_arms + 1), "results.json");
+    doc.mention_omitted(comparison.arms.len().saturating_sub(max_arms + 1), "results.json");
     doc.note("Values are medians over the trials. A difference is estimated from n trials or pairs, so it need not equal the ratio of the medians.");
     doc.chart(|| chart::forest(comparison));
 }
@@ -238,7 +238,7 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
     // A terminal shows no header, so the cell must explain itself: `on ARM`.
     let arm_prefix = if doc.shows(Full) { "" } else { "on " };
     let rows_of = |expectation: &ExpectationResults| {
-        let name = match phrase::scope(&expectation.when) {
+        let name = match phrase::window_label_unless_whole(&expectation.when) {
             scope if scope.is_empty() => Text::code(&expectation.text),
             scope => Text::code(&expectation.text).then(format!(" ({scope})")),
         };
@@ -249,14 +249,14 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
             // A short report names all arms on which it held in one row.
             if held == Some(true) && !doc.shows(Full) {
                 held_on.push(&arm.label);
-            } else if let Some(outcome) = comparison.outcome(expectation, index) {
-                let (tone, _) = phrase::held(held);
+            } else if let Some(outcome) = comparison.describe_outcome(expectation, index) {
+                let (tone, _) = phrase::tone_and_word(held);
                 let badge = Text::badge(tone, &outcome);
                 rows.push(row![
                     badge,
                     name.clone(),
                     format!("{arm_prefix}{}", arm.label),
-                    comparison.measured(expectation, index)
+                    comparison.deciding_values(expectation, index)
                 ]);
             }
         }
@@ -304,7 +304,7 @@ fn trial_table(comparison: &Comparison) -> Table {
                 &arm.label,
                 run,
                 trial.seed.to_string(),
-                short(&trial.plan),
+                short_fingerprint(&trial.plan),
                 &trial.verdict,
                 validity
             ]

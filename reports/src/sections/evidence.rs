@@ -16,8 +16,7 @@ const MAX_STEPS: usize = 4;
 const OPENING_EXAMPLES: usize = 5;
 
 /// What a page opens with if `trial` has a violation: the first one, and where and when the others happened.
-#[deprecated = "featured_violation"]
-pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
+pub(super) fn featured_violation(doc: &mut Document, trial: &TrialReport) {
     let Some(correctness) = trial
         .correctness
         .as_ref()
@@ -56,7 +55,7 @@ pub(super) fn first_violation(doc: &mut Document, trial: &TrialReport, width: us
             .take(MAX_STEPS)
             .map(|step| operation_line(step, width)),
     );
-    doc.more(first.evidence.len().saturating_sub(MAX_STEPS), "operation");
+    doc.mention_verbose_only(first.evidence.len().saturating_sub(MAX_STEPS), "operation");
 }
 
 /// An operation, shortened for a terminal of `width` columns.
@@ -118,9 +117,13 @@ fn operations(violation: &Violation) -> Table {
 }
 
 /// Gaps in the history, and the first violations with the operations that prove them. If `is_featured`, those of the
-/// [`opening`] are left out.
-#[deprecated = "gaps_and_violations"]
-pub(super) fn all(doc: &mut Document, correctness: &Correctness, faults: &[FaultRecord], is_featured: bool) {
+/// [`featured_violation`] are left out.
+pub(super) fn gaps_and_violations(
+    doc: &mut Document,
+    correctness: &Correctness,
+    faults: &[FaultRecord],
+    is_featured: bool,
+) {
     for gap in correctness.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
@@ -139,7 +142,7 @@ pub(super) fn all(doc: &mut Document, correctness: &Correctness, faults: &[Fault
         }
         let is_open = index < 3;
         doc.fold(violation.to_string(), is_open, |doc| {
-            if index < doc.charted(8) {
+            if index < doc.chart_limit(8) {
                 doc.chart(|| chart::violation(violation, faults, chart::Clock::Time));
             }
             if doc.shows(Full) {

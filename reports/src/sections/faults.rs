@@ -18,8 +18,8 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     let is_page = doc.shows(Full);
     let correctness = trial.correctness.as_ref();
     let is_terminal = doc.shows(Summary) && !is_page;
-    let has_losses = correctness.is_some_and(|correctness| correctness.suspects().next().is_some());
-    let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
+    let has_losses = correctness.is_some_and(|correctness| correctness.suspected_faults().next().is_some());
+    let has_problems = trial.faults.iter().any(|fault| why_unverified(fault).is_some());
     let step_cell = |fault: &FaultRecord, step: Option<&Effect>| {
         let evidence = match step {
             Some(step) if is_page => step.evidence.as_str(),
@@ -67,7 +67,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             subject.needs_read_back && (is_page || has_losses),
             &|fault| lost_writes_cell(correctness, &fault.name).into(),
         ),
-        ("problem", has_problems, &|fault| match problem(fault) {
+        ("problem", has_problems, &|fault| match why_unverified(fault) {
             // A terminal gives a note its own line.
             Some(problem) if is_terminal => Text::default().note(format!("problem: {problem}")),
             problem => problem.unwrap_or_default().into(),
@@ -85,7 +85,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
         };
         let name = Text::badge(tone, word)
             .then(number + &fault.name)
-            .note(phrase::fault(fault));
+            .note(phrase::describe_fault(fault));
         named_row(name, columns().map(|(_, _, cell)| cell(fault)))
     });
 
@@ -115,7 +115,7 @@ fn warmup_length(trial: &TrialReport) -> Option<String> {
 
 /// The tone and the word that say whether a fault's effect and end were verified.
 fn verification_badge(fault: &FaultRecord) -> (Tone, &'static str) {
-    match problem(fault) {
+    match why_unverified(fault) {
         Some(_) => (Tone::Doubtful, "unverified"),
         None if fault.aftermath.unproven => (Tone::Doubtful, "ran"),
         None => (Tone::Good, "verified"),
@@ -135,10 +135,9 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
 }
 
 /// A fault in one line.
-#[deprecated = "summary_line"]
-pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
+pub(super) fn summary_line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     let (tone, word) = verification_badge(fault);
-    let mut result = if let Some(problem) = problem(fault) {
+    let mut result = if let Some(problem) = why_unverified(fault) {
         problem.to_owned()
     } else if fault.had_no_outage() {
         "no outage".to_owned()
@@ -149,14 +148,14 @@ pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     } else {
         "no recovery was observed".to_owned()
     };
-    if fault.aftermath.unproven && problem(fault).is_none() {
+    if fault.aftermath.unproven && why_unverified(fault).is_none() {
         result.insert_str(0, "no `proof` of its effect; ");
     }
     let mut at = unit::moment(fault.effective.as_ref().map_or(fault.planned, |effect| effect.at));
     if let Some(warmup) = warmup_length(trial) {
         at += &format!(" (with {warmup} of warm-up)");
     }
-    let what = super::breakdown::shortened(&phrase::fault(fault), 60);
+    let what = super::breakdown::shortened(&phrase::describe_fault(fault), 60);
     Text::badge(tone, &format!("{word} {}", fault.name)).then(format!("{what} at {at}; {result}"))
 }
 
@@ -198,8 +197,7 @@ fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
 }
 
 /// Why a fault is unverified; none if both its effect and its end were observed.
-#[deprecated = "why_unverified"]
-pub(super) fn problem(fault: &FaultRecord) -> Option<&str> {
+pub(super) fn why_unverified(fault: &FaultRecord) -> Option<&str> {
     if let Some(problem) = &fault.problem {
         Some(problem)
     } else if fault.effective.is_none() {
@@ -218,8 +216,7 @@ fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
 
 /// Writes percentiles (by nearest rank) of the longest gap in responses, for each kind and role of fault that was
 /// injected more than once.
-#[deprecated = "response_gaps"]
-pub(super) fn gaps(doc: &mut Document, report: &RunReport) {
+pub(super) fn response_gaps(doc: &mut Document, report: &RunReport) {
     let mut gaps_by_fault = BTreeMap::<String, Vec<u64>>::new();
     for trial in &report.trials {
         for fault in &trial.faults {

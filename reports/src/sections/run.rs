@@ -87,7 +87,7 @@ fn linear_report(doc: &mut Document, report: &RunReport, system: &dyn Sections) 
         let shown = Shown {
             trial,
             system,
-            is_only,
+            is_only_trial: is_only,
             is_featured: false,
         };
         write_trial_part(doc, &shown, |doc, shown| {
@@ -109,12 +109,12 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
     let all = report.trials.iter().map(|trial| Shown {
         trial,
         system,
-        is_only: report.trials.len() == 1,
+        is_only_trial: report.trials.len() == 1,
         is_featured: featured.is_some_and(|worst| std::ptr::eq(worst, trial)),
     });
     let mut shown: Vec<Shown<'_>> = all.collect();
     shown.sort_by_key(|shown_trial| !shown_trial.is_featured);
-    shown.truncate(doc.charted(6));
+    shown.truncate(doc.chart_limit(6));
 
     doc.view("overview", |doc| overview(doc, report, subject));
     doc.view("trials", |doc| {
@@ -161,7 +161,7 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
 
     if let Some(worst) = worst {
         doc.section(Full, format!("evidence{heading_suffix}"), |doc| {
-            evidence::opening(doc, worst);
+            evidence::featured_violation(doc, worst);
         });
     }
     doc.section(Full, "expectations", |doc| {
@@ -174,8 +174,8 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
 
     doc.tiles(tiles(report, subject));
     doc.section(Full, format!("timeline{heading_suffix}"), |doc| {
-        trial::truncated(doc, worst);
-        trial::invalid(doc, worst, subject, "");
+        trial::warn_if_truncated(doc, worst);
+        trial::warn_if_invalid(doc, worst, subject, "");
         doc.chart(|| chart::timeline(worst));
     });
 
@@ -196,7 +196,7 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
 
 /// Writes a part of a trial, in a fold if the run has several.
 fn write_trial_part(doc: &mut Document, shown: &Shown<'_>, write: Topic) {
-    if shown.is_only {
+    if shown.is_only_trial {
         write(doc, shown);
     } else {
         doc.fold(
@@ -212,14 +212,14 @@ fn trials_section(doc: &mut Document, report: &RunReport, subject: &Subject, det
     if report.trials.len() > 1 {
         doc.section(Brief, "trials", |doc| {
             trial::overview(doc, &report.trials, subject);
-            doc.omitted(report.trials.len().saturating_sub(detailed), "results.json");
+            doc.mention_omitted(report.trials.len().saturating_sub(detailed), "results.json");
         });
     }
 }
 
 fn response_gaps_section(doc: &mut Document, report: &RunReport) {
     doc.section(Summary, "longest gap in responses, over all faults", |doc| {
-        faults::gaps(doc, report);
+        faults::response_gaps(doc, report);
     });
 }
 
@@ -255,19 +255,19 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
     const WINDOW_COLUMN: usize = 3;
 
     let rows = lines.iter().map(|line| {
-        let (tone, word) = phrase::held(line.held);
+        let (tone, word) = phrase::tone_and_word(line.held);
         row![
             Text::badge(tone, word),
             Text::code(&line.text),
             &line.shown,
-            phrase::scope(&line.when)
+            phrase::window_label_unless_whole(&line.when)
         ]
     });
     let mut table = Table::new(["result", "expectation", "measured", "window"], rows).layout(Layout::Words);
     if doc.shows(Full) {
         // A page fills the window column also for the whole measurement, which other formats leave blank.
         for (row, line) in table.rows.iter_mut().zip(lines) {
-            row[WINDOW_COLUMN] = phrase::window(&line.when).into();
+            row[WINDOW_COLUMN] = phrase::window_label(&line.when).into();
         }
     }
     doc.short_table(table, "expectations");
@@ -297,7 +297,7 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize)
     let heading = format!("warnings ({})", report.warnings.len());
     doc.section(Brief, heading, |doc| {
         doc.warnings(report.warnings.iter().take(max_shown).map(item));
-        doc.more(report.warnings.len().saturating_sub(max_shown), "warning");
+        doc.mention_verbose_only(report.warnings.len().saturating_sub(max_shown), "warning");
     });
 }
 
@@ -349,7 +349,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
 
     // Each tile names its window, because an expectation above the tiles may be about another window.
     for (_, tile) in &mut tiles {
-        prefix_note_with_window(tile, &phrase::window(""));
+        prefix_note_with_window(tile, &phrase::window_label(""));
     }
 
     let checked = report
@@ -372,7 +372,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
 
     if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
         for metric in subject.fault_metrics.iter().chain(&FAULT_METRICS) {
-            let mut tile = median_tile(report, "not observed", metric.of, duration);
+            let mut tile = median_tile(report, "not observed", metric.value_of, duration);
             let mut faults = report.trials.iter().flat_map(|trial| &trial.faults);
             if metric.key == Metric::TimeToRecover.name() && faults.all(FaultRecord::had_no_outage) {
                 tile = Text::from("no outage").note("clients saw no run of errors and no stall");

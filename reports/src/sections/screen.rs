@@ -35,7 +35,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
                 }
             });
             run::expectations(doc, &lines);
-            doc.more(omitted, "expectation");
+            doc.mention_verbose_only(omitted, "expectation");
 
             if report.trials.len() > 1 {
                 doc.paragraph(format!("trial {} of {}:", worst.number, report.trials.len()));
@@ -44,23 +44,26 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
 
             let (shown, omitted) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
                 // `false` sorts first: unverified faults, then suspects of a loss, then those without a recovery.
-                let mut suspects = worst.correctness.iter().flat_map(crate::Correctness::suspects);
+                let mut suspects = worst
+                    .correctness
+                    .iter()
+                    .flat_map(crate::Correctness::suspected_faults);
                 (
-                    faults::problem(fault).is_none(),
+                    faults::why_unverified(fault).is_none(),
                     suspects.all(|name| *name != fault.name),
                     fault.recovered.is_some(),
                 )
             });
             for fault in shown {
-                doc.paragraph(faults::line(worst, fault));
+                doc.paragraph(faults::summary_line(worst, fault));
             }
-            doc.more(omitted, "fault");
+            doc.mention_verbose_only(omitted, "fault");
             evidence::first_violation(doc, worst, width);
         });
 
         doc.section(Brief, "", |doc| match &report.trials[..] {
             [only] => {
-                trial::invalid(doc, only, system.subject(), "");
+                trial::warn_if_invalid(doc, only, system.subject(), "");
                 let name_width = width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44);
                 trial_results(doc, only, name_width);
             }
@@ -72,7 +75,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
                     .filter(|whole| !whole.failures.is_empty())
                 {
                     doc.paragraph(format!("in trial {}:", worst.number));
-                    trial::requests(doc, whole);
+                    trial::outcomes_and_errors(doc, whole);
                 }
             }
         });
@@ -119,7 +122,7 @@ fn trials_table(doc: &mut Document, trials: &[TrialReport]) {
         Some(latency_row(&trial::label(trial), &window.counts, &window.latency))
     });
     doc.table(latency_table(rows.collect()));
-    doc.more(omitted, "trial");
+    doc.mention_verbose_only(omitted, "trial");
 }
 
 /// The requests of a trial in all, by fault window, and by endpoint under names of at most `width` characters.
@@ -134,9 +137,13 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
         .into_iter()
         .filter_map(|name| summary.window(name));
     let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);
-    rows.extend(
-        windows.map(|window| latency_row(&phrase::window(&window.name), &window.counts, &window.latency)),
-    );
+    rows.extend(windows.map(|window| {
+        latency_row(
+            &phrase::window_label(&window.name),
+            &window.counts,
+            &window.latency,
+        )
+    }));
 
     let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
     // A single endpoint would only repeat the total.
@@ -155,7 +162,7 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
         latency_row(&breakdown::shortened(name, width), &group.counts, &group.latency)
     }));
     doc.table(latency_table(rows));
-    doc.more(omitted, "endpoint");
+    doc.mention_verbose_only(omitted, "endpoint");
 
     if let Some(throughput) = breakdown::throughput(whole) {
         let sent = if trial.generator.valid {
@@ -166,9 +173,9 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
         doc.paragraph(format!("{throughput}{sent}"));
     }
     if let Some(breakdown) = &summary.breakdown {
-        super::users::lines(doc, breakdown);
+        super::users::summary_lines(doc, breakdown);
     }
-    trial::requests(doc, whole);
+    trial::outcomes_and_errors(doc, whole);
     if summary.torn {
         doc.paragraph(Text::badge(Tone::Doubtful, "truncated").then("the history ends early"));
     }

@@ -27,8 +27,7 @@ pub(super) struct Shown<'a> {
     pub(super) trial: &'a TrialReport,
     pub(super) system: &'a dyn Sections,
     /// False if the run has more trials, and so an [`overview`].
-    #[deprecated = "is_only_trial"]
-    pub(super) is_only: bool,
+    pub(super) is_only_trial: bool,
     /// Whether the page opens with it. Its topics do not repeat what is shown there.
     pub(super) is_featured: bool,
 }
@@ -57,8 +56,7 @@ fn nodes(doc: &mut Document, &Shown { trial, .. }: &Shown<'_>) {
 }
 
 /// Warns if the history of `trial` is incomplete.
-#[deprecated = "warn_if_truncated"]
-pub(super) fn truncated(doc: &mut Document, trial: &TrialReport) {
+pub(super) fn warn_if_truncated(doc: &mut Document, trial: &TrialReport) {
     if trial.summary.torn {
         doc.paragraph(
             Text::badge(Tone::Doubtful, "truncated")
@@ -71,11 +69,11 @@ fn latency(doc: &mut Document, shown: &Shown<'_>) {
     let trial = shown.trial;
     let summary = &trial.summary;
     doc.section(Brief, "latency", |doc| {
-        truncated(doc, trial);
+        warn_if_truncated(doc, trial);
         doc.chart(|| chart::latency(&Timeline::of(trial), &summary.seconds));
         // In a short report on several trials, the overview stands in for these tables.
-        if shown.is_only || doc.shows(Full) {
-            invalid(doc, trial, shown.system.subject(), "");
+        if shown.is_only_trial || doc.shows(Full) {
+            warn_if_invalid(doc, trial, shown.system.subject(), "");
             windows(doc, trial);
             if let Some(window) = summary.window("")
                 && summary.breakdown.is_some()
@@ -160,7 +158,7 @@ fn correctness(doc: &mut Document, shown: &Shown<'_>) {
             {
                 doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
             }
-            evidence::all(doc, correctness, &trial.faults, shown.is_featured);
+            evidence::gaps_and_violations(doc, correctness, &trial.faults, shown.is_featured);
         }
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
@@ -197,7 +195,7 @@ fn is_largest_program(memory: &Memory) -> bool {
 /// One row per trial.
 pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Subject) {
     for trial in trials.iter().take(doc.limit(20, 200)) {
-        invalid(doc, trial, subject, &format!("trial {}: ", trial.number));
+        warn_if_invalid(doc, trial, subject, &format!("trial {}: ", trial.number));
     }
     let rows = trials
         .iter()
@@ -216,8 +214,7 @@ pub(super) fn label(trial: &TrialReport) -> String {
 }
 
 /// Warns above the timings of an invalid trial.
-#[deprecated = "warn_if_invalid"]
-pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, prefix: &str) {
+pub(super) fn warn_if_invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, prefix: &str) {
     if let Some(reason) = trial.validity().reason() {
         // The text says what still counts, so that an expectation listed nearby as held does not seem to contradict it.
         let name = subject.name;
@@ -300,7 +297,7 @@ fn windows(doc: &mut Document, trial: &TrialReport) {
     let rows = shown
         .iter()
         .filter(|(kind, window)| !is_repetition(*kind, window));
-    let rows = rows.map(|(_, window)| (phrase::window(&window.name), *window));
+    let rows = rows.map(|(_, window)| (phrase::window_label(&window.name), *window));
     doc.table(window_table("window", rows.collect()));
 }
 
@@ -333,8 +330,7 @@ fn window_row(name: String, window: &WindowSummary) -> Vec<Text> {
     )
 }
 
-#[deprecated = "outcomes_and_errors"]
-pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
+pub(super) fn outcomes_and_errors(doc: &mut Document, window: &WindowSummary) {
     outcomes(doc, window);
     super::errors::causes(doc, window);
 }

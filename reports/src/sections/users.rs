@@ -28,15 +28,14 @@ pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, timeline: &Timeli
 }
 
 /// Loads, streams and custom metrics in a few lines, for the summary.
-#[deprecated = "summary_lines"]
-pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
+pub(super) fn summary_lines(doc: &mut Document, breakdown: &Breakdown) {
     const MAX_LINES: usize = 3;
     let loads = load_lines(breakdown);
     let omitted = loads.len().saturating_sub(MAX_LINES);
     for line in loads.into_iter().take(MAX_LINES) {
         doc.paragraph(line);
     }
-    doc.more(omitted, "load");
+    doc.mention_verbose_only(omitted, "load");
 
     let find_metric = |(name, _is_duration)| breakdown.metrics.iter().find(|metric| metric.name == name);
     if let [Some(events), Some(first_event), Some(gap)] = tally_history::STREAM_SAMPLES.map(find_metric) {
@@ -64,7 +63,7 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
             values.join(", ")
         ));
     }
-    doc.more(custom.count().saturating_sub(MAX_LINES), "metric");
+    doc.mention_verbose_only(custom.count().saturating_sub(MAX_LINES), "metric");
 }
 
 fn formatted_value(metric: &CustomSummary, function: &str) -> String {

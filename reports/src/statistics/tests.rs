@@ -35,7 +35,7 @@ fn cut_offs_are_those_of_the_tables() {
 /// Intervals widen with the size of the family, up to the widest that the number of trials allows.
 #[test]
 fn a_family_has_wider_intervals() {
-    let outside = |n, family| signed_ranks_outside(n, tail(family));
+    let outside = |n, family| signed_ranks_outside(n, tail_probability(family));
     assert_eq!(
         [1, 2, 4, 20].map(|family| outside(10, family)),
         [8, 5, 3, 0].map(Some)
@@ -43,11 +43,11 @@ fn a_family_has_wider_intervals() {
     assert_eq!([1, 2, 100].map(|family| outside(6, family)), [Some(0); 3]);
     assert_eq!(outside(5, 1), None);
     assert_eq!(
-        [1, 4].map(|family| rank_sums_outside(10, 10, tail(family))),
+        [1, 4].map(|family| rank_sums_outside(10, 10, tail_probability(family))),
         [23, 17].map(Some)
     );
     for (tail, quantile) in [(0.025, 1.959_964), (0.005, 2.575_829), (0.001, 3.090_232)] {
-        assert!((normal(tail) - quantile).abs() < 0.0005, "{tail}");
+        assert!((normal_quantile(tail) - quantile).abs() < 0.0005, "{tail}");
     }
 }
 
@@ -117,8 +117,8 @@ fn intervals_hold_what_they_promise() {
             let holds = |interval: Option<Interval>, truth: f64| {
                 usize::from(interval.is_some_and(|interval| interval.low <= truth && truth <= interval.high))
             };
-            pairs += holds(paired(&differences, 1).unwrap().interval, 2f64.ln());
-            sums += holds(unpaired(&base, &other, 1).unwrap().interval, 2f64.ln());
+            pairs += holds(paired_shift(&differences, 1).unwrap().interval, 2f64.ln());
+            sums += holds(unpaired_shift(&base, &other, 1).unwrap().interval, 2f64.ln());
             medians += holds(median_interval(&base), 0.0);
         }
         for (what, held) in [("pairs", pairs), ("sums", sums), ("medians", medians)] {
@@ -143,7 +143,7 @@ fn a_planted_slow_down_is_found() {
             trial(1.1).ln() - trial(1.0).ln()
         };
         let pairs: Vec<f64> = (0..10).map(|_| pair(&mut state)).collect();
-        paired(&pairs, 1).unwrap().interval.unwrap().low > 0.0
+        paired_shift(&pairs, 1).unwrap().interval.unwrap().low > 0.0
     };
     assert!((0..50).all(|_| found(0.05)));
     assert!((0..50).filter(|_| found(0.2)).count() > 40);
@@ -156,7 +156,7 @@ fn an_unpaired_interval_covers_less_if_the_arms_differ_in_spread() {
     let misses = |signs: &u32| {
         let value = |trial: u32| f64::from(100 + trial) * if signs >> trial & 1 == 1 { 1.0 } else { -1.0 };
         let wide: Vec<f64> = (0..4).map(value).collect();
-        let interval = unpaired(&narrow, &wide, 1).unwrap().interval.unwrap();
+        let interval = unpaired_shift(&narrow, &wide, 1).unwrap().interval.unwrap();
         interval.low > 0.0 || interval.high < 0.0
     };
     assert_eq!((0..16).filter(misses).count(), 2);

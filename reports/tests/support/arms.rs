@@ -43,7 +43,7 @@ pub(crate) fn run(scaler: &str, seed: u64, factor: f64) -> ComparedRun {
         report,
         directory: std::path::PathBuf::new(),
         page: Some(format!("{scaler}/burst/run-{seed}/report.html")),
-        changed: None,
+        changed_files: None,
     }
 }
 

@@ -49,14 +49,14 @@ pub(super) fn read(
         let minute = ((end - duration.max(0.0)).max(0.0) / 60.0) as usize;
         last_minute = last_minute.max(minute);
         let (app, function) = (record.text(app_column)?, record.text(function_column)?);
-        if !filter.selects(&app, &function) {
+        if !filter.note_and_select(&app, &function) {
             continue;
         }
 
-        let (from, to) = recorded.busy.unwrap_or((minute, minute));
-        recorded.busy = Some((from.min(minute), to.max(minute)));
+        let (from, to) = recorded.active_minutes.unwrap_or((minute, minute));
+        recorded.active_minutes = Some((from.min(minute), to.max(minute)));
         if let Some(index) = minute
-            .checked_sub(part.from)
+            .checked_sub(part.first_minute)
             .filter(|index| *index < part.minutes)
         {
             selected.add(index, duration);
@@ -74,12 +74,14 @@ pub(super) fn read(
         filter.check().map_err(|problem| problem.in_file(table.file()))?;
     }
 
-    let minute_count = (last_minute + 1).saturating_sub(part.from).min(part.minutes);
+    let minute_count = (last_minute + 1)
+        .saturating_sub(part.first_minute)
+        .min(part.minutes);
     if !selected.counts.is_empty() {
         selected.counts.resize(minute_count, 0);
     }
     recorded.counts = selected.counts;
-    recorded.mean = selected.times.mean();
+    recorded.mean_millis = selected.times.mean();
     if part.function.is_some() {
         recorded.variation = selected.times.variation();
     }
@@ -88,7 +90,7 @@ pub(super) fn read(
         recorded.functions.push(RecordedFunction {
             name,
             counts,
-            mean: times.mean(),
+            mean_millis: times.mean(),
             variation: times.variation(),
         });
     }

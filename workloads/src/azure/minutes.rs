@@ -31,15 +31,17 @@ pub(super) fn read(
     let duration_table = DurationTable::read(durations, app_column.is_some(), problems)?;
 
     let mut filter = FunctionFilter::new(part.function);
-    let end_minute = part.from.saturating_add(part.minutes).min(minute_columns.len());
+    let end_minute = part
+        .first_minute
+        .saturating_add(part.minutes)
+        .min(minute_columns.len());
     let mut recorded = Recorded {
-        counts: vec![0; end_minute.saturating_sub(part.from)],
+        counts: vec![0; end_minute.saturating_sub(part.first_minute)],
         ..Recorded::default()
     };
     let (mut total_ms, mut timed_invocations) = (0.0, 0.0);
     let mut variations = Vec::new();
     let mut column_sums = vec![0_u64; minute_columns.len()];
-    let mut counts = Vec::with_capacity(minute_columns.len());
 
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
@@ -47,19 +49,15 @@ pub(super) fn read(
         }
 
         let name = record.text(function_column)?;
-        counts.clear();
-        match minute_columns
-            .iter()
-            .map(|column| record.count(*column))
-            .collect::<Result<Vec<_>, _>>()
-        {
-            Ok(row) => counts.extend(row),
+        let cells = minute_columns.iter().map(|column| record.count(*column));
+        let counts: Vec<u64> = match cells.collect() {
+            Ok(counts) => counts,
             Err(_) if name.is_empty() && is_note(record, &minute_columns) => continue,
             Err(problem) => {
                 problems.push(problem);
                 continue;
             }
-        }
+        };
 
         // Skip a row of totals. It lacks a label that all functions so far have, and either equals their sum or is
         // labelled as a total.
@@ -96,10 +94,10 @@ pub(super) fn read(
             .map(|column| record.text(column))
             .transpose()?
             .unwrap_or_default();
-        if !filter.selects(&app, &name) {
+        if !filter.note_and_select(&app, &name) {
             continue;
         }
-        add_counts(&mut recorded, &counts, part.from);
+        add_counts(&mut recorded, &counts, part.first_minute);
 
         let durations = duration_table.get(&app, &name);
         if let Some(durations) = durations {
@@ -107,13 +105,13 @@ pub(super) fn read(
             total_ms += durations.average * invocations;
             timed_invocations += invocations;
         }
-        let wanted = counts.get(part.from..end_minute).unwrap_or_default();
+        let wanted = counts.get(part.first_minute..end_minute).unwrap_or_default();
         // One function beyond the limit is kept, which tells the caller that there are too many.
         if wanted.iter().any(|count| *count > 0) && recorded.functions.len() <= MAX_SEPARATE_FUNCTIONS {
             recorded.functions.push(RecordedFunction {
                 name: qualified_name(&app, &name),
                 counts: wanted.to_vec(),
-                mean: durations.map(|durations| durations.average),
+                mean_millis: durations.map(|durations| durations.average),
                 variation: durations.and_then(|durations| durations.variation),
             });
         }
@@ -126,7 +124,7 @@ pub(super) fn read(
     if problems.is_empty() {
         filter.check().map_err(|problem| problem.in_file(table.file()))?;
     }
-    recorded.mean = (timed_invocations > 0.0).then(|| total_ms / timed_invocations);
+    recorded.mean_millis = (timed_invocations > 0.0).then(|| total_ms / timed_invocations);
     recorded.variation = if let [only] = variations.as_slice() {
         *only
     } else {
@@ -143,8 +141,8 @@ fn add_counts(recorded: &mut Recorded, counts: &[u64], first_wanted: usize) {
     let first = counts.iter().position(|count| *count > 0);
     let last = counts.iter().rposition(|count| *count > 0);
     if let (Some(first), Some(last)) = (first, last) {
-        let (from, to) = recorded.busy.unwrap_or((first, last));
-        recorded.busy = Some((from.min(first), to.max(last)));
+        let (from, to) = recorded.active_minutes.unwrap_or((first, last));
+        recorded.active_minutes = Some((from.min(first), to.max(last)));
     }
 }
 

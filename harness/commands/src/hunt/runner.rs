@@ -323,7 +323,7 @@ fn suspected_faults(trial: &TrialReport) -> Vec<String> {
     let blamed = trial
         .correctness
         .iter()
-        .flat_map(tally_reports::Correctness::suspects);
+        .flat_map(tally_reports::Correctness::suspected_faults);
     let unhealed = trial
         .faults
         .iter()

@@ -60,7 +60,7 @@ impl Replay<'_> {
     /// delayed by the trace's service time. `subject` describes the load in the file's first comment.
     fn as_one_operation(&self, subject: &str) -> String {
         let recorded = self.recorded;
-        let mean = recorded.mean.unwrap_or(DEFAULT_MEAN_MS);
+        let mean = recorded.mean_millis.unwrap_or(DEFAULT_MEAN_MS);
         let header = self.header(subject, drain_for(mean));
         let work = service_time_keys(mean, recorded.variation);
         let load = self.load_table(
@@ -89,9 +89,9 @@ impl Replay<'_> {
         let (mut declarations, mut loads) = (String::new(), String::new());
         let mut drain = MIN_DRAIN_SECONDS;
         for (number, (function, counts)) in (1..).zip(invoked) {
-            let recorded_mean = function.mean.unwrap_or(DEFAULT_MEAN_MS);
+            let recorded_mean = function.mean_millis.unwrap_or(DEFAULT_MEAN_MS);
             let mean = recorded_mean.min(MAX_MEAN_MS);
-            let remark = match function.mean {
+            let remark = match function.mean_millis {
                 None => "; the trace has no duration",
                 Some(_) if mean < recorded_mean => "; longer in the trace",
                 Some(_) => "",

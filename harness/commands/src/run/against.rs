@@ -84,7 +84,7 @@ impl Compared {
             verdict: self.exit.word(),
             passed: false,
             seconds: 0.0,
-            found: JunitFound::Nothing,
+            results: JunitFound::Nothing,
         };
         self.names.iter().map(|name| empty_suite(name)).collect()
     }

@@ -92,7 +92,7 @@ pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String
     let mut closed_loop_lines = String::new();
     for ((load, spec), planned) in loads.iter().zip(&service.loads).zip(&plan.loads) {
         let fixed_iterations = spec.iterations.count(&load.pattern);
-        let is_open_loop = load.pattern.users().is_none();
+        let is_open_loop = load.pattern.max_users().is_none();
         if fixed_iterations.is_some() || is_open_loop {
             fixed_needs.add(
                 fixed_iterations.unwrap_or(planned.requests) as f64,

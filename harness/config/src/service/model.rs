@@ -266,7 +266,8 @@ impl Operation {
             );
         }
         // An operation such as `cas` can be declined in a successful response, so the file must say how to tell.
-        if !function.declined_by.is_empty() && !self.table.as_ref().is_some_and(|table| table.has("applied"))
+        if !function.condition_failed_statuses.is_empty()
+            && !self.table.as_ref().is_some_and(|table| table.has("applied"))
         {
             let help = format!(
                 "say which response means success: `{name} = {{ request = \"...\", applied = \"body == 1\" }}`"
@@ -277,7 +278,7 @@ impl Operation {
         let read_expression =
             |key: &str, field_of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
                 let table = self.table.as_ref()?;
-                if !function.result_keys.contains(&key) {
+                if !function.response_settings.contains(&key) {
                     table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
                 }
                 field_of(&table.keys).clone()

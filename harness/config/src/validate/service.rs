@@ -15,15 +15,20 @@ pub(super) fn check(
 ) {
     check_own_connections(experiment, service, places, diagnostics);
 
-    let peak_micro_rates = (0..service.loads.len())
-        .map(|index| as_requests(experiment, index, experiment.loads[index].pattern.peak().micro()));
+    let peak_micro_rates = (0..service.loads.len()).map(|index| {
+        as_requests(
+            experiment,
+            index,
+            experiment.loads[index].pattern.peak_rate().micro(),
+        )
+    });
     let peak = Rate::from_micro(peak_micro_rates.fold(0, u64::saturating_add));
     if peak > experiment.safety.max_rate {
         let largest = experiment
             .loads
             .iter()
             .zip(&places.loads)
-            .max_by_key(|(load, _)| load.pattern.peak());
+            .max_by_key(|(load, _)| load.pattern.peak_rate());
         let place = largest.map_or_else(Place::top, |(_, table)| table.place_of("name"));
         diagnostics
             .at(&place, "F0901", format!("up to {peak} would be sent"))
@@ -46,7 +51,7 @@ fn check_own_connections(
     let mut users = 0;
     for ((load, spec), table) in experiment.loads.iter().zip(&service.loads).zip(&places.loads) {
         if spec.connect == Connect::PerUser {
-            users += load.pattern.users().unwrap_or(0);
+            users += load.pattern.max_users().unwrap_or(0);
         }
         if users > limit {
             let message = format!("{users} users would each hold a connection");

@@ -21,7 +21,7 @@ use crate::symbol::{Symbol, Symbols};
 
 const READ: &Function = &Function::read(Returns::List);
 const APPEND: &Function = &Function {
-    result_keys: &[],
+    response_settings: &[],
     ..Function::write(
         "append",
         "append: appends `{{ value }}` to the list `{{ key }}`, and creates it if necessary.",
@@ -40,7 +40,7 @@ const COMMIT: &Function = &Function {
 };
 const TRANSACTION: &Function = &Function {
     variables: &["value"],
-    result_keys: &["value", "applied"],
+    response_settings: &["value", "applied"],
     returns: Returns::Steps,
     recorded_as: Some("txn"),
     ..Function::write(

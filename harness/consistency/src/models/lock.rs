@@ -22,7 +22,7 @@ use crate::symbol::Symbols;
 use crate::timeline::MILLISECOND;
 
 const PREPARE: &Function = &Function {
-    result_keys: &["capture"],
+    response_settings: &["capture"],
     ..Function::auxiliary(
         "prepare",
         "lock: is sent before each `acquire`, to create a lease or a session.",
@@ -30,9 +30,9 @@ const PREPARE: &Function = &Function {
 };
 const ACQUIRE: &Function = &Function {
     variables: &["key?", "value?"],
-    result_keys: &["applied", "value", "capture"],
+    response_settings: &["applied", "value", "capture"],
     returns: Returns::Token,
-    declined_by: &[409, 412, 423],
+    condition_failed_statuses: &[409, 412, 423],
     ..Function::write("acquire", "lock: takes `{{ key }}` for the owner `{{ value }}`.")
 };
 const RENEW: &Function = &Function::auxiliary(
@@ -41,7 +41,7 @@ const RENEW: &Function = &Function::auxiliary(
 );
 const RELEASE: &Function = &Function {
     variables: &["key?", "value?"],
-    result_keys: &[],
+    response_settings: &[],
     ..Function::write("release", "lock: releases `{{ key }}`.")
 };
 

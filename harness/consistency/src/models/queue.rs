@@ -24,7 +24,7 @@ const ENQUEUE: &Function = &Function {
 };
 const DEQUEUE: &Function = &Function {
     variables: &["key?"],
-    result_keys: &["value", "capture"],
+    response_settings: &["value", "capture"],
     returns: Returns::Value,
     removes: true,
     ..Function::write(

@@ -26,7 +26,7 @@ use crate::report::{Class, Report};
 use crate::symbol::{Symbol, Symbols};
 
 const READ: &Function = &Function {
-    result_keys: &["value", "capture"],
+    response_settings: &["value", "capture"],
     ..Function::read(Returns::Value)
 };
 const WRITE: &Function = &Function::write(
@@ -35,7 +35,7 @@ const WRITE: &Function = &Function::write(
 );
 const CAS: &Function = &Function {
     variables: &["key", "value", "expected"],
-    declined_by: &[412],
+    condition_failed_statuses: &[412],
     ..Function::write(
         "cas",
         "register: sets `{{ key }}` to `{{ value }}` if it holds `{{ expected }}`.",

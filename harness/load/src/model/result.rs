@@ -88,8 +88,9 @@ pub(super) fn reply(
         return Ok(Some(Reply::applied(Vec::new())));
     }
 
-    let is_declined = matches!(status, Status::Http(code) if function.declined_by.contains(&code));
-    let can_be_declined = !function.declined_by.is_empty();
+    let is_declined =
+        matches!(status, Status::Http(code) if function.condition_failed_statuses.contains(&code));
+    let can_be_declined = !function.condition_failed_statuses.is_empty();
     // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
     if is_declined || (can_be_declined && is_named_refusal(model, call, n, response, status)?) {
         return Ok(Some(Reply::default()));

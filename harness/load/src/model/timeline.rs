@@ -11,7 +11,7 @@ const ACK_MARGIN_NS: u64 = 250_000_000;
 /// The timeline of `load`. Each fault is announced early enough for one more iteration to be acknowledged before it.
 /// `pause` is the longest time between two iterations of a closed loop's user, in nanoseconds and without `think`.
 pub(super) fn for_load(plan: &Plan, load: u16, think: Option<Think>, pause: u64) -> Timeline {
-    let is_closed_loop = plan.loads[usize::from(load)].pattern.users().is_some();
+    let is_closed_loop = plan.loads[usize::from(load)].pattern.max_users().is_some();
     let iteration_gap = pause + think.map_or(0, |think| nanos(think.max));
     let mut arrivals = plan.schedule.iter().peekable();
     let mut last_arrival = 0;

@@ -63,7 +63,7 @@ impl BoundLoads {
                 scenario.timed_groups = experiment.timed_groups(&load.name);
             }
 
-            let is_closed_loop_of_users = bound.has_users && load.pattern.users().is_some();
+            let is_closed_loop_of_users = bound.has_users && load.pattern.max_users().is_some();
             let expects_iterations = experiment
                 .expectations
                 .iter()
@@ -256,7 +256,7 @@ fn requests_need_users(
     templates: &[Request],
     service: &Service,
 ) -> bool {
-    let is_closed_loop_on_cluster = load.pattern.users().is_some() && !service.routed_nodes().is_empty();
+    let is_closed_loop_on_cluster = load.pattern.max_users().is_some() && !service.routed_nodes().is_empty();
     spec.think.is_some()
         || spec.model.is_some()
         || !spec.connect.is_shared()

@@ -32,7 +32,7 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
         LoadContract {
             name: load.name.clone(),
             steps: spec.step_names(),
-            users: load.pattern.users(),
+            users: load.pattern.max_users(),
             iterations: spec.iterations.count(&load.pattern),
             optional_steps: (0..)
                 .zip(spec.scenario.iter().flat_map(Scenario::measured_steps))

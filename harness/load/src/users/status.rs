@@ -19,7 +19,7 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
         }
         Pattern::Users { stages } => {
             // A binary search for the first inactive user, whose number is the count of the active ones.
-            let (mut low, mut high) = (0, planned.pattern.users()?);
+            let (mut low, mut high) = (0, planned.pattern.max_users()?);
             while low < high {
                 let user = u32::midpoint(low, high);
                 if next_active(stages, user, now) == Some(now) {
@@ -30,7 +30,7 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
             }
             Some(low)
         }
-        pattern => pattern.users(),
+        pattern => pattern.max_users(),
     };
     loads
         .loads

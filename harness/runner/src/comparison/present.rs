@@ -47,7 +47,7 @@ pub fn present(
     comparison.apply_gates(gates, &gathered.arms, &registry().reports);
 
     let options = registry().report_options().color(output.is_colored());
-    let custom_renderer = format.and_then(|format| format.comparison);
+    let custom_renderer = format.and_then(|format| format.render_comparison);
     match custom_renderer.map(|render| render(&comparison, &gathered.arms, options)) {
         None => output.line(&comparison_text(&comparison, &gathered.arms, options)),
         Some(Ok(text)) => output.line(&text),

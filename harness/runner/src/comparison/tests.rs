@@ -83,7 +83,7 @@ fn result(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedR
         report: serde_json::from_value(report).unwrap(),
         directory: std::path::PathBuf::new(),
         page: None,
-        changed: None,
+        changed_files: None,
     }
 }
 

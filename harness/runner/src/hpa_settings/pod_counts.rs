@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use tally_base::Instant;
-use tally_scaling::hpa::{AverageObject, State, reconcile, written};
+use tally_scaling::hpa::{AverageObject, State, reconcile, record_scale_write};
 use tally_scaling::{Bounds, Interval, LoadForecast, Reading, Rules, Scaler, Signal, policy};
 
 use super::record::{FIRST_SAMPLE_DELAY, Record, RecordedSync, Size};
@@ -59,7 +59,7 @@ impl PodCounts {
                 return Err(format!("its metric was not recorded: {}", error.message));
             }
             let write_succeeded = true;
-            written(&hpa.spec, &mut state, now, &outcome, write_succeeded);
+            record_scale_write(&hpa.spec, &mut state, now, &outcome, write_succeeded);
             Ok(outcome.desired.max(0) as u32)
         })
     }
@@ -228,7 +228,7 @@ pub(super) fn with_policy(
     let mut rules = Rules::new(
         bounds,
         TASKS_PER_INTERVAL,
-        Rules::SCALE_DOWN_AFTER,
+        Rules::DEFAULT_SCALE_DOWN_AFTER,
         POLICY_INTERVAL,
     );
     rules.interval = POLICY_INTERVAL;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use tally_history::{PodState, WorkloadFact, WorkloadLine};
-use tally_scaling::hpa::{PodTarget, averages};
+use tally_scaling::hpa::{PodTarget, current_averages};
 
 use super::POD_RESOURCE_REQUEST;
 
@@ -55,7 +55,7 @@ impl RecordedSync {
         let mut pods = size_before(sizes, at, MAX_DECISION_SPREAD);
         let pods_with_sample = size_before(sizes, at, FIRST_SAMPLE_DELAY).serving;
         pods.unmeasured = pods.serving.saturating_sub(pods_with_sample);
-        let readings = averages(metrics)
+        let readings = current_averages(metrics)
             .into_iter()
             .map(|(name, percent, value)| (name, AverageUsage { percent, value }))
             .collect();

@@ -180,7 +180,7 @@ mod tests {
         let lists = RefCell::new(lists.into_iter());
         let mut watch = ConfirmedWatch::new(true, || {
             let events = stream::iter(lists.borrow_mut().next().unwrap());
-            Objects::of(events.map(Ok).chain(stream::pending()).boxed())
+            Objects::from_events(events.map(Ok).chain(stream::pending()).boxed())
         });
 
         assert_eq!(watch.next().await, Ok(vec![Change::Applied(Pod::default())]));

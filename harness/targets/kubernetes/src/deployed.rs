@@ -345,7 +345,7 @@ impl Deployed {
         if let (Some(scaler), Some(program)) = (self.scaler(), &self.scaling_program) {
             let [min, max] = scaler.bounds;
             let rule = WorkloadFact::Rule {
-                name: program.line(),
+                name: program.command_line(),
                 spec: json!({ "minReplicas": min, "maxReplicas": max }),
             };
             self.cluster.view.update(start, [rule]);

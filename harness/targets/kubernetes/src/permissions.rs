@@ -9,7 +9,7 @@ use kube::api::PostParams;
 use kube::config::Kubeconfig;
 use tally_config::{Service, Workload, WorkloadKind, WorkloadName};
 use tally_core::{PodFault, Primitive};
-use tally_kubernetes::{RELIST, in_time};
+use tally_kubernetes::{RELIST, call_with_timeout};
 use tally_trial::TrialError;
 
 use crate::agents::{Agents, NodeAgents};
@@ -401,7 +401,8 @@ fn review(server: &Server, permissions: Vec<Permission>) -> Result<Vec<Permissio
         let review = request_for(&permission);
         async move {
             let parameters = PostParams::default();
-            let response = in_time("check permissions".into(), api.create(&parameters, &review)).await?;
+            let response =
+                call_with_timeout("check permissions".into(), api.create(&parameters, &review)).await?;
             let allowed = response.status.is_some_and(|status| status.allowed);
             Ok(Permission {
                 allowed,

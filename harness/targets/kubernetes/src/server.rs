@@ -11,7 +11,7 @@ use kube::config::Kubeconfig;
 use kube::core::{DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
 use tally_config::{Workload, WorkloadName};
-use tally_kubernetes::{Access, connect, connect_without_retries, in_time};
+use tally_kubernetes::{Access, call_with_timeout, connect, connect_without_retries};
 use tally_trial::TrialError;
 use tokio::runtime::Runtime;
 
@@ -105,7 +105,7 @@ impl Server {
         what: impl Into<String>,
         work: impl Future<Output = Result<T, kube::Error>>,
     ) -> Result<T, tally_kubernetes::Error> {
-        self.runtime.block_on(in_time(what.into(), work))
+        self.runtime.block_on(call_with_timeout(what.into(), work))
     }
 
     /// Objects of a kind, whatever their fields.

@@ -58,8 +58,8 @@ impl Behavior {
     /// The defaults of an empty behavior; `window` is the scale-down window from the controller's flag.
     pub fn defaults(window: Duration) -> Self {
         Self {
-            up: ScalingRules::up(),
-            down: ScalingRules::down(window),
+            up: ScalingRules::default_up(),
+            down: ScalingRules::default_down(window),
         }
     }
 
@@ -82,8 +82,7 @@ impl ScalingRules {
     pub const MAX_PERIOD: Duration = Duration::from_mins(30);
 
     /// Defaults for scaling up: 4 pods or double per 15 s, whichever is more, at once.
-    #[deprecated = "default_up"]
-    pub fn up() -> Self {
+    pub fn default_up() -> Self {
         let pods = ScalingPolicy::per_seconds(Change::Pods(4), 15);
         let percent = ScalingPolicy::per_seconds(Change::Percent(100), 15);
         Self {
@@ -95,8 +94,7 @@ impl ScalingRules {
     }
 
     /// Defaults for scaling down: any number of pods at once, but not below what was recommended within `window`.
-    #[deprecated = "default_down"]
-    pub fn down(window: Duration) -> Self {
+    pub fn default_down(window: Duration) -> Self {
         Self {
             policies: vec![ScalingPolicy::per_seconds(Change::Percent(100), 15)],
             select: Select::Max,

@@ -94,7 +94,7 @@ pub fn evaluate(text: &str) -> Result<Vec<Evaluated>, Vec<CaseError>> {
         .map(|(index, value)| {
             let fields = Fields::of_row(index, value, &sink)?;
             let row = Row::read(&fields)?;
-            fields.finish();
+            fields.record_unread();
             Some((row, sink.take_ignored()))
         })
         .collect();

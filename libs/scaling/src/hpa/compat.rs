@@ -43,8 +43,7 @@ impl Compat {
     }
 
     /// 1.20 scaled down although a metric was invalid, as long as another was valid.
-    #[deprecated = "invalid_metric_blocks_scale_down"]
-    pub(super) const fn holds_on_any_invalid(self) -> bool {
+    pub(super) const fn invalid_metric_blocks_scale_down(self) -> bool {
         !matches!(self, Self::V1_20)
     }
 
@@ -54,8 +53,7 @@ impl Compat {
     }
 
     /// Whether the size is kept if, with missing pods filled in, it would move against the usage ratio. 1.20 let it move.
-    #[deprecated = "prevents_direction_reversal"]
-    pub(super) const fn guards_direction(self) -> bool {
+    pub(super) const fn prevents_direction_reversal(self) -> bool {
         !matches!(self, Self::V1_20)
     }
 

@@ -88,7 +88,7 @@ impl Cpu {
             target: PodTarget::Utilization(self.target_percent),
             reading: Ok(PodReading {
                 pods: ready.chain(starting).collect(),
-                superfluous: Vec::new(),
+                unmatched_samples: Vec::new(),
             }),
         };
 

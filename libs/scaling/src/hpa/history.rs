@@ -33,18 +33,15 @@ pub struct History {
     /// Recommendations; none until the first reconcile.
     pub recommendations: Option<Vec<Recommendation>>,
     /// Scale-up events.
-    #[deprecated = "scale_ups"]
-    pub ups: Vec<Event>,
+    pub scale_ups: Vec<Event>,
     /// Scale-down events.
-    #[deprecated = "scale_downs"]
-    pub downs: Vec<Event>,
+    pub scale_downs: Vec<Event>,
 }
 
 impl History {
     /// At the first reconcile the current size becomes the first recommendation, which is why a new controller does not
     /// scale down for as long as its window.
-    #[deprecated = "seed_recommendations"]
-    pub fn seed(&mut self, now: Instant, current: i32) {
+    pub fn seed_recommendations(&mut self, now: Instant, current: i32) {
         self.recommendations.get_or_insert_with(|| {
             vec![Recommendation {
                 replicas: current,
@@ -59,8 +56,12 @@ impl History {
     }
 
     /// Records `replicas`, overwriting the last expired entry if there is one.
-    #[deprecated = "record_recommendation"]
-    pub(super) fn recommend(&mut self, now: Instant, replicas: i32, is_expired: impl Fn(Duration) -> bool) {
+    pub(super) fn record_recommendation(
+        &mut self,
+        now: Instant,
+        replicas: i32,
+        is_expired: impl Fn(Duration) -> bool,
+    ) {
         let entry = Recommendation { replicas, at: now };
         let entries = self.recommendations.get_or_insert_default();
         match entries
@@ -74,13 +75,12 @@ impl History {
     }
 
     /// Remembers that the target went from `before` to `after`. Nothing is recorded if they are equal.
-    #[deprecated = "record_scale_event"]
-    pub fn step(&mut self, now: Instant, behavior: &Behavior, before: i32, after: i32) {
+    pub fn record_scale_event(&mut self, now: Instant, behavior: &Behavior, before: i32, after: i32) {
         let change = i32::try_from((i64::from(after) - i64::from(before)).abs()).unwrap_or(i32::MAX);
         if after > before {
-            store_event(&mut self.ups, &behavior.up, now, change);
+            store_event(&mut self.scale_ups, &behavior.up, now, change);
         } else if after < before {
-            store_event(&mut self.downs, &behavior.down, now, change);
+            store_event(&mut self.scale_downs, &behavior.down, now, change);
         }
     }
 }

@@ -41,8 +41,7 @@ pub struct PodReading {
     /// Every pod that the selector matches.
     pub pods: Vec<PodSample>,
     /// Samples in milli-units that belong to none of them.
-    #[deprecated = "unmatched_samples"]
-    pub superfluous: Vec<i64>,
+    pub unmatched_samples: Vec<i64>,
 }
 
 /// The target of a metric that every pod has.
@@ -127,12 +126,17 @@ impl Metric {
             Self::Resource { target, reading } | Self::ContainerResource { target, reading } => reading
                 .as_ref()
                 .map_err(|cause| format!("unable to get metrics for resource: {cause}"))
-                .and_then(|reading| average::propose(*target, reading, scale.spec, calculation)),
+                .and_then(|reading| average::propose(*target, reading, scale.requested, calculation)),
             Self::Pods { target, reading } => reading
                 .as_ref()
                 .map_err(|cause| format!("unable to get metric: {cause}"))
                 .and_then(|reading| {
-                    average::propose(PodTarget::AverageValue(*target), reading, scale.spec, calculation)
+                    average::propose(
+                        PodTarget::AverageValue(*target),
+                        reading,
+                        scale.requested,
+                        calculation,
+                    )
                 }),
             Self::Object { target, reading } => reading
                 .as_ref()

@@ -17,8 +17,7 @@ pub struct ExternalObject {
     /// The metric's name.
     pub metric: String,
     /// The metric's target value.
-    #[deprecated = "metric_target"]
-    pub wanted: TotalTarget,
+    pub metric_target: TotalTarget,
 }
 
 /// An autoscaler on averages over pods, such as their CPU use.
@@ -47,7 +46,7 @@ impl ExternalObject {
             return Err("only an autoscaler on one metric of type External can be decided again".into());
         };
 
-        let quantity = |text: &Option<String>| text.as_deref().map(milli).transpose();
+        let quantity = |text: &Option<String>| text.as_deref().map(parse_milli).transpose();
         let wanted = match (
             quantity(&external.amount.average_value)?,
             quantity(&external.amount.value)?,
@@ -59,7 +58,7 @@ impl ExternalObject {
 
         Ok(Self {
             metric: external.metric.clone().unwrap_or_default().name,
-            wanted,
+            metric_target: wanted,
             target: parsed.scale_target_ref.name.clone(),
             spec: parsed.into_model(compat)?,
         })
@@ -79,7 +78,7 @@ impl AverageObject {
                 .ok_or("a metric is of a type that has no average over pods")?;
             let target = match (amount.average_utilization, &amount.average_value) {
                 (Some(percent), _) => PodTarget::Utilization(percent),
-                (None, Some(value)) => PodTarget::AverageValue(milli(value)?),
+                (None, Some(value)) => PodTarget::AverageValue(parse_milli(value)?),
                 (None, None) => return Err(format!("the target of `{name}` is not an average over pods")),
             };
             Ok((name, target))
@@ -98,13 +97,15 @@ impl AverageObject {
 }
 
 /// The averages in `currentMetrics` of a status, by the names of [`AverageObject::metrics`]: percent of the request, and thousandths per pod.
-#[deprecated = "current_averages"]
-pub fn averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64>)> {
+pub fn current_averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64>)> {
     let each = current.as_array().into_iter().flatten();
     let read = each.filter_map(|metric| {
         let metric = MetricSpec::deserialize(metric).ok()?;
         let (name, amount) = metric.average()?;
-        let value = amount.average_value.as_deref().and_then(|text| milli(text).ok());
+        let value = amount
+            .average_value
+            .as_deref()
+            .and_then(|text| parse_milli(text).ok());
         Some((name, amount.average_utilization, value))
     });
     read.collect()
@@ -114,8 +115,7 @@ pub fn averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64>)> {
 ///
 /// # Errors
 /// If the text has another form, or the result overflows.
-#[deprecated = "parse_milli"]
-pub fn milli(text: &str) -> Result<i64, String> {
+pub fn parse_milli(text: &str) -> Result<i64, String> {
     let invalid_quantity =
         || format!("the quantity {text:?} is not a whole number, alone or with the suffix m or k");
     let (digits, multiplier) = match text.strip_suffix('m') {
@@ -200,8 +200,8 @@ impl ObjectSpec {
         let window = model.downscale_stabilization;
         model.behavior = match self.behavior {
             Some(behavior) => Some(Behavior {
-                up: behavior.scale_up.apply_to(ScalingRules::up())?,
-                down: behavior.scale_down.apply_to(ScalingRules::down(window))?,
+                up: behavior.scale_up.apply_to(ScalingRules::default_up())?,
+                down: behavior.scale_down.apply_to(ScalingRules::default_down(window))?,
             }),
             None => None,
         };

@@ -11,7 +11,7 @@ use tally_base::Instant;
 use super::cpu::Cpu;
 use super::{
     Behavior, Compat, Condition, ConditionType, Metric, Outcome, Reason, Scale, Selector, Spec, State,
-    Tolerance, TotalTarget, reconcile, written,
+    Tolerance, TotalTarget, reconcile, record_scale_write,
 };
 use crate::{Decision, HpaMetric, HpaRules, HpaVersion, Policy, Rules, Scaler, Signal};
 
@@ -87,14 +87,12 @@ impl HpaPolicy {
     }
 
     /// Another policy changed the number of sets; the next reconcile starts from that number.
-    #[deprecated = "set_wanted"]
-    pub(crate) const fn adopt(&mut self, sets: u32) {
+    pub(crate) const fn set_wanted(&mut self, sets: u32) {
         self.wanted = sets;
     }
 
     /// Skips a reconcile because scaling is off.
-    #[deprecated = "skip_reconcile"]
-    pub(crate) fn skip_sync(&mut self, now: Instant) {
+    pub(crate) fn skip_reconcile(&mut self, now: Instant) {
         if self.next_reconcile.is_none_or(|next| now >= next) {
             self.next_reconcile = Some(now + self.period);
         }
@@ -102,8 +100,8 @@ impl HpaPolicy {
 
     fn run_reconcile(&mut self, signal: &Signal, metric: &Metric, description: &str) -> Decision {
         let scale = Scale {
-            spec: to_replicas(self.wanted),
-            status: to_replicas(signal.ready.saturating_add(signal.starting)),
+            requested: to_replicas(self.wanted),
+            existing: to_replicas(signal.ready.saturating_add(signal.starting)),
             ready: to_replicas(signal.ready),
             selector: Selector::Valid,
         };
@@ -113,7 +111,7 @@ impl HpaPolicy {
             return Decision::hold(self.wanted, "the scale is unknown");
         };
         let write_succeeded = true;
-        written(&self.spec, &mut self.state, now, &outcome, write_succeeded);
+        record_scale_write(&self.spec, &mut self.state, now, &outcome, write_succeeded);
         self.next_reconcile = Some(now + self.period);
         self.wanted = self.rules.clamp(u64::try_from(outcome.desired).unwrap_or(0));
         self.why = self.explain(description, &outcome);
@@ -148,7 +146,7 @@ fn spec(rules: &Rules, hpa: &HpaRules) -> Spec {
     let rules = match hpa.metric {
         HpaMetric::Queue => *rules,
         // Without pods there are no CPU samples, so Kubernetes refuses a minimum of zero here.
-        HpaMetric::Cpu => rules.at_least_one(),
+        HpaMetric::Cpu => rules.with_at_least_one_set(),
     };
     let mut spec = Spec::new(to_replicas(rules.min()), to_replicas(rules.max()));
     spec.tolerance = Tolerance {

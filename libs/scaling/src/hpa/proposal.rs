@@ -8,8 +8,7 @@ pub struct Proposals {
     /// The largest valid proposal.
     pub replicas: i32,
     /// One per metric, in their order.
-    #[deprecated = "per_metric"]
-    pub each: Vec<Result<Proposal, MetricError>>,
+    pub per_metric: Vec<Result<Proposal, MetricError>>,
 }
 
 /// Asks every metric.
@@ -38,11 +37,14 @@ pub fn propose(
         (None, Some(error)) => Err(error.clone()),
         // The invalid metric might have asked for more replicas, so scaling down is unsafe.
         (Some(replicas), Some(error))
-            if replicas < scale.spec && calculation.compat.holds_on_any_invalid() =>
+            if replicas < scale.requested && calculation.compat.invalid_metric_blocks_scale_down() =>
         {
             Err(error.clone())
         }
-        (Some(replicas), _) => Ok(Proposals { replicas, each }),
+        (Some(replicas), _) => Ok(Proposals {
+            replicas,
+            per_metric: each,
+        }),
     }
 }
 

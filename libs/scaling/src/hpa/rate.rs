@@ -105,8 +105,8 @@ struct RateLimiter<'a> {
 impl RateLimiter<'_> {
     fn up_limit(&self, rules: &ScalingRules) -> i32 {
         let limits = rules.policies.iter().map(|policy| {
-            let added = changed_within(&self.history.ups, policy.period, self.now);
-            let removed = changed_within(&self.history.downs, policy.period, self.now);
+            let added = changed_within(&self.history.scale_ups, policy.period, self.now);
+            let removed = changed_within(&self.history.scale_downs, policy.period, self.now);
             let removed = if self.compat.uses_both_directions() {
                 removed
             } else {
@@ -130,13 +130,13 @@ impl RateLimiter<'_> {
 
     fn down_limit(&self, rules: &ScalingRules) -> i32 {
         let limits = rules.policies.iter().map(|policy| {
-            let added = changed_within(&self.history.ups, policy.period, self.now);
+            let added = changed_within(&self.history.scale_ups, policy.period, self.now);
             let added = if self.compat.uses_both_directions() {
                 added
             } else {
                 0
             };
-            let removed = changed_within(&self.history.downs, policy.period, self.now);
+            let removed = changed_within(&self.history.scale_downs, policy.period, self.now);
             let at_period_start = i64::from(self.current) - added + removed;
             match policy.change {
                 Change::Pods(pods) => saturate_to_i32(at_period_start - i64::from(pods)),

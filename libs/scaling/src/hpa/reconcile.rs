@@ -33,7 +33,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// True if the scale must be written; report the result with [`written`].
+    /// True if the scale must be written; report the result with [`record_scale_write`].
     pub const fn rescales(&self) -> bool {
         self.desired != self.current
     }
@@ -64,8 +64,8 @@ pub fn reconcile(
         .conditions
         .set(ConditionType::AbleToScale, true, Reason::SucceededGetScale);
 
-    let current = scale.spec;
-    state.history.seed(now, current);
+    let current = scale.requested;
+    state.history.seed_recommendations(now, current);
     let has_podless_metric = metrics.iter().any(Metric::supports_scale_from_zero);
     let scaled_to_zero =
         spec.compat.tracks_scaled_to_zero() && state.conditions.holds(ConditionType::ScaledToZero);
@@ -156,8 +156,7 @@ fn replicas_from_metrics(
 }
 
 /// Records whether writing the scale succeeded, after an outcome that [`Outcome::rescales`].
-#[deprecated = "record_scale_write"]
-pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, succeeded: bool) {
+pub fn record_scale_write(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, succeeded: bool) {
     if !outcome.rescales() {
         return;
     }
@@ -174,7 +173,7 @@ pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, 
     if let Some(behavior) = &spec.behavior {
         state
             .history
-            .step(now, behavior, outcome.current, outcome.desired);
+            .record_scale_event(now, behavior, outcome.current, outcome.desired);
     }
     state.last_scale = Some(now);
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use tally_base::Instant;
 
-use super::{ConditionType, Metric, Outcome, Scale, Spec, State, reconcile, written};
+use super::{ConditionType, Metric, Outcome, Scale, Spec, State, reconcile, record_scale_write};
 
 /// One reconcile of the live controller.
 #[derive(Clone, Debug, PartialEq)]
@@ -69,7 +69,7 @@ pub fn replay(spec: &Spec, reconciles: &[Reconcile]) -> Vec<Decided> {
         );
         if let Some(outcome) = &outcome {
             let write_succeeded = true;
-            written(spec, &mut state, recorded.at, outcome, write_succeeded);
+            record_scale_write(spec, &mut state, recorded.at, outcome, write_succeeded);
         }
         let live = recorded.live.as_ref();
         Decided {
@@ -99,7 +99,7 @@ fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mism
     }
 
     if let Some(Ok(proposals)) = outcome.and_then(|outcome| outcome.proposals.as_ref()) {
-        let each = proposals.each.iter().zip(&live.averages).enumerate();
+        let each = proposals.per_metric.iter().zip(&live.averages).enumerate();
         compared.extend(each.filter_map(|(index, (proposal, average))| {
             let proposal = proposal.as_ref().ok()?;
             let average = (*average)?;

@@ -79,12 +79,10 @@ impl Spec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
     /// Replicas asked for (`spec.replicas`): "current" in every rule.
-    #[deprecated = "requested"]
-    pub spec: i32,
+    pub requested: i32,
     /// Replicas that exist (`status.replicas`): used for average values of objects and external metrics, and to see that a value
     /// has no pods at all.
-    #[deprecated = "existing"]
-    pub status: i32,
+    pub existing: i32,
     /// Running and ready replicas: used only for values of objects and external metrics.
     pub ready: i32,
     /// Whether the pods can be found.
@@ -95,8 +93,8 @@ impl Scale {
     /// A scale in which `replicas` are requested, exist and are ready.
     pub const fn settled(replicas: i32) -> Self {
         Self {
-            spec: replicas,
-            status: replicas,
+            requested: replicas,
+            existing: replicas,
             ready: replicas,
             selector: Selector::Valid,
         }
@@ -133,8 +131,7 @@ impl Tolerance {
     /// True if this ratio of usage to target asks for no change. The bounds belong to the interval; NaN does not.
     ///
     /// `1 - down` and `1 + up` are computed as written: the form of 1.32 and before, `|1 - ratio|`, rounds differently.
-    #[deprecated = "tolerates"]
-    pub fn within(self, ratio: f64, compat: Compat) -> bool {
+    pub fn tolerates(self, ratio: f64, compat: Compat) -> bool {
         if compat.has_tolerance_interval() {
             1.0 - self.down <= ratio && ratio <= 1.0 + self.up
         } else {

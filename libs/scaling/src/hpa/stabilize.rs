@@ -13,7 +13,7 @@ pub fn down_only(history: &mut History, now: Instant, proposal: i32, window: Dur
         .iter()
         .filter(|entry| now.since(entry.at) <= window);
     let stabilized = recent.map(|entry| entry.replicas).fold(proposal, i32::max);
-    history.recommend(now, proposal, |age| age > window);
+    history.record_recommendation(now, proposal, |age| age > window);
     stabilized
 }
 
@@ -47,7 +47,7 @@ pub fn both_directions(
         scale_down_to
     };
 
-    history.recommend(now, proposal, |age| age > up_window && age > down_window);
+    history.record_recommendation(now, proposal, |age| age > up_window && age > down_window);
     let reason = if grows {
         Reason::ScaleUpStabilized
     } else {

@@ -17,7 +17,7 @@ const TASK_OVERHEAD_SECONDS: f64 = 0.010;
 
 impl Rules {
     fn demand(&self, forecast: &LoadForecast, at: Duration, rate: f64, backlog: f64) -> Demand {
-        let (service, service_variation) = forecast.service(at);
+        let (service, service_variation) = forecast.service_mean_and_variation(at);
         let objective = self.objective.as_secs_f64();
         Demand {
             station: Station {
@@ -30,7 +30,7 @@ impl Rules {
             },
             objective,
             backlog,
-            drain: objective.max(forecast.bucket.as_secs_f64()),
+            drain_time: objective.max(forecast.bucket.as_secs_f64()),
         }
     }
 }
@@ -42,7 +42,7 @@ fn sets_per_interval(rules: &Rules, forecast: &LoadForecast) -> Vec<u32> {
     let mut backlog = 0.0_f64;
     let need = |(index, &count): (usize, &u32)| {
         let at = forecast.bucket.saturating_mul(index as u32);
-        let (service, _) = forecast.service(at);
+        let (service, _) = forecast.service_mean_and_variation(at);
         let demand = rules.demand(forecast, at, f64::from(count) / length, backlog);
         let sets = demand
             .min_slots(rules.min(), rules.max())
@@ -98,7 +98,7 @@ impl Clairvoyant {
 
     /// Sets needed to work off the tasks that will be waiting once sets started now are ready.
     fn sets_to_drain(&self, elapsed: Duration, lead: Duration, backlog: u64, ready: u32) -> u32 {
-        let (service, _) = self.forecast.service(elapsed);
+        let (service, _) = self.forecast.service_mean_and_variation(elapsed);
         let rate = self.rate(elapsed);
         let backlog_growth = (rate - f64::from(ready) / service) * lead.as_secs_f64();
         // The backlog includes the running tasks, one per ready set.

@@ -183,7 +183,7 @@ impl Kalman {
             station,
             objective: self.rules.objective.as_secs_f64(),
             backlog: waiting,
-            drain: prediction.drain.as_secs_f64(),
+            drain_time: prediction.drain.as_secs_f64(),
         };
 
         let min_slots = self.slots_of(self.rules.min());
@@ -226,7 +226,7 @@ impl Kalman {
             .next(now, self.steady_sets, steady_need, window, busy);
 
         let recent_peak = self.recent_peak.add(now, needed, prediction.lead);
-        let reserve = (self.reserve.work() / f64::from(self.rules.slots)).ceil() as u32;
+        let reserve = (self.reserve.busy_slots() / f64::from(self.rules.slots)).ceil() as u32;
         // The ready sets stay while more tasks are waiting than running; `backlog` counts both.
         let sets_with_backlog = if backlog > 2 * u64::from(self.slots_of(signal.ready)) {
             signal.ready
@@ -259,7 +259,7 @@ impl Policy for Kalman {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let service_before = self.estimator.service.clone();
         let learned = self.estimator.learn(signal);
-        if service_before.is_measured() && self.is_slowed_by_starts(signal) {
+        if service_before.outweighs_prior() && self.is_slowed_by_starts(signal) {
             // Discards the service times just learned, which starting sets have inflated.
             self.estimator.service = service_before;
         }

@@ -46,7 +46,7 @@ impl Keda {
             period: HpaRules::default().period,
             ..rules.hpa
         };
-        let mut active_rules = rules.at_least_one();
+        let mut active_rules = rules.with_at_least_one_set();
         active_rules.hpa = hpa;
         active_rules
     }
@@ -72,7 +72,7 @@ impl Keda {
 
     fn scale_to(&mut self, sets: u64, why: String) -> Decision {
         self.wanted = self.rules.clamp(sets);
-        self.hpa.adopt(self.wanted);
+        self.hpa.set_wanted(self.wanted);
         Decision::new(self.wanted, format!("{why}: {}", self.wanted))
     }
 }
@@ -100,7 +100,7 @@ impl Policy for Keda {
             return decision;
         }
         if self.wanted == 0 {
-            self.hpa.skip_sync(signal.now);
+            self.hpa.skip_reconcile(signal.now);
             return Decision::new(0, format!("depth {backlog}: asleep until the next poll"));
         }
         let decision = self.hpa.decide(signal);

@@ -91,7 +91,7 @@ fn cpu(percent: i32, pods: &[(PodSample, i64)]) -> Metric {
         target: PodTarget::Utilization(percent),
         reading: Ok(PodReading {
             pods: pods.iter().map(request).collect(),
-            superfluous: Vec::new(),
+            unmatched_samples: Vec::new(),
         }),
     }
 }
@@ -135,7 +135,7 @@ fn tolerance_is_a_closed_interval() {
         (1.001, false),
         (f64::NAN, false),
     ] {
-        assert_eq!(wide_down.within(ratio, Compat::V1_37), within, "{ratio}");
+        assert_eq!(wide_down.tolerates(ratio, Compat::V1_37), within, "{ratio}");
     }
 }
 

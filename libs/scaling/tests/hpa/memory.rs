@@ -80,7 +80,7 @@ fn rules(select: Select, policies: &[(Change, u64)]) -> ScalingRules {
     ScalingRules {
         policies: policies.iter().map(policy).collect(),
         select,
-        ..ScalingRules::up()
+        ..ScalingRules::default_up()
     }
 }
 
@@ -139,8 +139,8 @@ fn rate_limits_count_from_the_replicas_at_period_start() {
     };
     let history = History {
         recommendations: None,
-        ups: events(&[(4, 59), (100, 60)]),
-        downs: events(&[(3, 10)]),
+        scale_ups: events(&[(4, 59), (100, 60)]),
+        scale_downs: events(&[(3, 10)]),
     };
     let step = |compat, desired| {
         let mut spec = Spec::new(0, 1_000);
@@ -185,19 +185,20 @@ fn a_scale_event_replaces_an_outdated_one() {
         .policies
         .push(ScalingPolicy::per_seconds(Change::Pods(1), 100));
     let mut history = History {
-        ups: events(&[(1, 101), (2, 200), (3, 100)]),
+        scale_ups: events(&[(1, 101), (2, 200), (3, 100)]),
         ..History::default()
     };
-    let changes = |history: &History| -> Vec<i32> { history.ups.iter().map(|event| event.change).collect() };
-    history.step(at(NOW), &behavior, 5, 9);
+    let changes =
+        |history: &History| -> Vec<i32> { history.scale_ups.iter().map(|event| event.change).collect() };
+    history.record_scale_event(at(NOW), &behavior, 5, 9);
     assert_eq!(changes(&history), [1, 4, 3]);
-    history.step(at(NOW), &behavior, 9, 14);
+    history.record_scale_event(at(NOW), &behavior, 9, 14);
     assert_eq!(changes(&history), [5, 4, 3]);
-    history.step(at(NOW), &behavior, 14, 20);
+    history.record_scale_event(at(NOW), &behavior, 14, 20);
     assert_eq!(changes(&history), [5, 4, 3, 6]);
-    history.step(at(NOW), &behavior, 20, 20);
+    history.record_scale_event(at(NOW), &behavior, 20, 20);
     assert_eq!(
-        (history.ups.len(), history.downs.len()),
+        (history.scale_ups.len(), history.scale_downs.len()),
         (4, 0),
         "a step to the same size is none"
     );

@@ -5,7 +5,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use tally_scaling::hpa::{
     Behavior, Change, Compat, ConditionType, Metric, PodReading, PodSample, PodState, PodTarget, Reason,
-    Scale, ScalingPolicy, ScalingRules, Select, Spec, State, TotalTarget, reconcile, written,
+    Scale, ScalingPolicy, ScalingRules, Select, Spec, State, TotalTarget, reconcile, record_scale_write,
 };
 
 use super::{at, pod, pods_metric, queue};
@@ -72,7 +72,12 @@ fn metric() -> impl Strategy<Value = Metric> {
         prop::collection::vec(sample, 0..6),
         prop::collection::vec(amount.clone(), 0..2),
     )
-        .prop_map(|(pods, superfluous)| Ok(PodReading { pods, superfluous }))
+        .prop_map(|(pods, superfluous)| {
+            Ok(PodReading {
+                pods,
+                unmatched_samples: superfluous,
+            })
+        })
         .boxed();
     let utilization = (1..400_i32, reading.clone()).prop_map(|(percent, reading)| Metric::Resource {
         target: PodTarget::Utilization(percent),
@@ -113,7 +118,7 @@ fn simulate(spec: &Spec, start: i32, depths: &[(u64, i64)]) -> (Vec<Step>, State
         now += pause;
         let scale = Scale::settled(current);
         let outcome = reconcile(spec, &mut state, at(now), Some(&scale), &[queue(depth)]).unwrap();
-        written(spec, &mut state, at(now), &outcome, true);
+        record_scale_write(spec, &mut state, at(now), &outcome, true);
         let before = std::mem::replace(&mut current, outcome.desired);
         Step {
             at: now,
@@ -142,7 +147,7 @@ proptest! {
             now += pause;
             let scale = Scale::settled(current);
             let outcome = reconcile(&spec, &mut state, at(now), Some(&scale), &metrics).unwrap();
-            written(&spec, &mut state, at(now), &outcome, true);
+            record_scale_write(&spec, &mut state, at(now), &outcome, true);
             let paused = current == 0 && outcome.desired == 0;
             prop_assert!(paused || (spec.min..=spec.max).contains(&outcome.desired), "{outcome:?}");
             current = outcome.desired;
@@ -257,7 +262,7 @@ proptest! {
         let (_, state) = simulate(&spec, spec.max, &depths);
         let history = state.history;
         prop_assert!(history.recommended().len() <= 300 / 15 + 2, "{}", history.recommended().len());
-        prop_assert!(history.ups.len().max(history.downs.len()) <= 240 / 15 + 2);
+        prop_assert!(history.scale_ups.len().max(history.scale_downs.len()) <= 240 / 15 + 2);
     }
 }
 

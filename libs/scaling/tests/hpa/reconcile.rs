@@ -1,14 +1,15 @@
 //! Whole reconciles: order of decisions, conditions, and scaling to and from zero.
 
 use tally_scaling::hpa::{
-    Behavior, Compat, ConditionType, Metric, Reason, Scale, Selector, Spec, State, reconcile, written,
+    Behavior, Compat, ConditionType, Metric, Reason, Scale, Selector, Spec, State, reconcile,
+    record_scale_write,
 };
 
 use super::{at, pod, pods_metric, queue};
 
 fn step(spec: &Spec, state: &mut State, seconds: u64, current: i32, metrics: &[Metric]) -> i32 {
     let outcome = reconcile(spec, state, at(seconds), Some(&Scale::settled(current)), metrics).unwrap();
-    written(spec, state, at(seconds), &outcome, true);
+    record_scale_write(spec, state, at(seconds), &outcome, true);
     outcome.desired
 }
 
@@ -51,12 +52,12 @@ fn failures_keep_the_scale_and_set_a_condition() {
 
     let outcome = reconcile(&spec, &mut state, at(0), Some(&Scale::settled(2)), &[queue(40)]).unwrap();
     assert_eq!((outcome.desired, outcome.rescales()), (6, true));
-    written(&spec, &mut state, at(0), &outcome, false);
+    record_scale_write(&spec, &mut state, at(0), &outcome, false);
     assert_eq!(
         reason(&state, ConditionType::AbleToScale),
         Some((false, Reason::FailedUpdateScale))
     );
-    assert!(state.history.ups.is_empty() && state.last_scale.is_none());
+    assert!(state.history.scale_ups.is_empty() && state.last_scale.is_none());
 
     let unread = Metric::External {
         target: tally_scaling::hpa::TotalTarget::AverageValue(4_000),

@@ -7,7 +7,7 @@ use serde_json::json;
 use tally_base::Instant;
 use tally_scaling::hpa::replay::{Live, Reconcile, replay};
 use tally_scaling::hpa::{
-    Compat, ConditionType, ExternalObject, Metric, Scale, Select, Selector, Spec, TotalTarget, milli,
+    Compat, ConditionType, ExternalObject, Metric, Scale, Select, Selector, Spec, TotalTarget, parse_milli,
 };
 
 /// One sync of an autoscaler with a target of 4 tasks per pod, and the live controller's status.
@@ -20,8 +20,8 @@ fn sync(seconds: u64, tasks: i64, scale: [i32; 2], desired: i32, able: &str, lim
     Reconcile {
         at: Instant::from_nanos(0) + Duration::from_secs(seconds),
         scale: Scale {
-            spec: scale[0],
-            status: scale[1],
+            requested: scale[0],
+            existing: scale[1],
             ready: scale[1],
             selector: Selector::Valid,
         },
@@ -147,7 +147,7 @@ fn a_spec_is_read_as_the_server_writes_it() {
     });
     let read = ExternalObject::read(&written, Compat::V1_20).unwrap();
     assert_eq!((read.spec.min, read.spec.max), (2, 9));
-    assert_eq!(read.wanted, TotalTarget::AverageValue(1_500));
+    assert_eq!(read.metric_target, TotalTarget::AverageValue(1_500));
     assert_eq!(
         (read.target.as_str(), read.metric.as_str()),
         ("worker-mul", "tally_layer_depth")
@@ -205,10 +205,10 @@ fn a_tolerance_of_a_behavior_is_read() {
 /// Quantities are whole numbers, alone, in thousandths or in thousands.
 #[test]
 fn quantities() {
-    assert_eq!(milli("4"), Ok(4_000));
-    assert_eq!(milli("250m"), Ok(250));
-    assert_eq!(milli("2k"), Ok(2_000_000));
+    assert_eq!(parse_milli("4"), Ok(4_000));
+    assert_eq!(parse_milli("250m"), Ok(250));
+    assert_eq!(parse_milli("2k"), Ok(2_000_000));
     for bad in ["", "m", "1.5", "4Gi", "9223372036854775807"] {
-        assert!(milli(bad).is_err(), "{bad}");
+        assert!(parse_milli(bad).is_err(), "{bad}");
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn orphans(scale: &Scale) -> Vec<Figure> {
         harness.kill().unwrap();
         harness.wait().unwrap();
         let is_healed = wait_until(&mut operator, |status| {
-            status.faults.is_empty() && status.pods.iter().all(|pod| pod.ended.is_empty())
+            status.faults.is_empty() && status.pods.iter().all(|pod| pod.exit_reason.is_empty())
         });
         healed += u32::from(is_healed && done(tally(folder, &["calc", "(3+5)*(4/2)"])));
     }

@@ -100,14 +100,14 @@ pub(crate) fn simulate(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64
         }
     }
     let mut tasks = world.served;
-    tasks.sort_unstable_by_key(|task| task.ready);
+    tasks.sort_unstable_by_key(|task| task.ready_at);
     Run {
         course: LayerTrace {
             tasks,
             supply: world.supply.into_iter().collect(),
             existing: world.existing.into_iter().collect(),
             desired: decided.into_iter().collect(),
-            time: (0, length),
+            scored_interval: (0, length),
         },
         objective: rules.objective.as_nanos() as u64,
         events,
@@ -159,9 +159,9 @@ impl World {
         self.event_queue.push(Reverse((self.now + service, Event::Free)));
         let response = self.now - ready + service;
         self.served.push(ServedTask {
-            ready,
+            ready_at: ready,
             service_time: service,
-            response,
+            response_time: response,
         });
         let seconds = service as f64 / 1e9;
         let interval = &mut self.interval;

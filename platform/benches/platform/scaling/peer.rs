@@ -72,7 +72,7 @@ fn run_tally(seed: u64) -> (usize, Measured) {
     let run = layer::simulate(&trace, &tasks, Scaler::Fixed(SETS), 2.0);
     let seconds = cpu_seconds() - started;
     let served = &run.course.tasks;
-    let total: f64 = served.iter().map(|task| task.response as f64).sum();
+    let total: f64 = served.iter().map(|task| task.response_time as f64).sum();
     let measured = Measured {
         nanos: seconds / (served.len() * 2) as f64 * 1e9,
         mean: total / served.len() as f64 / 1e9,

@@ -36,7 +36,7 @@ pub(crate) fn set() -> Vec<Trace> {
         let table = Table::read(Cursor::new(invocations.clone()), None).unwrap();
         let part = TracePart {
             function: Some(name),
-            from: 600,
+            first_minute: 600,
             minutes: 120,
         };
         let recorded = read_trace(table, None, part).unwrap();

@@ -32,9 +32,9 @@ impl Appender {
 
     /// Makes changes durable, then visible.
     pub(crate) fn append(&mut self, changes: Changes) -> Result<(), redb::Error> {
-        while !self.log.append(&changes)? {
+        while !self.log.try_append(&changes)? {
             self.wait_for_checkpoint()?;
-            if !self.log.switch() {
+            if !self.log.try_switch_segment() {
                 // The record is larger than a segment, so it goes straight to the tables, which have all earlier ones by now.
                 return self.storage.checkpoint(&changes, Some(self.log.salt()));
             }

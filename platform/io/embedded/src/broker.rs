@@ -74,8 +74,7 @@ impl Broker {
     }
 
     /// Reserves the ids of messages that are inserted later.
-    #[deprecated = "reserve_ids"]
-    pub(crate) fn reserve(&self, bodies: Vec<String>) -> Vec<(MessageId, String)> {
+    pub(crate) fn reserve_ids(&self, bodies: Vec<String>) -> Vec<(MessageId, String)> {
         let mut state = self.lock();
         bodies
             .into_iter()
@@ -158,7 +157,7 @@ impl Broker {
         if lease.is_zero() {
             let state = self.lock();
             state.notify(queue);
-            if let Some(dead_letter_queue) = state.queues.redrive_of(queue) {
+            if let Some(dead_letter_queue) = state.queues.redrive_target(queue) {
                 state.notify(dead_letter_queue);
             }
         }
@@ -170,10 +169,9 @@ impl Broker {
     }
 
     /// Drops durable bodies from memory if it holds too many.
-    #[deprecated = "evict_if_over_limit"]
-    pub(crate) fn written(&self, ids: &[MessageId]) {
+    pub(crate) fn evict_if_over_limit(&self, ids: &[MessageId]) {
         let mut state = self.lock();
-        if state.queues.held_bytes() > MAX_HELD_BYTES {
+        if state.queues.resident_bytes() > MAX_HELD_BYTES {
             for &id in ids {
                 state.queues.evict_body(id);
             }
@@ -181,10 +179,9 @@ impl Broker {
     }
 
     /// For each delivery, the id of its message if the body is only in the file. Empty if all bodies are in memory.
-    #[deprecated = "evicted_ids"]
-    pub(crate) fn evicted_id(&self, deliveries: &[Delivery]) -> Vec<Option<MessageId>> {
+    pub(crate) fn evicted_ids(&self, deliveries: &[Delivery]) -> Vec<Option<MessageId>> {
         let state = self.lock();
-        if state.queues.held_bytes() == state.queues.bytes() {
+        if state.queues.resident_bytes() == state.queues.bytes() {
             return Vec::new();
         }
         let id_if_evicted = |delivery| state.queues.evicted_id(delivery);
@@ -198,13 +195,12 @@ impl Broker {
 
     /// Bytes of the bodies that are held in memory.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.lock().queues.held_bytes()
+        self.lock().queues.resident_bytes()
     }
 
     /// The queues that have messages.
-    #[deprecated = "non_empty_queues"]
-    pub(crate) fn occupied(&self) -> Vec<QueueId> {
-        self.lock().queues.occupied()
+    pub(crate) fn non_empty_queues(&self) -> Vec<QueueId> {
+        self.lock().queues.non_empty_queues()
     }
 
     /// Whether there is anything for [`Broker::take_changes`].
@@ -221,7 +217,7 @@ impl Broker {
     fn update_and_wake<T>(&self, queue: QueueId, update: impl FnOnce(&mut Queues, Instant) -> T) -> T {
         let mut state = self.lock();
         // A change can also move messages to the dead-letter queue.
-        let affected_queues = [Some(queue), state.queues.redrive_of(queue)];
+        let affected_queues = [Some(queue), state.queues.redrive_target(queue)];
         let deadlines = |queues: &Queues| affected_queues.map(|queue| queues.deadline(queue?));
         let before = deadlines(&state.queues);
         let result = update(&mut state.queues, self.now());

@@ -19,8 +19,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// An empty set of changes at this revision.
-    #[deprecated = "empty_at"]
-    pub(crate) fn after(revision: u64) -> Self {
+    pub(crate) fn empty_at(revision: u64) -> Self {
         Self {
             revision,
             ..Self::default()
@@ -32,8 +31,7 @@ impl Changes {
     }
 
     /// Moves or deletes a message. One that is deleted before the next checkpoint never reaches the tables.
-    #[deprecated = "set_placement"]
-    pub(crate) fn place(&mut self, id: u64, placement: Option<(u32, u32)>) {
+    pub(crate) fn set_placement(&mut self, id: u64, placement: Option<(u32, u32)>) {
         if placement.is_none() {
             let unwritten_message = self.messages.remove(&id);
             if unwritten_message.is_some() {
@@ -50,7 +48,7 @@ impl Changes {
         self.metadata.extend(next.metadata);
         self.messages.extend(next.messages);
         for (id, placement) in next.placements {
-            self.place(id, placement);
+            self.set_placement(id, placement);
         }
     }
 }

@@ -104,7 +104,7 @@ pub(crate) fn commit(
 ) -> Result<Outcome, redb::Error> {
     let mut transaction = Transaction {
         storage,
-        changes: Changes::after(storage.revision()),
+        changes: Changes::empty_at(storage.revision()),
         outcome: Outcome::default(),
     };
     for work in batch {
@@ -119,7 +119,7 @@ pub(crate) fn commit(
     admit(std::mem::take(&mut outcome.admitted));
     // Placements are applied last, because they may concern messages that this batch adds.
     for &(id, placement) in moved {
-        changes.place(id.0, placement.map(|to| (to.queue.0, to.received)));
+        changes.set_placement(id.0, placement.map(|to| (to.queue.0, to.received)));
     }
 
     if outcome.force_commit || !changes.is_empty() {

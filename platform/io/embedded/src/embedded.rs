@@ -56,7 +56,7 @@ impl Embedded {
             detail: error.to_string(),
         })?;
         let opened = Self(Arc::new(Inner { parts, writer }));
-        opened.flush_changes();
+        opened.schedule_flush();
         Ok(opened)
     }
 
@@ -68,7 +68,7 @@ impl Embedded {
 
     /// Whether a write has failed; see [`Embedded::broken`].
     pub fn is_broken(&self) -> bool {
-        self.check().is_err()
+        self.check_health().is_err()
     }
 
     /// Commits a record without changes, and returns once it is durable: proof that the disk works.
@@ -80,14 +80,12 @@ impl Embedded {
         self.0.writer.submit(0, work, || ()).await
     }
 
-    #[deprecated = "check_health"]
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    pub(crate) fn check_health(&self) -> Result<(), Error> {
         self.0.parts.health.check()
     }
 
     /// Writes deletes and receive counts with the next commit, or soon.
-    #[deprecated = "schedule_flush"]
-    pub(crate) fn flush_changes(&self) {
+    pub(crate) fn schedule_flush(&self) {
         if self.0.parts.broker.has_changes() {
             self.0.writer.flush_soon();
         }
@@ -108,7 +106,7 @@ impl AtomicPutSend for Embedded {
                 .collect::<Result<(), _>>()
                 .map_err(boxed)?;
             let bytes = entry.key.len() + entry.value.len() + entry.body.len();
-            let message = self.0.parts.broker.reserve(vec![entry.body]).pop();
+            let message = self.0.parts.broker.reserve_ids(vec![entry.body]).pop();
             let work = |done| Work::PutAndSend {
                 key: entry.key,
                 value: entry.value,

@@ -29,7 +29,7 @@ mod writer;
 pub use disk::{Disk, DiskEvent, DiskFault};
 pub use embedded::Embedded;
 pub use error::Error;
-pub use limits::{BODY_LIMIT, CACHE, KEY_LIMIT, VALUE_LIMIT};
+pub use limits::{BODY_LIMIT, CACHE_BYTES, KEY_LIMIT, VALUE_LIMIT};
 pub use memory::{Memory, MemoryWatch};
 pub use metadata::EmbeddedWatch;
 pub use tally_substrate::{MessageCounts, Policy, QueueId, Redrive, Settings};

@@ -13,8 +13,7 @@ pub const VALUE_LIMIT: usize = 16 << 20;
 /// Bytes of a key.
 pub const KEY_LIMIT: usize = 1024;
 /// Bytes of the file kept in memory.
-#[deprecated = "CACHE_BYTES"]
-pub const CACHE: usize = 32 << 20;
+pub const CACHE_BYTES: usize = 32 << 20;
 
 /// Bytes of each half of the write-ahead log, about 700 small requests. Part of the layout.
 pub(crate) const SEGMENT_BYTES: usize = 2 << 20;
@@ -29,8 +28,7 @@ pub(crate) const MAX_PERMITS: usize = 16 * 1024;
 /// How long unawaited writes (deletes, receive counts, some sends) are delayed, so that they share a commit
 /// with another write. Much less than a lease, because what is lost in a crash is received once more. The delay also keeps
 /// the writer free for answers: three operations on two levels take 1.4 ms instead of 1.9 ms.
-#[deprecated = "MAX_COMMIT_DELAY"]
-pub(crate) const LINGER: Duration = Duration::from_millis(3);
+pub(crate) const MAX_COMMIT_DELAY: Duration = Duration::from_millis(3);
 /// Up to this many rows, the whole file is checked after a crash (1.4 s at 100,000 rows of 1.5 kB). With more, every checkpoint
 /// also writes the data that makes the check unnecessary, which takes up to 40 % more time for 64 writes.
 pub(crate) const FULL_CHECK_MAX_ROWS: u64 = 20_000;

@@ -58,8 +58,7 @@ impl Log {
     }
 
     /// Switches to the other segment, whose records must be in the tables; false if the current one is still empty.
-    #[deprecated = "try_switch_segment"]
-    pub(crate) const fn switch(&mut self) -> bool {
+    pub(crate) const fn try_switch_segment(&mut self) -> bool {
         let is_used = self.used_bytes > 0;
         if is_used {
             self.salt += 1;
@@ -69,8 +68,7 @@ impl Log {
     }
 
     /// Writes a record durably; false if the segment has no room for it.
-    #[deprecated = "try_append"]
-    pub(crate) fn append(&mut self, changes: &Changes) -> std::io::Result<bool> {
+    pub(crate) fn try_append(&mut self, changes: &Changes) -> std::io::Result<bool> {
         let Some((header, room)) =
             self.buffer[..SEGMENT_BYTES - self.used_bytes].split_at_mut_checked(HEADER_BYTES)
         else {

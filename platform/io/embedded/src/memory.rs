@@ -43,7 +43,7 @@ impl Queue for Memory {
     type Error = Error;
 
     async fn send(&self, queue: QueueName, bodies: Vec<String>) -> Result<(), Error> {
-        let messages = self.0.broker.reserve(bodies);
+        let messages = self.0.broker.reserve_ids(bodies);
         self.0
             .broker
             .admit(messages.into_iter().map(|(id, body)| Admitted {
@@ -130,7 +130,7 @@ impl Watch for MemoryWatch {
             tokio::pin!(changed);
             // Registers before the check, so that no wakeup is missed.
             changed.as_mut().enable();
-            let changes = self.shared.store().changes(self.id);
+            let changes = self.shared.store().take_changes(self.id);
             if let Some(changes) = changes {
                 return Ok(changes);
             }

@@ -14,7 +14,7 @@ use crate::{Embedded, Error};
 impl Embedded {
     /// All keys with a prefix at one revision, read on a thread that may block.
     async fn snapshot(&self, prefix: &str, limit: usize) -> Result<(u64, Vec<(String, Versioned)>), Error> {
-        self.check()?;
+        self.check_health()?;
         let storage = Arc::clone(&self.0.parts.storage);
         let prefix = prefix.to_owned();
         let read = move || storage.list(&prefix, limit).map_err(Error::read);
@@ -32,7 +32,7 @@ impl MetadataStore for Embedded {
     type Watch = EmbeddedWatch;
 
     async fn get(&self, key: &str) -> Result<Option<Versioned>, Error> {
-        self.check()?;
+        self.check_health()?;
         // It reads a few pages, mostly from the cache, which is cheaper than moving to another thread.
         self.0.parts.storage.get(key).map_err(Error::read)
     }
@@ -65,7 +65,7 @@ impl MetadataStore for Embedded {
     }
 
     async fn watch(&self, prefix: &str) -> Result<EmbeddedWatch, Error> {
-        self.check()?;
+        self.check_health()?;
         Ok(EmbeddedWatch {
             feed: self.0.parts.feeds.open(prefix),
             prefix: prefix.to_owned(),

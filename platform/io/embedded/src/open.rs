@@ -10,10 +10,10 @@ use redb::{Database, DatabaseError, ReadableTable, StorageError, WriteTransactio
 use tally_substrate::{Queues, Settings};
 
 use crate::disk::{DiskFile, FileKind};
-use crate::limits::{CACHE, FULL_CHECK_MAX_ROWS};
+use crate::limits::{CACHE_BYTES, FULL_CHECK_MAX_ROWS};
 use crate::log::Log;
 use crate::storage::Storage;
-use crate::tables::{CLOSED, COUNTERS, FORMAT_KEY, LOGGED, OPENINGS_KEY, SALT_KEY, Tables};
+use crate::tables::{COUNTERS, FORMAT_CLOSED, FORMAT_KEY, FORMAT_WITH_LOG, OPENINGS_KEY, SALT_KEY, Tables};
 use crate::{Disk, Error};
 
 /// Name of the file in a data directory.
@@ -78,7 +78,7 @@ fn open_database(path: &Path, disk: &Disk) -> Result<Database, Error> {
     open_file(path, FileKind::Tables, disk)
         .and_then(|file| {
             Database::builder()
-                .set_cache_size(CACHE)
+                .set_cache_size(CACHE_BYTES)
                 .create_with_backend(file)
         })
         .map_err(|error| match error {
@@ -123,7 +123,7 @@ fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage
     let (queues, is_large) = {
         let openings = next_opening_number(&transaction)?;
         let mut tables = Tables::open(&transaction)?;
-        if tables.counter(FORMAT_KEY)? == LOGGED {
+        if tables.counter(FORMAT_KEY)? == FORMAT_WITH_LOG {
             for changes in log.recover(tables.counter(SALT_KEY)?)? {
                 tables.apply(&changes)?;
             }
@@ -139,8 +139,8 @@ fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage
         }
 
         let mut queues = Queues::persisted(settings, openings);
-        tables.load(|id, placement, bytes| queues.restore_evicted(id, placement, bytes))?;
-        (queues, tables.is_large()?)
+        tables.for_each_message(|id, placement, bytes| queues.restore_evicted(id, placement, bytes))?;
+        (queues, tables.needs_quick_repair()?)
     };
 
     transaction.set_quick_repair(is_large);
@@ -156,9 +156,9 @@ fn next_opening_number(transaction: &WriteTransaction) -> Result<u64, redb::Erro
     let openings = counter(OPENINGS_KEY)? + 1;
     let format = counter(FORMAT_KEY)?;
     // A new file has no layout number yet.
-    if !matches!(format, CLOSED | LOGGED) && openings > 1 {
+    if !matches!(format, FORMAT_CLOSED | FORMAT_WITH_LOG) && openings > 1 {
         return Err(redb::Error::Corrupted(format!(
-            "its layout is {format}, this program reads {CLOSED} and {LOGGED}"
+            "its layout is {format}, this program reads {FORMAT_CLOSED} and {FORMAT_WITH_LOG}"
         )));
     }
     Ok(openings)

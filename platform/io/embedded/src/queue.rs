@@ -21,13 +21,13 @@ impl Embedded {
     /// Creates a queue, or changes its policy. Policies are not persisted: configure again after opening.
     pub fn configure(&self, queue: impl Into<QueueId>, policy: Policy) {
         self.0.parts.broker.configure(queue.into(), policy);
-        self.flush_changes();
+        self.schedule_flush();
     }
 
     /// Deletes every message of a queue, durably with the next commit; returns how many there were.
     pub fn purge(&self, queue: impl Into<QueueId>) -> usize {
         let purged = self.0.parts.broker.purge(queue.into());
-        self.flush_changes();
+        self.schedule_flush();
         purged
     }
 
@@ -53,7 +53,7 @@ impl Embedded {
         deferrable: bool,
     ) -> Result<(), Error> {
         if bodies.is_empty() {
-            return self.check();
+            return self.check_health();
         }
         for body in &bodies {
             check_size("body", body.len(), BODY_LIMIT)?;
@@ -61,7 +61,7 @@ impl Embedded {
 
         let bytes = bodies.iter().map(String::len).sum();
         let broker = &self.0.parts.broker;
-        let messages = broker.reserve(bodies);
+        let messages = broker.reserve_ids(bodies);
         let copies = messages.clone();
         let work = |done| Work::Send {
             queue,
@@ -89,18 +89,18 @@ impl Embedded {
         wait: Duration,
         lease: Option<Duration>,
     ) -> Result<Vec<Delivery>, Error> {
-        self.check()?;
+        self.check_health()?;
         let mut deliveries = tokio::select! {
             biased;
             deliveries = self.0.parts.broker.receive(queue.into(), limit, wait, lease) => deliveries,
             error = self.broken() => return Err(error),
         };
 
-        let evicted_ids = self.0.parts.broker.evicted_id(&deliveries);
+        let evicted_ids = self.0.parts.broker.evicted_ids(&deliveries);
         if evicted_ids.iter().any(Option::is_some) {
             deliveries = self.load_bodies(deliveries, evicted_ids).await?;
         }
-        self.flush_changes();
+        self.schedule_flush();
         Ok(deliveries)
     }
 
@@ -151,9 +151,9 @@ impl Embedded {
     /// # Errors
     /// [`Error::Broken`].
     pub fn delete_from(&self, queue: impl Into<QueueId>, receipts: &[Receipt]) -> Result<usize, Error> {
-        self.check()?;
+        self.check_health()?;
         let stale = self.0.parts.broker.delete(queue.into(), receipts);
-        self.flush_changes();
+        self.schedule_flush();
         Ok(stale)
     }
 
@@ -167,9 +167,9 @@ impl Embedded {
         receipts: &[Receipt],
         lease: Duration,
     ) -> Result<usize, Error> {
-        self.check()?;
+        self.check_health()?;
         let stale = self.0.parts.broker.extend(queue.into(), receipts, lease);
-        self.flush_changes();
+        self.schedule_flush();
         Ok(stale)
     }
 
@@ -178,9 +178,9 @@ impl Embedded {
     /// # Errors
     /// [`Error::Broken`].
     pub fn message_counts(&self, queue: impl Into<QueueId>) -> Result<MessageCounts, Error> {
-        self.check()?;
+        self.check_health()?;
         let counts = self.0.parts.broker.message_counts(queue.into());
-        self.flush_changes();
+        self.schedule_flush();
         Ok(counts)
     }
 
@@ -196,7 +196,7 @@ impl Embedded {
 
     /// The queues that have messages.
     pub fn occupied(&self) -> Vec<QueueId> {
-        self.0.parts.broker.occupied()
+        self.0.parts.broker.non_empty_queues()
     }
 }
 

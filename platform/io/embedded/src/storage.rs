@@ -43,7 +43,7 @@ impl Storage {
     pub(crate) fn new(database: Database) -> Result<Self, redb::Error> {
         let tables = Arc::new(Snapshot::of(&database)?);
         let view = RwLock::new(View {
-            logged: Changes::after(tables.revision),
+            logged: Changes::empty_at(tables.revision),
             sealed: Arc::default(),
             tables,
         });
@@ -124,7 +124,7 @@ impl Storage {
     /// Seals the changes of the current segment for a checkpoint. The previous checkpoint must have finished.
     pub(crate) fn seal(&self) -> Arc<Changes> {
         let mut view = self.view_mut();
-        let next = Changes::after(view.logged.revision);
+        let next = Changes::empty_at(view.logged.revision);
         view.sealed = Arc::new(std::mem::replace(&mut view.logged, next));
         Arc::clone(&view.sealed)
     }
@@ -135,7 +135,7 @@ impl Storage {
         let mut tables = Tables::open(&transaction)?;
         tables.apply(changes)?;
         tables.set_salt(salt)?;
-        let is_large = tables.is_large()?;
+        let is_large = tables.needs_quick_repair()?;
         drop(tables);
         transaction.set_quick_repair(is_large);
         transaction.commit()?;

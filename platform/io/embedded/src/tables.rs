@@ -23,11 +23,9 @@ pub(crate) const METADATA: TableDefinition<&str, (u64, &str)> = TableDefinition:
 pub(crate) const COUNTERS: TableDefinition<&str, u64> = TableDefinition::new("counters");
 
 /// Layout of a file whose tables are complete without the log.
-#[deprecated = "FORMAT_CLOSED"]
-pub(crate) const CLOSED: u64 = 2;
+pub(crate) const FORMAT_CLOSED: u64 = 2;
 /// Layout of a file whose last commits are in the log. The tables are the same, but a program that knows no log must refuse it.
-#[deprecated = "FORMAT_WITH_LOG"]
-pub(crate) const LOGGED: u64 = 3;
+pub(crate) const FORMAT_WITH_LOG: u64 = 3;
 /// Counter: the salt of the log records that follow these tables.
 pub(crate) const SALT_KEY: &str = "salt";
 /// Counter: the layout the file has.
@@ -61,15 +59,14 @@ impl<'t> Tables<'t> {
     }
 
     /// Whether checking the whole file after a crash would take too long.
-    #[deprecated = "needs_quick_repair"]
-    pub(crate) fn is_large(&self) -> Result<bool, redb::Error> {
+    pub(crate) fn needs_quick_repair(&self) -> Result<bool, redb::Error> {
         Ok(self.messages.len()? + self.metadata.len()? > FULL_CHECK_MAX_ROWS)
     }
 
     /// Stores the salt of the log records that follow these tables; `None` if none do.
     pub(crate) fn set_salt(&mut self, salt: Option<u64>) -> Result<(), redb::Error> {
         self.counters
-            .insert(FORMAT_KEY, salt.map_or(CLOSED, |_| LOGGED))?;
+            .insert(FORMAT_KEY, salt.map_or(FORMAT_CLOSED, |_| FORMAT_WITH_LOG))?;
         self.counters.insert(SALT_KEY, salt.unwrap_or_default())?;
         Ok(())
     }
@@ -97,8 +94,10 @@ impl<'t> Tables<'t> {
     }
 
     /// Calls `visit` for every message with the length of its body, in order.
-    #[deprecated = "for_each_message"]
-    pub(crate) fn load(&self, mut visit: impl FnMut(MessageId, Placement, usize)) -> Result<(), redb::Error> {
+    pub(crate) fn for_each_message(
+        &self,
+        mut visit: impl FnMut(MessageId, Placement, usize),
+    ) -> Result<(), redb::Error> {
         for row in self.messages.iter()? {
             let (id, message) = row?;
             let (sent_to, body) = message.value();

@@ -15,7 +15,7 @@ use crate::broker::Broker;
 use crate::commit::{Work, commit};
 use crate::feed::Feeds;
 use crate::health::Health;
-use crate::limits::{LINGER, MAX_PERMITS, PERMIT_BYTES};
+use crate::limits::{MAX_COMMIT_DELAY, MAX_PERMITS, PERMIT_BYTES};
 use crate::log::Log;
 use crate::storage::Storage;
 
@@ -180,7 +180,7 @@ impl Thread {
         let admit = |messages| self.parts.broker.admit(messages);
         match commit(&self.parts.storage, &mut self.appender, batch, moved, admit) {
             Ok(outcome) => {
-                self.parts.broker.written(&outcome.sent);
+                self.parts.broker.evict_if_over_limit(&outcome.sent);
                 self.parts.feeds.notify(&outcome.changes);
                 outcome.reply();
                 drop(permits);
@@ -196,9 +196,9 @@ impl Thread {
     }
 }
 
-/// Extends the batch for up to [`LINGER`], until it contains a write that cannot be deferred.
+/// Extends the batch for up to [`MAX_COMMIT_DELAY`], until it contains a write that cannot be deferred.
 fn gather(receiver: &Receiver<Request>, batch: &mut Vec<Request>) {
-    let end = Instant::now() + LINGER;
+    let end = Instant::now() + MAX_COMMIT_DELAY;
     while batch.iter().all(|request| request.work.is_deferrable()) {
         match receiver.recv_timeout(end.saturating_duration_since(Instant::now())) {
             Ok(request) => batch.push(request),

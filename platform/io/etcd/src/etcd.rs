@@ -20,8 +20,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const MAX_CONCURRENT_CALLS: usize = 128;
 const GROUP_COMMIT_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
-    full: 16,
-    is_awaited: true,
+    full_batch: 16,
+    delays_a_client: true,
 };
 
 /// Collects concurrent writes into batches. The result for each write is the revision at which it was applied, if it was.

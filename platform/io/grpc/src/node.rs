@@ -17,7 +17,7 @@ use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::Streams;
-use crate::streams::{FRAME_BYTES, authenticated_request};
+use crate::streams::{MAX_FRAME_BYTES, authenticated_request};
 
 /// Timeout of a call that injects or queries faults.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,7 +67,7 @@ impl NodeServer {
             streams,
             byzantine,
         };
-        WireServer::new(server).max_decoding_message_size(FRAME_BYTES)
+        WireServer::new(server).max_decoding_message_size(MAX_FRAME_BYTES)
     }
 }
 

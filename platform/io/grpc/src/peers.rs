@@ -45,8 +45,7 @@ impl Peers {
     }
 
     /// Records a new address. Returns a cancellation token if a new dialer is needed.
-    #[deprecated = "set_address"]
-    pub(crate) fn route(&self, node: NodeId, address: Option<&str>) -> Option<CancellationToken> {
+    pub(crate) fn set_address(&self, node: NodeId, address: Option<&str>) -> Option<CancellationToken> {
         self.with_peer(node, |peer| {
             if let Some((old_address, token)) = &peer.route {
                 if Some(old_address.as_str()) == address {
@@ -61,20 +60,17 @@ impl Peers {
     }
 
     /// Records the stream that this node opened to `node`; `None` once it has ended.
-    #[deprecated = "set_dialed_stream"]
-    pub(crate) fn dialed(&self, node: NodeId, outgoing: Option<Outgoing>) {
+    pub(crate) fn set_dialed_stream(&self, node: NodeId, outgoing: Option<Outgoing>) {
         self.with_peer(node, |peer| peer.dialed = outgoing);
     }
 
     /// Records a stream that `node` opened, in place of any earlier one.
-    #[deprecated = "set_accepted_stream"]
-    pub(crate) fn accepted(&self, node: NodeId, stream_id: u64, outgoing: Outgoing) {
+    pub(crate) fn set_accepted_stream(&self, node: NodeId, stream_id: u64, outgoing: Outgoing) {
         self.with_peer(node, |peer| peer.accepted = Some((stream_id, outgoing)));
     }
 
     /// Forgets an accepted stream unless a newer one took its place; true if it was the current one.
-    #[deprecated = "remove_accepted_stream"]
-    pub(crate) fn ended(&self, node: NodeId, stream_id: u64) -> bool {
+    pub(crate) fn remove_accepted_stream(&self, node: NodeId, stream_id: u64) -> bool {
         self.with_peer(node, |peer| {
             let is_current = peer
                 .accepted

@@ -25,7 +25,7 @@ use faults::{FaultInjector, Message};
 
 /// The maximum number of packets per frame.
 const MAX_FRAME_PACKETS: usize = 256;
-/// A frame of this size takes no further packet, so that it stays below [`FRAME_BYTES`].
+/// A frame of this size takes no further packet, so that it stays below [`MAX_FRAME_BYTES`].
 const FULL_FRAME_BYTES: usize = tally_wire::MAX_PACKET;
 /// First pause before a broken stream is opened again; doubles up to [`REDIAL_MAX`].
 const REDIAL_MIN: Duration = Duration::from_millis(20);
@@ -33,8 +33,7 @@ const REDIAL_MAX: Duration = Duration::from_millis(500);
 /// The header that carries the secret of a platform's members.
 const SECRET_HEADER: &str = "tally-member";
 /// Largest frame.
-#[deprecated = "MAX_FRAME_BYTES"]
-pub(crate) const FRAME_BYTES: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_FRAME_BYTES: usize = 8 * 1024 * 1024;
 
 /// Events of the transport.
 #[derive(Debug)]
@@ -129,7 +128,7 @@ impl Streams {
             };
             receive(&mut incoming, node, &shared).await;
             // The peer is not lost if it has opened a newer stream meanwhile.
-            let was_current = shared.peers.ended(node, stream_id);
+            let was_current = shared.peers.remove_accepted_stream(node, stream_id);
             if was_current {
                 let _ = shared.events.send(StreamEvent::Lost(node)).await;
             }
@@ -146,7 +145,7 @@ impl Streams {
                 if was_up {
                     backoff = REDIAL_MIN;
                 }
-                self.shared.peers.dialed(node, None);
+                self.shared.peers.set_dialed_stream(node, None);
                 let _ = self.shared.events.send(StreamEvent::Lost(node)).await;
                 tokio::time::sleep(backoff).await;
                 backoff = (backoff * 2).min(REDIAL_MAX);
@@ -169,7 +168,7 @@ impl Streams {
             return false;
         };
 
-        let mut client = NodeClient::new(channel).max_decoding_message_size(FRAME_BYTES);
+        let mut client = NodeClient::new(channel).max_decoding_message_size(MAX_FRAME_BYTES);
         let (outgoing, packets) = packet_channel();
         let mut request = Request::new(frames(self.shared.me, packets));
         if let Some(secret) = self.shared.secret.get() {
@@ -179,7 +178,7 @@ impl Streams {
             return false;
         };
 
-        self.shared.peers.dialed(node, Some(outgoing));
+        self.shared.peers.set_dialed_stream(node, Some(outgoing));
         if self.shared.events.send(StreamEvent::Up(node)).await.is_err() {
             return true;
         }
@@ -201,7 +200,7 @@ impl Transport for Streams {
     }
 
     fn route(&self, to: NodeId, address: Option<String>) {
-        if let Some(stop) = self.shared.peers.route(to, address.as_deref())
+        if let Some(stop) = self.shared.peers.set_address(to, address.as_deref())
             && let Some(address) = address
         {
             self.shared.tasks.spawn(self.clone().dial(to, address, stop));
@@ -213,7 +212,7 @@ impl Shared {
     /// Returns the message, unless a fault of the experiment delays or drops it.
     fn apply_faults(&self, message: Message) -> Option<Message> {
         match self.injector.get() {
-            Some(injector) => injector.pass(message),
+            Some(injector) => injector.apply_faults(message),
             None => Some(message),
         }
     }
@@ -275,7 +274,7 @@ async fn handshake(
         );
         return None;
     };
-    shared.peers.accepted(node, stream_id, outgoing);
+    shared.peers.set_accepted_stream(node, stream_id, outgoing);
     shared.events.send(StreamEvent::Up(node)).await.ok()?;
     deliver(first, node, shared).await.then_some(node)
 }

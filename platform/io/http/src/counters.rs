@@ -29,47 +29,40 @@ impl Default for StatusCounters {
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
     /// Answers with a value.
-    #[deprecated = "value_answers"]
-    pub(crate) values: AtomicU64,
+    pub(crate) value_answers: AtomicU64,
     /// Answers with a failure, in the order of `Failure::ALL`.
-    #[deprecated = "failure_answers"]
-    pub(crate) failures: [AtomicU64; Failure::ALL.len()],
+    pub(crate) failure_answers: [AtomicU64; Failure::ALL.len()],
     /// The latency histogram, not cumulative. The last bucket has no upper bound.
-    #[deprecated = "latency_buckets"]
-    pub(crate) buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
+    pub(crate) latency_buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     /// The sum of all latencies.
-    #[deprecated = "latency_sum_micros"]
-    pub(crate) latency_micros: AtomicU64,
+    pub(crate) latency_sum_micros: AtomicU64,
     statuses: StatusCounters,
     /// Requests in a handler now.
-    #[deprecated = "active_requests"]
-    pub(crate) active: AtomicUsize,
+    pub(crate) active_requests: AtomicUsize,
     /// The most requests that were in handlers at once.
     pub(crate) peak_active: AtomicUsize,
 }
 
 impl Metrics {
     /// Counts an answer that is stored at `now`.
-    #[deprecated = "record_answer"]
-    pub(crate) fn answered(&self, answer: &AnswerMessage, now: Instant) {
+    pub(crate) fn record_answer(&self, answer: &AnswerMessage, now: Instant) {
         let outcome_counter = match &answer.outcome.value() {
-            Ok(_) => &self.values,
+            Ok(_) => &self.value_answers,
             Err(failure) => {
                 let index = Failure::ALL.iter().position(|f| f == failure).unwrap_or(0);
-                &self.failures[index]
+                &self.failure_answers[index]
             }
         };
         outcome_counter.fetch_add(1, Ordering::Relaxed);
         let latency = now.since(answer.accepted);
         let bucket = LATENCY_BOUNDS.partition_point(|bound| *bound < latency.as_secs_f64());
-        self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
+        self.latency_buckets[bucket].fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-        self.latency_micros.fetch_add(micros, Ordering::Relaxed);
+        self.latency_sum_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
     /// Counts a response.
-    #[deprecated = "record_response"]
-    pub(crate) fn responded(&self, status: u16) {
+    pub(crate) fn record_response(&self, status: u16) {
         if let Some(counter) = self.statuses.0.get(usize::from(status)) {
             counter.fetch_add(1, Ordering::Relaxed);
         }
@@ -88,9 +81,8 @@ impl Metrics {
     }
 
     /// Counts a request that enters a handler.
-    #[deprecated = "record_request_start"]
-    pub(crate) fn begin(&self) {
-        let active = self.active.fetch_add(1, Ordering::AcqRel) + 1;
+    pub(crate) fn record_request_start(&self) {
+        let active = self.active_requests.fetch_add(1, Ordering::AcqRel) + 1;
         self.peak_active.fetch_max(active, Ordering::AcqRel);
     }
 }
@@ -108,7 +100,7 @@ mod tests {
                 .eq(ALWAYS_LISTED_STATUSES.map(|status| (status, 0)))
         );
         for status in 100..=999 {
-            metrics.responded(status);
+            metrics.record_response(status);
         }
         assert!(
             metrics

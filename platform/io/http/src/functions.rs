@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use percent_encoding::percent_decode;
 use tally_model::function::{
-    Function, LogEntry, MAX_INPUT_BYTES, MAX_MODULE_BYTES, NAME_RULE, Variables, is_name,
+    Function, LogEntry, MAX_INPUT_BYTES, MAX_MODULE_BYTES, NAME_RULE, Variables, is_function_name,
 };
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::Response;
@@ -62,7 +62,7 @@ pub(crate) async fn deploy(
     let (registry, name) = authorized_registry(&app, &headers, name)?;
     let variables = variables_from_headers(&headers)?;
 
-    let _upload_permit = app.handle.inner.uploads.acquire().await;
+    let _upload_permit = app.handle.inner.upload_permits.acquire().await;
     let module = input::read_body(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
     // Checked only after the upload, because a client that is still sending would miss the reason.
     if app.handle.is_synthetic(&name) {
@@ -136,12 +136,15 @@ pub(crate) async fn call(
     let handle = &app.handle;
     let name = validated_name(name)?;
     let idempotency_key =
-        input::token_header(&headers, &submit::IDEMPOTENCY_KEY_HEADER, submit::MAX_KEY_LEN)?;
+        input::visible_ascii_header(&headers, &submit::IDEMPOTENCY_KEY_HEADER, submit::MAX_KEY_LEN)?;
     let body = input::read_body(&handle.inner.limits, MAX_INPUT_BYTES, &headers, body).await?;
     let argument = str::from_utf8(&body).map_err(|_| ApiError::bad_request("the body is not UTF-8"))?;
 
     let expression = format!("{name}({})", tally_expression::quote(argument));
-    let Resolved { versions, wrong_kind } = submit::resolve_functions(handle, &expression).await?;
+    let Resolved {
+        versions,
+        http_only_error: wrong_kind,
+    } = submit::resolve_functions(handle, &expression).await?;
     let is_deployed = !versions.is_empty();
     let response = handle
         .submit(expression.clone(), versions, idempotency_key, None, None, None)
@@ -214,7 +217,7 @@ fn authorized_registry<'a>(
 
 fn validated_name(name: NameInPath) -> Result<String, ApiError> {
     match name {
-        Ok(Path(name)) if is_name(&name) => Ok(name),
+        Ok(Path(name)) if is_function_name(&name) => Ok(name),
         _ => Err(ApiError::bad_request(NAME_RULE)),
     }
 }

@@ -55,18 +55,14 @@ pub struct GatewayHandle {
 pub(crate) struct Inner {
     pub(crate) limits: Limits,
     pub(crate) now: Now,
-    #[deprecated = "status_source"]
-    pub(crate) source: Arc<dyn StatusSource>,
+    pub(crate) status_source: Arc<dyn StatusSource>,
     pub(crate) subscribers: Subscribers,
     pub(crate) journal: Journal,
     pub(crate) metrics: Metrics,
     pub(crate) connections: Arc<Connections>,
-    #[deprecated = "upload_permits"]
-    pub(crate) uploads: Semaphore,
-    #[deprecated = "large_request_permits"]
-    pub(crate) large_requests: Semaphore,
-    #[deprecated = "large_response_permits"]
-    pub(crate) large_responses: Arc<Semaphore>,
+    pub(crate) upload_permits: Semaphore,
+    pub(crate) large_request_permits: Semaphore,
+    pub(crate) large_response_permits: Arc<Semaphore>,
     pub(crate) function_logs: FunctionLogs,
     pub(crate) function_metrics: FunctionMetrics,
     functions: OnceLock<ServedFunctions>,
@@ -111,14 +107,14 @@ impl GatewayHandle {
         let inner = Inner {
             limits,
             now,
-            source,
+            status_source: source,
             subscribers: Subscribers::default(),
             journal: Journal::default(),
             metrics: Metrics::default(),
             connections: Arc::default(),
-            uploads: Semaphore::new(MAX_UPLOADS),
-            large_requests: Semaphore::new(MAX_LARGE_REQUESTS),
-            large_responses: Arc::new(Semaphore::new(MAX_LARGE_RESPONSES)),
+            upload_permits: Semaphore::new(MAX_UPLOADS),
+            large_request_permits: Semaphore::new(MAX_LARGE_REQUESTS),
+            large_response_permits: Arc::new(Semaphore::new(MAX_LARGE_RESPONSES)),
             function_logs: FunctionLogs::default(),
             function_metrics: FunctionMetrics::default(),
             functions: OnceLock::new(),
@@ -170,7 +166,7 @@ impl GatewayHandle {
             GatewayCommand::Respond { call, response } => self.respond(call, response),
             GatewayCommand::Publish { answer } => self.publish(&answer),
             GatewayCommand::Observe(observation) => self.observe(&observation),
-            GatewayCommand::Gauge(gauge) => self.report(gauge),
+            GatewayCommand::Gauge(gauge) => self.set_gauge(gauge),
         }
         None
     }
@@ -196,8 +192,7 @@ impl GatewayHandle {
     }
 
     /// Why the server is closed, if it is.
-    #[deprecated = "closed_reason"]
-    pub(crate) fn closed(&self) -> Option<String> {
+    pub(crate) fn closed_reason(&self) -> Option<String> {
         let closed = self.inner.closed_reason.read();
         closed.unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -213,7 +208,7 @@ impl GatewayHandle {
 
     /// Publishes a stored answer to the subscribers of its tag, counts it, and keeps the logs of its calls.
     pub fn publish(&self, answer: &Arc<AnswerMessage>) {
-        self.inner.metrics.answered(answer, (self.inner.now)());
+        self.inner.metrics.record_answer(answer, (self.inner.now)());
         self.inner.function_metrics.record(answer);
         self.inner.function_logs.append(answer);
         self.inner.subscribers.publish(answer);
@@ -225,8 +220,7 @@ impl GatewayHandle {
     }
 
     /// Stores the gateway's newest gauge values.
-    #[deprecated = "set_gauge"]
-    pub fn report(&self, gauge: Gauge) {
+    pub fn set_gauge(&self, gauge: Gauge) {
         *self.inner.gauge.write().unwrap_or_else(PoisonError::into_inner) = gauge;
     }
 
@@ -301,7 +295,7 @@ impl GatewayHandle {
             is_finished: AtomicBool::new(false),
         };
         // Checked after the call is registered, so that a concurrent `close` either drops it or is seen here.
-        if self.closed().is_some() || self.inner.events.try_send(event(id)).is_err() {
+        if self.closed_reason().is_some() || self.inner.events.try_send(event(id)).is_err() {
             call.is_finished.store(true, Ordering::Relaxed);
             self.pending_calls().remove(&id);
             return Err(GatewayUnavailable);

@@ -48,8 +48,8 @@ pub async fn serve_health(
         service,
         limits,
         connections: Arc::new(Connections::default()),
-        refusal: AT_CAP_RESPONSE,
-        ambiguous: ambiguous_length_response,
+        at_cap_response: AT_CAP_RESPONSE,
+        ambiguous_length_response,
         stop: CancellationToken::new(),
     };
     tally_listen::serve(listener, listen, shutdown).await;

@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use tally_listen::ClientAddress;
-use tally_model::function::{Versions, is_name};
+use tally_model::function::{Versions, is_function_name};
 use tally_model::http::{
     HOP_BY_HOP_HEADERS, Headers, HttpRequest, MAX_BODY_BYTES, MAX_HEAD_BYTES, PATH_PREFIX,
 };
@@ -56,17 +56,17 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
 async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
     let (head, mut body) = request.into_parts();
     let name = function_name(&head)?;
-    let idempotency_key = input::token_header(
+    let idempotency_key = input::visible_ascii_header(
         &head.headers,
         &submit::IDEMPOTENCY_KEY_HEADER,
         submit::MAX_KEY_LEN,
     )?;
 
-    let is_small = input::is_within(&handle.inner.limits, SMALL_BODY_BYTES, &head.headers, &mut body).await?;
+    let is_small = input::body_fits(&handle.inner.limits, SMALL_BODY_BYTES, &head.headers, &mut body).await?;
     let _permit = if is_small {
         None
     } else {
-        Some(handle.inner.large_requests.acquire().await)
+        Some(handle.inner.large_request_permits.acquire().await)
     };
     let body = input::read_body(&handle.inner.limits, MAX_BODY_BYTES, &head.headers, body).await?;
 
@@ -74,7 +74,7 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
     let client = head.extensions.get::<ClientAddress>();
     let request = HttpRequest {
         method: head.method.to_string(),
-        target: input::text(target.as_bytes()),
+        target: input::queue_safe_text(target.as_bytes()),
         headers: forwarded_headers(&head, handle.deploy_token()),
         client: client.map(|client| client.0.to_string()).unwrap_or_default(),
         time: (handle.inner.now)(),
@@ -117,7 +117,7 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
 fn function_name(head: &Parts) -> Result<&str, ApiError> {
     let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
     let name = below_prefix.split('/').next().unwrap_or_default();
-    if !is_name(name) {
+    if !is_function_name(name) {
         // An invalid name may be of any length, so only its start is quoted.
         return Err(functions::not_found(&format!("{name:.64}")));
     }
@@ -157,7 +157,7 @@ fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
         !(can_spoof || is_framing || has_deploy_token)
     });
     forwarded
-        .map(|(name, value)| (name.to_string(), input::text(value.as_bytes())))
+        .map(|(name, value)| (name.to_string(), input::queue_safe_text(value.as_bytes())))
         .collect()
 }
 
@@ -197,7 +197,7 @@ fn function_response(handle: &GatewayHandle, answer: &AnswerMessage) -> Result<H
     let body = if bytes.len() <= SMALL_BODY_BYTES {
         Bytes::from(bytes)
     } else {
-        let permit = Arc::clone(&handle.inner.large_responses).try_acquire_owned();
+        let permit = Arc::clone(&handle.inner.large_response_permits).try_acquire_owned();
         let message = "too many large responses are being sent; try again with the same Idempotency-Key";
         let permit = permit.map_err(|_| ApiError::unavailable(message))?;
         Bytes::from_owner(LargeBody {

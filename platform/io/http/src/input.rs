@@ -74,8 +74,7 @@ pub(crate) async fn read_body(
 
 /// Whether a body has at most `max_bytes` bytes. Without `Content-Length`, the body is read until it ends or exceeds the limit,
 /// and the bytes read are put back.
-#[deprecated = "body_fits"]
-pub(crate) async fn is_within(
+pub(crate) async fn body_fits(
     limits: &Limits,
     max_bytes: usize,
     headers: &HeaderMap,
@@ -171,7 +170,8 @@ fn syntax_error(text: &str, message: &str, span: Span) -> ApiError {
 }
 
 fn diagnostic_error(text: &str, diagnostic: Diagnostic) -> ApiError {
-    ApiError::new(StatusCode::BAD_REQUEST, "syntax", diagnostic.message.clone()).diagnose(text, &[diagnostic])
+    ApiError::new(StatusCode::BAD_REQUEST, "syntax", diagnostic.message.clone())
+        .with_diagnostics(text, &[diagnostic])
 }
 
 /// Converts the 1-based line and byte column of `serde_json` to a byte offset.
@@ -185,14 +185,12 @@ fn byte_offset(text: &str, line: usize, column: usize) -> usize {
 }
 
 /// Bytes as text that the queues can carry, with U+FFFD for all else.
-#[deprecated = "queue_safe_text"]
-pub(crate) fn text(bytes: &[u8]) -> String {
+pub(crate) fn queue_safe_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(FORBIDDEN_CHARACTERS, "\u{fffd}")
 }
 
 /// A header of at most `max_len` visible ASCII characters.
-#[deprecated = "visible_ascii_header"]
-pub(crate) fn token_header(
+pub(crate) fn visible_ascii_header(
     headers: &HeaderMap,
     name: &HeaderName,
     max_len: usize,
@@ -214,7 +212,7 @@ pub(crate) fn token_header(
 /// A header that is an unsigned number of 64 bits.
 pub(crate) fn number_header(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, ApiError> {
     const MAX_U64_DIGITS: usize = 20;
-    let Some(text) = token_header(headers, name, MAX_U64_DIGITS)? else {
+    let Some(text) = visible_ascii_header(headers, name, MAX_U64_DIGITS)? else {
         return Ok(None);
     };
     let number = text
@@ -258,7 +256,7 @@ mod tests {
             let parts = (0..chunks).map(|byte: u8| Ok::<_, std::io::Error>(vec![byte]));
             let mut body = Body::from_stream(stream::iter(parts));
             assert_eq!(
-                is_within(&limits, 2, &headers, &mut body).await.unwrap(),
+                body_fits(&limits, 2, &headers, &mut body).await.unwrap(),
                 chunks <= 2
             );
             assert_eq!(

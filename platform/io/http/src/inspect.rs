@@ -38,7 +38,7 @@ pub(crate) async fn healthz() -> &'static str {
 
 /// `GET /readyz`: checks that gateway and store respond, by looking up a request that does not exist.
 pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, ApiError> {
-    let message = if let Some(reason) = app.handle.closed() {
+    let message = if let Some(reason) = app.handle.closed_reason() {
         reason
     } else if app.handle.gauge().ready {
         match tokio::time::timeout(READINESS_TIMEOUT, app.handle.lookup(PROBE_ID)).await {
@@ -49,21 +49,24 @@ pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, ApiEr
     } else {
         "queue and store have not answered yet".to_owned()
     };
-    Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", message).retry(Duration::from_secs(1)))
+    Err(
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", message)
+            .with_retry_after(Duration::from_secs(1)),
+    )
 }
 
 /// `GET /metrics`.
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
-    app.handle.inner.source.refresh().await;
+    app.handle.inner.status_source.refresh().await;
     let (media_type, page) = tally_listen::exposition(&headers, metrics::page(&app.handle));
     ([(header::CONTENT_TYPE, media_type)], page)
 }
 
 /// `GET /v1/status`.
 pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
-    app.handle.inner.source.refresh().await;
+    app.handle.inner.status_source.refresh().await;
     let gauge = app.handle.gauge();
-    let status = app.handle.inner.source.status();
+    let status = app.handle.inner.status_source.status();
     // Leave out the forecast that some policies get: it is as long as the experiment.
     let config = status.config.map(|mut config| {
         config.scaling.forecast = None;
@@ -89,12 +92,12 @@ pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
 
 /// `GET /v1/sets`.
 pub(crate) async fn sets(State(app): State<App>) -> Json<Vec<SetRecord>> {
-    Json(app.handle.inner.source.sets())
+    Json(app.handle.inner.status_source.sets())
 }
 
 /// `GET /v1/keys`.
 pub(crate) async fn keys(State(app): State<App>) -> Json<PublicKeys> {
-    let source = &app.handle.inner.source;
+    let source = &app.handle.inner.status_source;
     let status = source.status();
     let mut config = status.config.unwrap_or_default();
     // The forecast is as long as the experiment, and verifying a signature does not need it.

@@ -73,15 +73,13 @@ impl Journal {
     }
 
     /// The number the next entry will have.
-    #[deprecated = "next_number"]
-    pub(crate) fn end(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         ring.first + ring.entries.len() as u64
     }
 
     /// Waits for entries at or after `from`, and returns a page of them.
-    #[deprecated = "wait_for_page"]
-    pub(crate) async fn page(&self, from: u64) -> Page {
+    pub(crate) async fn wait_for_page(&self, from: u64) -> Page {
         let mut next = self.next.subscribe();
         // The sender lives in `self`, so waiting cannot fail.
         let _infallible = next.wait_for(|next| *next > from).await;
@@ -113,8 +111,8 @@ mod tests {
         let mut from = 0;
         let mut lost = 0;
         let mut seen = 0;
-        while from < journal.end() {
-            let page = journal.page(from).await;
+        while from < journal.next_number() {
+            let page = journal.wait_for_page(from).await;
             lost += page.lost;
             seen += page.entries.len();
             from = page.first + page.entries.len() as u64;

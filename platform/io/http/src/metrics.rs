@@ -33,9 +33,9 @@ fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(
         text,
         "tally_answers_total{{outcome=\"value\"}} {}",
-        counter_value(&metrics.values)
+        counter_value(&metrics.value_answers)
     )?;
-    for (failure, count) in Failure::ALL.iter().zip(&metrics.failures) {
+    for (failure, count) in Failure::ALL.iter().zip(&metrics.failure_answers) {
         writeln!(
             text,
             "tally_answers_total{{outcome=\"{failure}\"}} {}",
@@ -55,7 +55,7 @@ fn write_latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(text, "# HELP tally_latency_seconds From accepted to stored.")?;
     writeln!(text, "# TYPE tally_latency_seconds histogram")?;
     let mut cumulative = 0;
-    for (index, bucket) in metrics.buckets.iter().enumerate() {
+    for (index, bucket) in metrics.latency_buckets.iter().enumerate() {
         cumulative += counter_value(bucket);
         let bound = LATENCY_BOUNDS
             .get(index)
@@ -65,7 +65,7 @@ fn write_latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
             "tally_latency_seconds_bucket{{le=\"{bound}\"}} {cumulative}"
         )?;
     }
-    let sum = Duration::from_micros(counter_value(&metrics.latency_micros)).as_secs_f64();
+    let sum = Duration::from_micros(counter_value(&metrics.latency_sum_micros)).as_secs_f64();
     writeln!(text, "tally_latency_seconds_count {cumulative}")?;
     writeln!(text, "tally_latency_seconds_sum {sum}")
 }
@@ -107,7 +107,7 @@ fn write_gateway(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result 
         text,
         "tally_active_requests",
         "Requests in a handler.",
-        load(&metrics.active),
+        load(&metrics.active_requests),
     )?;
 
     write_counter(text, "tally_accepted", "Requests accepted.", gauge.accepted)?;
@@ -150,7 +150,7 @@ fn write_gateway(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result 
 }
 
 fn write_layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
-    let status = handle.inner.source.status();
+    let status = handle.inner.status_source.status();
     writeln!(
         text,
         "# HELP tally_queue_depth Messages of a layer.\n# TYPE tally_queue_depth gauge"

@@ -40,26 +40,24 @@ impl ApiError {
 
     /// 503 `unavailable`.
     pub(crate) fn unavailable(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message).retry(Duration::from_secs(1))
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
+            .with_retry_after(Duration::from_secs(1))
     }
 
     /// Sets the time after which the client may retry.
-    #[deprecated = "with_retry_after"]
-    pub(crate) const fn retry(mut self, after: Duration) -> Self {
+    pub(crate) const fn with_retry_after(mut self, after: Duration) -> Self {
         self.retry_after = Some(after);
         self
     }
 
     /// Closes the connection, because the rest of the body was not read.
-    #[deprecated = "closing_connection"]
-    pub(crate) const fn closing(mut self) -> Self {
+    pub(crate) const fn closing_connection(mut self) -> Self {
         self.closes_connection = true;
         self
     }
 
     /// Adds diagnostics with their positions in `text`; lines and columns count from 1, columns in characters.
-    #[deprecated = "with_diagnostics"]
-    pub(crate) fn diagnose(mut self, text: &str, diagnostics: &[Diagnostic]) -> Self {
+    pub(crate) fn with_diagnostics(mut self, text: &str, diagnostics: &[Diagnostic]) -> Self {
         self.diagnostics = diagnostics.iter().map(|d| diagnostic_json(text, d)).collect();
         self
     }

@@ -63,7 +63,8 @@ fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<
     let is_presented = |(name, value): &(String, String)| {
         let mut values = headers.get_all(name.as_str()).iter();
         values.any(|presented| {
-            blake3::hash(input::text(presented.as_bytes()).as_bytes()) == blake3::hash(value.as_bytes())
+            blake3::hash(input::queue_safe_text(presented.as_bytes()).as_bytes())
+                == blake3::hash(value.as_bytes())
         })
     };
     if credentials(&request.headers).all(is_presented) {
@@ -106,14 +107,14 @@ pub(crate) fn unknown_parameter_error(name: &str, known_parameters: &str) -> Api
 
 /// The error for a gateway that is overloaded or has stopped.
 pub(crate) fn gateway_unavailable(handle: &GatewayHandle) -> ApiError {
-    let reason = handle.closed();
+    let reason = handle.closed_reason();
     let reason = reason.as_deref().unwrap_or("the gateway is busy");
     ApiError::unavailable(format!("{reason}; try again with the same Idempotency-Key"))
 }
 
 /// A limit was reached; `message` says which.
 pub(crate) fn busy_error(message: &str, retry_after: Duration) -> ApiError {
-    ApiError::new(StatusCode::TOO_MANY_REQUESTS, "refused_busy", message).retry(retry_after)
+    ApiError::new(StatusCode::TOO_MANY_REQUESTS, "refused_busy", message).with_retry_after(retry_after)
 }
 
 /// Turns the gateway's response to a lookup into an HTTP response.
@@ -143,7 +144,7 @@ pub(crate) fn to_http_response(response: Response, with_certificate: bool) -> Re
             retry_after,
         )),
         Response::Unavailable { retry_after, message } => {
-            Err(ApiError::unavailable(message).retry(retry_after))
+            Err(ApiError::unavailable(message).with_retry_after(retry_after))
         }
         Response::Refused { failure, .. } => Err(ApiError::new(
             StatusCode::BAD_REQUEST,

@@ -112,15 +112,22 @@ struct ActiveRequestGuard<'a>(&'a GatewayHandle);
 
 impl Drop for ActiveRequestGuard<'_> {
     fn drop(&mut self) {
-        self.0.inner.metrics.active.fetch_sub(1, Ordering::AcqRel);
+        self.0
+            .inner
+            .metrics
+            .active_requests
+            .fetch_sub(1, Ordering::AcqRel);
     }
 }
 
 async fn record_metrics(State(app): State<App>, request: Request, next: Next) -> Response {
-    app.handle.inner.metrics.begin();
+    app.handle.inner.metrics.record_request_start();
     let _active = ActiveRequestGuard(&app.handle);
     let response = next.run(request).await.into_response();
-    app.handle.inner.metrics.responded(response.status().as_u16());
+    app.handle
+        .inner
+        .metrics
+        .record_response(response.status().as_u16());
     response
 }
 

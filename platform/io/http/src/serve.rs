@@ -32,8 +32,8 @@ pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl 
         }),
         limits: handle.inner.limits,
         connections: Arc::clone(&handle.inner.connections),
-        refusal: AT_CAP_RESPONSE,
-        ambiguous: ambiguous_length_response,
+        at_cap_response: AT_CAP_RESPONSE,
+        ambiguous_length_response,
         stop,
     };
     tally_listen::serve(listener, listen, shutdown).await;
@@ -42,5 +42,7 @@ pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl 
 /// The response to a request whose body length is ambiguous.
 fn ambiguous_length_response() -> Response<Body> {
     let message = "Content-Length together with Transfer-Encoding, or a pipelined chunked request";
-    ApiError::bad_request(message).closing().into_response()
+    ApiError::bad_request(message)
+        .closing_connection()
+        .into_response()
 }

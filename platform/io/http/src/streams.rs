@@ -121,7 +121,7 @@ pub(crate) async fn observations(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<HttpResponse, ApiError> {
-    let mut from = app.handle.inner.journal.end();
+    let mut from = app.handle.inner.journal.next_number();
     for (name, value) in read::query_parameters(&uri)? {
         match (name.as_str(), value.parse()) {
             ("since", Ok(since)) => from = since,
@@ -145,7 +145,7 @@ pub(crate) async fn observations(
 async fn next_observations(app: &App, from: u64, stop: &CancellationToken) -> Option<(Vec<Event>, u64)> {
     let page = tokio::select! {
         () = stop.cancelled() => return None,
-        page = app.handle.inner.journal.page(from) => page,
+        page = app.handle.inner.journal.wait_for_page(from) => page,
     };
     let mut events = Vec::with_capacity(page.entries.len() + 1);
     if page.lost > 0 {

@@ -34,14 +34,17 @@ pub(crate) async fn submit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<HttpResponse, ApiError> {
-    let idempotency_key = input::token_header(&headers, &IDEMPOTENCY_KEY_HEADER, MAX_KEY_LEN)?;
-    let tag = input::token_header(&headers, &TAG_HEADER, MAX_TAG_LEN)?;
+    let idempotency_key = input::visible_ascii_header(&headers, &IDEMPOTENCY_KEY_HEADER, MAX_KEY_LEN)?;
+    let tag = input::visible_ascii_header(&headers, &TAG_HEADER, MAX_TAG_LEN)?;
     let work_key = input::number_header(&headers, &WORK_KEY_HEADER)?;
     let expression = input::read_expression(&app.handle.inner.limits, &headers, body).await?;
 
     // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
-    let Resolved { versions, wrong_kind } = resolve_functions(&app.handle, &expression).await?;
+    let Resolved {
+        versions,
+        http_only_error: wrong_kind,
+    } = resolve_functions(&app.handle, &expression).await?;
     let response = app
         .handle
         .submit(expression, versions, idempotency_key, tag, work_key, None)
@@ -69,8 +72,7 @@ pub(crate) struct Resolved {
     /// The current version of each function.
     pub(crate) versions: Versions,
     /// The error to give if the gateway refuses; set if the expression calls a function that is deployed for HTTP.
-    #[deprecated = "http_only_error"]
-    pub(crate) wrong_kind: Option<ApiError>,
+    pub(crate) http_only_error: Option<ApiError>,
 }
 
 pub(crate) async fn resolve_functions(handle: &GatewayHandle, text: &str) -> Result<Resolved, ApiError> {
@@ -99,7 +101,7 @@ pub(crate) async fn resolve_functions(handle: &GatewayHandle, text: &str) -> Res
         };
         if function.http {
             let message = format!("`{name}` is deployed for HTTP: send it a request at {PATH_PREFIX}{name}/");
-            resolved.wrong_kind = Some(ApiError::bad_request(message));
+            resolved.http_only_error = Some(ApiError::bad_request(message));
             break;
         }
         resolved.versions.insert(function.name, function.version);
@@ -123,7 +125,7 @@ pub(crate) async fn parse(
         "expression": expression.to_string(),
         "tasks": dag.tasks.iter().map(task_json).collect::<Vec<_>>(),
         "root": operand_json(&dag.root),
-        "work": dag.work(),
+        "work": dag.task_count(),
         "critical_path": dag.critical_path(),
     })))
 }
@@ -159,5 +161,5 @@ pub(crate) fn invalid_expression_error(text: &str, failure: Failure, diagnostics
     let message = diagnostics
         .first()
         .map_or("this is not an expression", |d| d.message.as_str());
-    ApiError::new(status, failure.name(), message).diagnose(text, diagnostics)
+    ApiError::new(status, failure.name(), message).with_diagnostics(text, diagnostics)
 }

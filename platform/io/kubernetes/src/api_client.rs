@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod, Secret, Service};
 use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
-use tally_kubernetes::{Error, Mapped, NodeInfo, in_time, watch_objects};
+use tally_kubernetes::{Error, Mapped, NodeInfo, call_with_timeout, watch_objects};
 
 use crate::Call;
 use crate::deployment::{DeploymentCopy, DeploymentSummary};
@@ -41,8 +41,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails.
-    #[deprecated = "patch_config_map"]
-    pub fn configure<'a>(
+    pub fn patch_config_map<'a>(
         &'a self,
         namespace: &'a str,
         name: &'a str,
@@ -53,7 +52,7 @@ impl ApiClient {
             let patch = Patch::Merge(json!({ "data": data }));
             let parameters = PatchParams::default();
             let request = api.patch(name, &parameters, &patch);
-            in_time(format!("configure {namespace}/{name}"), request)
+            call_with_timeout(format!("configure {namespace}/{name}"), request)
                 .await
                 .map(|_| ())
         })
@@ -81,7 +80,7 @@ impl ApiClient {
 
             let parameters = PatchParams::apply(PLATFORM);
             let request = api.patch(name, &parameters, &patch);
-            in_time(format!("store {namespace}/{name}"), request)
+            call_with_timeout(format!("store {namespace}/{name}"), request)
                 .await
                 .map(drop)
         })
@@ -95,14 +94,15 @@ impl ApiClient {
         Box::pin(async move {
             let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
             let selector = ListParams::default().labels(labels);
-            let list = in_time(format!("list deployments of {namespace}"), api.list(&selector)).await?;
+            let list =
+                call_with_timeout(format!("list deployments of {namespace}"), api.list(&selector)).await?;
             let patch = Patch::Merge(json!({ "spec": { "replicas": pods } }));
             let mut names = Vec::new();
             for deployment in list.items {
                 let name = deployment.name_any();
                 let parameters = PatchParams::default();
                 let request = api.patch_scale(&name, &parameters, &patch);
-                in_time(format!("scale {namespace}/{name}"), request).await?;
+                call_with_timeout(format!("scale {namespace}/{name}"), request).await?;
                 names.push(name);
             }
             Ok(names)
@@ -116,7 +116,7 @@ impl ApiClient {
     pub fn copy_deployment<'a>(&'a self, namespace: &'a str, copy: &'a DeploymentCopy) -> Call<'a, ()> {
         Box::pin(async move {
             let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
-            let original = in_time(
+            let original = call_with_timeout(
                 format!("get {namespace}/{}", copy.original),
                 api.get(&copy.original),
             )
@@ -124,9 +124,9 @@ impl ApiClient {
 
             // Forced, because an autoscaler or an earlier stop has changed the number of pods.
             let parameters = PatchParams::apply(PLATFORM).force();
-            let patch = Patch::Apply(copy.of(original));
+            let patch = Patch::Apply(copy.build_from(original));
             let request = api.patch(&copy.name, &parameters, &patch);
-            in_time(format!("apply {namespace}/{}", copy.name), request)
+            call_with_timeout(format!("apply {namespace}/{}", copy.name), request)
                 .await
                 .map(drop)
         })
@@ -149,7 +149,7 @@ impl ApiClient {
                 grace_period_seconds: grace_seconds,
                 ..DeleteParams::default()
             };
-            match in_time(
+            match call_with_timeout(
                 format!("delete pod {namespace}/{name}"),
                 api.delete(name, &parameters),
             )
@@ -172,7 +172,7 @@ impl ApiClient {
             let parameters = DeleteParams::default().grace_period(0);
             let selector = ListParams::default().labels(labels);
             let request = api.delete_collection(&parameters, &selector);
-            in_time(format!("delete pods of {namespace}"), request)
+            call_with_timeout(format!("delete pods of {namespace}"), request)
                 .await
                 .map(|_| ())
         })
@@ -185,7 +185,7 @@ impl ApiClient {
     pub fn pods<'a>(&'a self, labels: &'a str) -> Call<'a, Vec<PodSummary>> {
         Box::pin(async move {
             let api: Api<KubePod> = Api::all(self.client.clone());
-            let list = in_time(
+            let list = call_with_timeout(
                 "list pods".into(),
                 api.list(&ListParams::default().labels(labels)),
             )
@@ -200,8 +200,7 @@ impl ApiClient {
     }
 
     /// Watches the pods of one namespace matching `labels`.
-    #[deprecated = "watch_pods_in"]
-    pub fn watch_pods_of(&self, namespace: &str, labels: &str) -> Mapped<KubePod, PodSummary> {
+    pub fn watch_pods_in(&self, namespace: &str, labels: &str) -> Mapped<KubePod, PodSummary> {
         watch_objects(Api::namespaced(self.client.clone(), namespace), labels).map(PodSummary::read)
     }
 
@@ -242,7 +241,7 @@ impl ApiClient {
             ..LogParams::default()
         };
         let call = format!("read the log of {namespace}/{pod}");
-        let stream = in_time(call.clone(), api.log_stream(pod, &parameters)).await?;
+        let stream = call_with_timeout(call.clone(), api.log_stream(pod, &parameters)).await?;
         let mut lines = stream.lines().map_err(|error| Error::Call {
             call: call.clone(),
             reason: error.to_string(),
@@ -285,7 +284,7 @@ impl ApiClient {
             let parameters = DeleteParams::background();
             let selector = ListParams::default().labels(labels);
             let request = api.delete_collection(&parameters, &selector);
-            in_time(format!("delete jobs of {namespace}"), request)
+            call_with_timeout(format!("delete jobs of {namespace}"), request)
                 .await
                 .map(|_| ())
         })
@@ -295,11 +294,15 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such map.
-    #[deprecated = "config_map_value"]
-    pub fn setting<'a>(&'a self, namespace: &'a str, map: &'a str, key: &'a str) -> Call<'a, Option<String>> {
+    pub fn config_map_value<'a>(
+        &'a self,
+        namespace: &'a str,
+        map: &'a str,
+        key: &'a str,
+    ) -> Call<'a, Option<String>> {
         Box::pin(async move {
             let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
-            let found = in_time(format!("read config map {namespace}/{map}"), api.get(map)).await?;
+            let found = call_with_timeout(format!("read config map {namespace}/{map}"), api.get(map)).await?;
             Ok(found.data.and_then(|mut data| data.remove(key)))
         })
     }
@@ -308,12 +311,15 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such Deployment.
-    #[deprecated = "deployment_image"]
-    pub fn image<'a>(&'a self, namespace: &'a str, deployment: &'a str) -> Call<'a, Option<String>> {
+    pub fn deployment_image<'a>(
+        &'a self,
+        namespace: &'a str,
+        deployment: &'a str,
+    ) -> Call<'a, Option<String>> {
         Box::pin(async move {
             let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
             let call = format!("read deployment {namespace}/{deployment}");
-            let found = in_time(call, api.get(deployment)).await?;
+            let found = call_with_timeout(call, api.get(deployment)).await?;
             let spec = found.spec.and_then(|spec| spec.template.spec);
             let first = spec.and_then(|spec| spec.containers.into_iter().next());
             Ok(first.and_then(|container| container.image))
@@ -324,8 +330,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or there is no such service.
-    #[deprecated = "service_address"]
-    pub fn service<'a>(
+    pub fn service_address<'a>(
         &'a self,
         namespace: &'a str,
         service: &'a str,
@@ -334,7 +339,10 @@ impl ApiClient {
         Box::pin(async move {
             let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
             let call = format!("read service {namespace}/{service}");
-            let spec = in_time(call, api.get(service)).await?.spec.unwrap_or_default();
+            let spec = call_with_timeout(call, api.get(service))
+                .await?
+                .spec
+                .unwrap_or_default();
             let ip = spec.cluster_ip.and_then(|ip| ip.parse::<IpAddr>().ok());
             let mut ports = spec.ports.into_iter().flatten();
             let named = ports.find(|candidate| candidate.name.as_deref() == Some(port_name));

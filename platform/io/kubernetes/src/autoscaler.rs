@@ -17,7 +17,7 @@ use kube::api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::{DynamicObject, GroupVersionKind, Object};
 use kube::{Api, Client};
 use serde_json::{Value, json};
-use tally_kubernetes::{Mapped, in_time, watch_objects};
+use tally_kubernetes::{Mapped, call_with_timeout, watch_objects};
 use tally_model::Layer;
 
 use crate::Call;
@@ -175,14 +175,11 @@ pub struct AutoscalerSummary {
     /// Its conditions.
     pub conditions: Vec<ConditionSummary>,
     /// When it last changed the number of pods, as the server writes it.
-    #[deprecated = "last_scale_time"]
-    pub last_scale: Option<String>,
+    pub last_scale_time: Option<String>,
     /// Its condition `ScalingActive`: whether it can read its metric; unknown before its first sync.
-    #[deprecated = "is_scaling_active"]
-    pub active: Option<bool>,
+    pub is_scaling_active: Option<bool>,
     /// Reason and message of that condition: `FailedGetExternalMetric: ...`.
-    #[deprecated = "scaling_active_reason"]
-    pub why: String,
+    pub scaling_active_reason: String,
 }
 
 impl AutoscalerSummary {
@@ -209,9 +206,9 @@ impl AutoscalerSummary {
                 .max(0) as u32,
             spec: json!(live.spec),
             metrics: json!(status.and_then(|status| status.current_metrics.as_ref())),
-            last_scale: scaled_at.and_then(|time| json!(time).as_str().map(str::to_owned)),
-            active: scaling_active.map(|condition| condition.status == "True"),
-            why: scaling_active.map_or_else(
+            last_scale_time: scaled_at.and_then(|time| json!(time).as_str().map(str::to_owned)),
+            is_scaling_active: scaling_active.map(|condition| condition.status == "True"),
+            scaling_active_reason: scaling_active.map_or_else(
                 || "it has not synced yet".to_owned(),
                 |condition| format!("{}: {}", condition.reason, condition.message),
             ),
@@ -286,7 +283,7 @@ impl Autoscalers {
             let parameters = PatchParams::apply(FIELD_MANAGER).force();
             let patch = Patch::Apply(&object);
             let request = self.api.patch(name, &parameters, &patch);
-            in_time(format!("apply autoscaler {name}"), request).await
+            call_with_timeout(format!("apply autoscaler {name}"), request).await
         })
     }
 
@@ -295,7 +292,9 @@ impl Autoscalers {
     /// # Errors
     /// If the API call fails.
     pub fn get<'a>(&'a self, name: &'a str) -> Call<'a, Option<Live>> {
-        Box::pin(async move { in_time(format!("get autoscaler {name}"), self.api.get_opt(name)).await })
+        Box::pin(
+            async move { call_with_timeout(format!("get autoscaler {name}"), self.api.get_opt(name)).await },
+        )
     }
 
     /// Watches the platform's autoscalers.
@@ -308,12 +307,11 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If the API call fails.
-    #[deprecated = "oldest_sample_time"]
-    pub fn sampled(&self, layer: Layer) -> Call<'_, Option<String>> {
+    pub fn oldest_sample_time(&self, layer: Layer) -> Call<'_, Option<String>> {
         Box::pin(async move {
             let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={layer}");
             let selector = ListParams::default().labels(&labels);
-            let pods = in_time("list pod metrics".into(), self.pod_metrics.list(&selector)).await?;
+            let pods = call_with_timeout("list pod metrics".into(), self.pod_metrics.list(&selector)).await?;
             // All times have the same format and zone, so the smallest string is the oldest.
             let timestamp = |pod: &DynamicObject| pod.data["timestamp"].as_str().map(str::to_owned);
             Ok(pods.items.iter().filter_map(timestamp).min())
@@ -329,7 +327,7 @@ impl Autoscalers {
             let selector = ListParams::default().labels(&format!("{PART_OF}={PLATFORM}"));
             let parameters = DeleteParams::default();
             let request = self.api.delete_collection(&parameters, &selector);
-            in_time("delete the autoscalers".into(), request)
+            call_with_timeout("delete the autoscalers".into(), request)
                 .await
                 .map(|_| ())
         })

@@ -19,7 +19,7 @@ use kube::runtime::wait::{await_condition, conditions::is_pod_running};
 use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tally_kubernetes::{Error, in_time, watch_objects};
+use tally_kubernetes::{Error, call_with_timeout, watch_objects};
 use tally_model::{Layer, Pod, PodEvent, PodPhase, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster, Failure};
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
@@ -108,7 +108,7 @@ impl Kubernetes {
             return Ok(None);
         };
         let fetch = async {
-            let owner = in_time(
+            let owner = call_with_timeout(
                 format!("get config map {name}"),
                 self.api::<ConfigMap>().get(name),
             )
@@ -132,13 +132,13 @@ impl Kubernetes {
             + Debug,
     {
         let api = self.api::<K>();
-        let created = in_time(
+        let created = call_with_timeout(
             format!("create {kind} {name}"),
             api.create(&PostParams::default(), object),
         )
         .await;
         match created {
-            Err(Error::Exists { .. }) => in_time(format!("get {kind} {name}"), api.get(name)).await,
+            Err(Error::Exists { .. }) => call_with_timeout(format!("get {kind} {name}"), api.get(name)).await,
             result => result,
         }
     }
@@ -149,7 +149,7 @@ impl Kubernetes {
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
         let api = self.api::<K>();
-        match in_time(
+        match call_with_timeout(
             format!("delete {kind} {name}"),
             api.delete(name, &DeleteParams::default()),
         )
@@ -228,7 +228,7 @@ impl Kubernetes {
             {
                 return Ok(pod);
             }
-            let desired = self.settings.template.fill(spec, self.owner().await?);
+            let desired = self.settings.template.member_pod(spec, self.owner().await?);
             // Only the control node is in no set; any layer will do for its turn.
             let layer = spec.node.set().map_or(Layer::Add, |set| set.layer);
             let lock = Arc::clone(self.layer_locks.lock().await.entry(layer).or_default());
@@ -266,7 +266,7 @@ impl Kubernetes {
     fn list_pods_boxed(&self) -> BoxFuture<'_, Result<Vec<Pod>, PortError>> {
         Box::pin(async move {
             let api = self.api::<KubePod>();
-            let list = in_time(
+            let list = call_with_timeout(
                 "list pods".into(),
                 api.list(&ListParams::default().labels(&member_selector())),
             )
@@ -283,7 +283,7 @@ impl Kubernetes {
         Box::pin(async move {
             // The member may be a former spare, whose pod has another name.
             if self.spare_count > 0 {
-                return Ok(self.retire(name).await?);
+                return Ok(self.delete_member_pod(name).await?);
             }
             Ok(self.delete::<KubePod>("pod", name).await?)
         })
@@ -300,15 +300,16 @@ impl Kubernetes {
     fn get_service_boxed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<Service>, PortError>> {
         Box::pin(async move {
             let call = |kind: &str| format!("get {kind} {name}");
-            let found = in_time(call("service"), self.api::<KubeService>().get_opt(name)).await?;
+            let found = call_with_timeout(call("service"), self.api::<KubeService>().get_opt(name)).await?;
             let Some(mut service) = found.as_ref().and_then(service::from_kube) else {
                 return Ok(None);
             };
             // Derive the endpoints from the service's pods: this works on every Kubernetes, and needs no further permission.
             // Endpoints are deprecated since 1.33, and EndpointSlices of the same version do not exist before 1.21.
-            let backends = ListParams::default().labels(&service::selector(service.operation));
-            let pods = in_time(call("pods of service"), self.api::<KubePod>().list(&backends)).await?;
-            service.endpoints = service::addresses(&pods.items, self.settings.port);
+            let backends = ListParams::default().labels(&service::worker_selector(service.operation));
+            let pods =
+                call_with_timeout(call("pods of service"), self.api::<KubePod>().list(&backends)).await?;
+            service.endpoints = service::ready_addresses(&pods.items, self.settings.port);
             Ok(Some(service))
         })
     }
@@ -317,7 +318,8 @@ impl Kubernetes {
         Box::pin(async move {
             let params =
                 ListParams::default().labels(&format!("{PART_OF}={PLATFORM},{COMPONENT}={LOAD_BALANCER}"));
-            let list = in_time("list services".into(), self.api::<KubeService>().list(&params)).await?;
+            let list =
+                call_with_timeout("list services".into(), self.api::<KubeService>().list(&params)).await?;
             let mut services: Vec<Service> = list.items.iter().filter_map(service::from_kube).collect();
             // The listed services have no endpoints yet; getting each one adds them.
             for service in &mut services {

@@ -59,8 +59,7 @@ pub struct DeploymentCopy {
 
 impl DeploymentCopy {
     /// The object to apply, without what the server added to the original's metadata and status.
-    #[deprecated = "build_from"]
-    pub(crate) fn of(&self, original: Deployment) -> Deployment {
+    pub(crate) fn build_from(&self, original: Deployment) -> Deployment {
         let mut labels = original.metadata.labels;
         let mut spec = original.spec.unwrap_or_default();
         let pod_labels = &mut spec.template.metadata.get_or_insert_default().labels;
@@ -136,7 +135,7 @@ mod tests {
             pods: 2,
             cpu_millis: Some(100),
         };
-        let copied = copy.of(serde_json::from_value(original).unwrap());
+        let copied = copy.build_from(serde_json::from_value(original).unwrap());
         assert_eq!(
             serde_json::to_value(copied).unwrap(),
             deployment("fn3", 2, "100m")

@@ -29,15 +29,13 @@ pub struct PodSummary {
     /// It is being deleted, or all of its containers have ended permanently.
     pub gone: bool,
     /// Its container's id at the container runtime, once it was started.
-    #[deprecated = "container_id"]
-    pub container: Option<String>,
+    pub container_id: Option<String>,
     /// Whether its container runs.
     pub running: bool,
     /// How often its container was restarted.
     pub restarts: u32,
     /// How its container last ended: `exit code 137 (Error)`; empty if it never did.
-    #[deprecated = "last_termination"]
-    pub ended: String,
+    pub last_termination: String,
 }
 
 impl PodSummary {
@@ -71,10 +69,10 @@ impl PodSummary {
             ready: container.is_some_and(|container| container.ready) && meta.deletion_timestamp.is_none(),
             gone: meta.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed")),
             // Strips the runtime from `containerd://<id>`.
-            container: id.map(|id| id.rsplit('/').next().unwrap_or(id).to_owned()),
+            container_id: id.map(|id| id.rsplit('/').next().unwrap_or(id).to_owned()),
             running: container.is_some_and(is_running),
             restarts: container.map_or(0, |container| container.restart_count as u32),
-            ended: container.map(last_termination).unwrap_or_default(),
+            last_termination: container.map(last_termination).unwrap_or_default(),
         }
     }
 }
@@ -111,12 +109,12 @@ mod tests {
             }] },
         });
         let fact = PodSummary::read(&serde_json::from_value(pod).unwrap());
-        assert_eq!(fact.container.as_deref(), Some("abc"));
+        assert_eq!(fact.container_id.as_deref(), Some("abc"));
         assert_eq!(
             (fact.running, fact.ready, fact.gone, fact.restarts),
             (true, true, false, 1)
         );
-        assert_eq!(fact.ended, "exit code 137 (Error)");
+        assert_eq!(fact.last_termination, "exit code 137 (Error)");
         assert_eq!(fact.node, None);
         assert_eq!(fact.component, "scheduler");
     }
@@ -125,6 +123,6 @@ mod tests {
     #[test]
     fn an_empty_pod_is_neither_running_nor_gone() {
         let fact = PodSummary::read(&KubePod::default());
-        assert!(!fact.running && !fact.ready && !fact.gone && fact.container.is_none());
+        assert!(!fact.running && !fact.ready && !fact.gone && fact.container_id.is_none());
     }
 }

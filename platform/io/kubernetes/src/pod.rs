@@ -72,8 +72,7 @@ impl Template {
     }
 
     /// Builds a warm spare, which can become a worker or a replica.
-    #[deprecated = "spare_pod"]
-    pub(crate) fn spare(&self, owner: Option<OwnerReference>) -> KubePod {
+    pub(crate) fn spare_pod(&self, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
         // The API server appends a random suffix.
         pod.metadata.name = None;
@@ -99,8 +98,7 @@ impl Template {
     }
 
     /// Builds the pod for `spec`.
-    #[deprecated = "member_pod"]
-    pub(crate) fn fill(&self, spec: &PodSpec, owner: Option<OwnerReference>) -> KubePod {
+    pub(crate) fn member_pod(&self, spec: &PodSpec, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
         let component = component(spec.node);
         pod.metadata.name = Some(spec.name());
@@ -278,7 +276,7 @@ mod tests {
             ..OwnerReference::default()
         };
         let template = Template::parse(&template(), Some("tally:other")).unwrap();
-        let pod = template.fill(&spec(NodeId::Replica(SET_ID, 1)), Some(owner));
+        let pod = template.member_pod(&spec(NodeId::Replica(SET_ID, 1)), Some(owner));
         let pod = serde_json::to_value(pod).unwrap();
         assert_eq!(pod["metadata"]["name"], "add-3-replica-1-2");
         assert_eq!(pod["metadata"]["ownerReferences"][0]["name"], "tally-config");
@@ -315,7 +313,7 @@ mod tests {
         )
         .unwrap();
         for (node, period) in [(NodeId::Worker(SET_ID), 1), (NodeId::Replica(SET_ID, 0), 10)] {
-            let pod = serde_json::to_value(template.fill(&spec(node), None)).unwrap();
+            let pod = serde_json::to_value(template.member_pod(&spec(node), None)).unwrap();
             assert_eq!(
                 pod["spec"]["containers"][0]["readinessProbe"]["periodSeconds"],
                 period
@@ -326,7 +324,7 @@ mod tests {
     #[test]
     fn the_members_of_a_set_prefer_different_nodes() {
         let template = Template::parse(&template(), None).unwrap();
-        let pod = serde_json::to_value(template.fill(&spec(NodeId::Replica(SET_ID, 0)), None)).unwrap();
+        let pod = serde_json::to_value(template.member_pod(&spec(NodeId::Replica(SET_ID, 0)), None)).unwrap();
         let expected = json!([{
             "maxSkew": 1,
             "topologyKey": "kubernetes.io/hostname",
@@ -355,7 +353,7 @@ mod tests {
 
     #[test]
     fn a_spare_is_a_member_once_it_has_the_labels_of_one() {
-        let mut pod = Template::parse(&template(), None).unwrap().spare(None);
+        let mut pod = Template::parse(&template(), None).unwrap().spare_pod(None);
         pod.metadata.name = Some("spare-x".into());
         assert_eq!(read_pod(&pod, 7000), None);
         let spec = spec(NodeId::Worker(SET_ID));
@@ -381,7 +379,7 @@ mod tests {
         let node = NodeId::Worker(SET_ID);
         let filled = Template::parse(&template(), None)
             .unwrap()
-            .fill(&spec(node), None);
+            .member_pod(&spec(node), None);
         let read = |phase: Option<&str>, deleted: bool| {
             let mut pod = serde_json::to_value(&filled).unwrap();
             pod["status"] = json!({ "phase": phase, "podIP": "10.0.0.9" });

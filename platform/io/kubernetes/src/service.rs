@@ -55,14 +55,12 @@ pub(crate) fn from_kube(service: &KubeService) -> Option<Service> {
 }
 
 /// The label selector of the pods behind an operation's service.
-#[deprecated = "worker_selector"]
-pub(crate) fn selector(operation: Layer) -> String {
+pub(crate) fn worker_selector(operation: Layer) -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT}=worker,{OPERATION}={operation}")
 }
 
 /// Host and port of every pod that takes requests.
-#[deprecated = "ready_addresses"]
-pub(crate) fn addresses(pods: &[Pod], port: u16) -> Vec<String> {
+pub(crate) fn ready_addresses(pods: &[Pod], port: u16) -> Vec<String> {
     let ready = pods
         .iter()
         .map(PodSummary::read)
@@ -112,6 +110,6 @@ mod tests {
             pod(Some("10.0.0.4"), true, true),
             pod(None, true, false),
         ];
-        assert_eq!(addresses(&pods, 7000), ["10.0.0.1:7000", "[fd00::2]:7000"]);
+        assert_eq!(ready_addresses(&pods, 7000), ["10.0.0.1:7000", "[fd00::2]:7000"]);
     }
 }

@@ -79,7 +79,7 @@ mod tests {
             Ok(Event::Apply(pod("a", "Running"))),
             Ok(Event::Delete(pod("a", "Running"))),
         ];
-        let mut watch = PodWatch::new(Objects::of(stream::iter(events).boxed()), 7000);
+        let mut watch = PodWatch::new(Objects::from_events(stream::iter(events).boxed()), 7000);
         assert_eq!(Source::next(&mut watch).await, Some(Vec::new()));
         let phase = |events: Option<Vec<PodEvent>>| events.unwrap()[0].pod.phase;
         assert_eq!(phase(Source::next(&mut watch).await), PodPhase::Running);

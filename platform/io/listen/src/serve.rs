@@ -56,11 +56,9 @@ pub struct Listen<S, B> {
     /// Where connections are counted.
     pub connections: Arc<Connections>,
     /// The whole response, head included, for a connection above the cap; it must close the connection.
-    #[deprecated = "at_cap_response"]
-    pub refusal: &'static [u8],
+    pub at_cap_response: &'static [u8],
     /// The response to a request whose length is ambiguous; it must close the connection.
-    #[deprecated = "ambiguous_length_response"]
-    pub ambiguous: fn() -> Response<B>,
+    pub ambiguous_length_response: fn() -> Response<B>,
     /// Cancelled when the server begins to shut down, so that streams can end.
     pub stop: CancellationToken,
 }
@@ -71,8 +69,8 @@ impl<S: Clone, B> Clone for Listen<S, B> {
             service: self.service.clone(),
             limits: self.limits,
             connections: Arc::clone(&self.connections),
-            refusal: self.refusal,
-            ambiguous: self.ambiguous,
+            at_cap_response: self.at_cap_response,
+            ambiguous_length_response: self.ambiguous_length_response,
             stop: self.stop.clone(),
         }
     }
@@ -119,7 +117,7 @@ where
         let Ok(connection_permit) = Arc::clone(&connection_permits).try_acquire_owned() else {
             listen.connections.refused.fetch_add(1, Ordering::Relaxed);
             if let Ok(permit) = Arc::clone(&refusal_permits).try_acquire_owned() {
-                let refusal = listen.refusal;
+                let refusal = listen.at_cap_response;
                 tasks.spawn(async move {
                     refuse(socket, refusal).await;
                     drop(permit);
@@ -180,7 +178,7 @@ where
     let Listen {
         service,
         limits,
-        ambiguous,
+        ambiguous_length_response: ambiguous,
         stop,
         ..
     } = listen;

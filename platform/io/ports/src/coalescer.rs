@@ -26,11 +26,9 @@ pub struct Pacing {
     /// A call waits until this long after the start of the previous one.
     pub interval: Duration,
     /// A call with this many entries waits no longer.
-    #[deprecated = "full_batch"]
-    pub full: usize,
+    pub full_batch: usize,
     /// Whether a client waits for the call. It is then delayed only while entries are frequent and callers overlap.
-    #[deprecated = "delays_a_client"]
-    pub is_awaited: bool,
+    pub delays_a_client: bool,
 }
 
 /// Coalesces calls of one kind. A call takes entries `T`, and returns an `R` for each in the same order, or fails as a whole.
@@ -143,7 +141,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
                     call.clone(),
                 ));
             }
-            if state.entries.len() >= self.pacing.full {
+            if state.entries.len() >= self.pacing.full_batch {
                 state.batch_full.notify_one();
             }
         }
@@ -157,7 +155,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
     /// Until when the next call waits; none if it does not.
     fn next_call_time(&self, state: &State<T, R, E>, now: Instant) -> Option<Instant> {
         let interval = self.pacing.interval;
-        if self.pacing.is_awaited && !state.traffic.expects_more_within(now, interval) {
+        if self.pacing.delays_a_client && !state.traffic.expects_more_within(now, interval) {
             return None;
         }
         let due = state.last_call? + interval;

@@ -18,12 +18,11 @@ pub struct SystemClock {
 impl SystemClock {
     /// Reads the wall clock once.
     pub fn start() -> Self {
-        Self::ahead(0)
+        Self::with_offset_millis(0)
     }
 
     /// Starts a clock that is `millis` ahead of the wall clock; behind, if negative.
-    #[deprecated = "with_offset_millis"]
-    pub fn ahead(millis: i64) -> Self {
+    pub fn with_offset_millis(millis: i64) -> Self {
         let origin_unix_nanos = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .map_or(0, |d| d.as_nanos() as u64);

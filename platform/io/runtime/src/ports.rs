@@ -23,8 +23,7 @@ pub struct Ports<Q, M, C> {
     /// Metadata.
     pub metadata: Arc<M>,
     /// Queues and metadata together, if one service provides both.
-    #[deprecated = "atomic_put_send"]
-    pub joint: Option<Arc<dyn AtomicPutSend>>,
+    pub atomic_put_send: Option<Arc<dyn AtomicPutSend>>,
     /// Pods and services.
     pub cluster: Arc<C>,
 }
@@ -40,7 +39,7 @@ impl<Q, M, C> Clone for Ports<Q, M, C> {
         Self {
             queue: Arc::clone(&self.queue),
             metadata: Arc::clone(&self.metadata),
-            joint: self.joint.clone(),
+            atomic_put_send: self.atomic_put_send.clone(),
             cluster: Arc::clone(&self.cluster),
         }
     }
@@ -267,7 +266,7 @@ async fn put_and_send<Q: Queue, M: MetadataStore, C>(
     ports: &Ports<Q, M, C>,
     entry: Entry,
 ) -> Result<Put, PortError> {
-    if let Some(joint) = &ports.joint {
+    if let Some(joint) = &ports.atomic_put_send {
         let put = joint.put_and_send(entry).await;
         return put.map_err(|error| port_error(&*error));
     }

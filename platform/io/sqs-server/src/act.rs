@@ -22,15 +22,17 @@ impl Call<'_> {
             "DeleteMessage" => run_sync(body, |input| receipts::delete_one(self, input)),
             "DeleteMessageBatch" => run_sync(body, |input| receipts::delete_batch(self, input)),
             "DeleteQueue" => run_async(body, |input| queues::delete(self, input)).await,
-            "GetQueueAttributes" => run_sync(body, |input| queues::attributes(self, input)),
-            "GetQueueUrl" => run_sync(body, |input| queues::url(self, input)),
-            "ListDeadLetterSourceQueues" => run_sync(body, |input| queues::sources(self, input)),
+            "GetQueueAttributes" => run_sync(body, |input| queues::get_attributes(self, input)),
+            "GetQueueUrl" => run_sync(body, |input| queues::get_url(self, input)),
+            "ListDeadLetterSourceQueues" => {
+                run_sync(body, |input| queues::list_dead_letter_sources(self, input))
+            }
             "ListQueues" => run_sync(body, |input| queues::list(self, input)),
             "PurgeQueue" => run_sync(body, |input| queues::purge(self, input)),
             "ReceiveMessage" => run_async(body, |input| messages::receive(self, input)).await,
             "SendMessage" => run_async(body, |input| messages::send_one(self, input)).await,
             "SendMessageBatch" => run_async(body, |input| messages::send_batch(self, input)).await,
-            "SetQueueAttributes" => run_async(body, |input| queues::set(self, input)).await,
+            "SetQueueAttributes" => run_async(body, |input| queues::set_attributes(self, input)).await,
             other => Err(SqsError::new(
                 ErrorKind::UnknownAction,
                 format!("The action {other} is unknown, or not offered by this server."),
@@ -45,7 +47,7 @@ where
     I: DeserializeOwned,
     O: Serialize,
 {
-    to_json(&handler(input::read(body)?)?)
+    to_json(&handler(input::parse_input(body)?)?)
 }
 
 async fn run_async<I, O, F>(body: &[u8], handler: impl FnOnce(I) -> F) -> Result<String, SqsError>
@@ -54,7 +56,7 @@ where
     O: Serialize,
     F: Future<Output = Result<O, SqsError>>,
 {
-    to_json(&handler(input::read(body)?).await?)
+    to_json(&handler(input::parse_input(body)?).await?)
 }
 
 fn to_json(output: &impl Serialize) -> Result<String, SqsError> {

@@ -58,18 +58,15 @@ const REDRIVE: &str = "RedrivePolicy";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RedrivePolicy {
     /// The ARN of the dead-letter queue.
-    #[deprecated = "dead_letter_arn"]
-    pub(crate) target: String,
+    pub(crate) dead_letter_arn: String,
     /// How often a message may be received before it moves there (`maxReceiveCount`).
-    #[deprecated = "max_receives"]
-    pub(crate) receives: u32,
+    pub(crate) max_receives: u32,
 }
 
 impl Attributes {
     /// Parses the attributes that a client sets; `max_bytes` bounds `MaximumMessageSize`. Fails as a whole if
     /// any is invalid.
-    #[deprecated = "parse"]
-    pub(crate) fn read(given: BTreeMap<String, String>, max_bytes: usize) -> Result<Self, SqsError> {
+    pub(crate) fn parse(given: BTreeMap<String, String>, max_bytes: usize) -> Result<Self, SqsError> {
         let mut validated = BTreeMap::new();
         for (name, value) in given {
             let value = match NUMERIC_ATTRIBUTES.iter().find(|attribute| attribute.name == name) {
@@ -82,7 +79,7 @@ impl Attributes {
                     parse_redrive_policy(&value)?;
                     value
                 }
-                None => return Err(unknown(&name)),
+                None => return Err(unknown_attribute(&name)),
             };
             validated.insert(name, value);
         }
@@ -96,10 +93,9 @@ impl Attributes {
     }
 
     /// The first attribute here whose value differs from that of `queue`.
-    #[deprecated = "first_difference"]
-    pub(crate) fn differs_from(&self, queue: &Self, max_bytes: usize) -> Option<&str> {
+    pub(crate) fn first_difference(&self, queue: &Self, max_bytes: usize) -> Option<&str> {
         let differs = |(name, value): &(&String, &String)| {
-            let current = queue.text(name, max_bytes);
+            let current = queue.value_or_default(name, max_bytes);
             // An empty value equals an attribute that is not set.
             current.as_deref() != Some(value.as_str()) && !(value.is_empty() && current.is_none())
         };
@@ -107,8 +103,7 @@ impl Attributes {
     }
 
     /// The value of an attribute as clients see it. A numeric attribute that is not set has its default.
-    #[deprecated = "value_or_default"]
-    pub(crate) fn text(&self, name: &str, max_bytes: usize) -> Option<String> {
+    pub(crate) fn value_or_default(&self, name: &str, max_bytes: usize) -> Option<String> {
         let explicit = self.0.get(name).cloned();
         explicit.or_else(|| {
             let attribute = NUMERIC_ATTRIBUTES
@@ -130,13 +125,12 @@ impl Attributes {
 
     /// The value of a numeric attribute; 0 for any other name.
     pub(crate) fn number(&self, name: &str, max_bytes: usize) -> u64 {
-        let text = self.text(name, max_bytes);
+        let text = self.value_or_default(name, max_bytes);
         text.and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
     /// Where dead letters go.
-    #[deprecated = "redrive_policy"]
-    pub(crate) fn redrive(&self) -> Option<RedrivePolicy> {
+    pub(crate) fn redrive_policy(&self) -> Option<RedrivePolicy> {
         parse_redrive_policy(self.0.get(REDRIVE)?).ok()
     }
 }
@@ -180,14 +174,13 @@ fn parse_redrive_policy(text: &str) -> Result<RedrivePolicy, SqsError> {
         .filter(|count| (1..=1000).contains(count))
         .ok_or_else(|| invalid("maxReceiveCount must be a number between 1 and 1000"))?;
     Ok(RedrivePolicy {
-        target: target.to_owned(),
-        receives: count as u32,
+        dead_letter_arn: target.to_owned(),
+        max_receives: count as u32,
     })
 }
 
 /// An attribute that this server does not keep.
-#[deprecated = "unknown_attribute"]
-pub(crate) fn unknown(name: &str) -> SqsError {
+pub(crate) fn unknown_attribute(name: &str) -> SqsError {
     let message = format!("The attribute {name} is unknown, or not offered by this server.");
     SqsError::new(ErrorKind::InvalidAttributeName, message)
 }
@@ -199,7 +192,7 @@ mod tests {
     const LARGEST: usize = 1 << 20;
 
     fn read(name: &str, value: &str) -> Result<Attributes, SqsError> {
-        Attributes::read(BTreeMap::from([(name.to_owned(), value.to_owned())]), LARGEST)
+        Attributes::parse(BTreeMap::from([(name.to_owned(), value.to_owned())]), LARGEST)
     }
 
     /// The count of a redrive policy may be a number or a string, as at Amazon; the other cases are refused.
@@ -215,12 +208,15 @@ mod tests {
             let policy = format!("{{\"deadLetterTargetArn\":\"arn:x\",\"maxReceiveCount\":{count}}}");
             let receives = read("RedrivePolicy", &policy)
                 .ok()
-                .and_then(|read| read.redrive());
-            assert_eq!(receives.map(|policy| policy.receives), expected, "{count}");
+                .and_then(|read| read.redrive_policy());
+            assert_eq!(receives.map(|policy| policy.max_receives), expected, "{count}");
         }
         assert!(read("RedrivePolicy", "{}").is_err());
         assert!(read("RedrivePolicy", "[").is_err());
-        assert_eq!(read("RedrivePolicy", "").map(|read| read.redrive()), Ok(None));
+        assert_eq!(
+            read("RedrivePolicy", "").map(|read| read.redrive_policy()),
+            Ok(None)
+        );
     }
 
     /// Numbers keep to their ranges, unknown names are refused, defaults are those of SQS.
@@ -259,7 +255,7 @@ mod tests {
         ] {
             let given = read(name, value).expect("it is right");
             assert_eq!(
-                given.differs_from(&queue, LARGEST).is_some(),
+                given.first_difference(&queue, LARGEST).is_some(),
                 differs,
                 "{name} = {value}"
             );

@@ -28,8 +28,7 @@ struct Entry<E> {
 
 impl<E> Batch<E> {
     /// The entries with their ids, which are distinct; a batch that breaks a rule fails as a whole.
-    #[deprecated = "into_checked_entries"]
-    pub(crate) fn entries(self) -> Result<Vec<(String, E)>, SqsError> {
+    pub(crate) fn into_checked_entries(self) -> Result<Vec<(String, E)>, SqsError> {
         let entries = required("Entries", self.entries)?;
         if entries.is_empty() {
             let message = "There should be at least one entry in the request.";
@@ -152,7 +151,7 @@ mod tests {
             (&["a b"], Some("AWS.SimpleQueueService.InvalidBatchEntryId")),
         ] {
             assert_eq!(
-                batch(ids).entries().err().map(|fault| fault.code()),
+                batch(ids).into_checked_entries().err().map(|fault| fault.code()),
                 code,
                 "{ids:?}"
             );

@@ -33,8 +33,7 @@ pub struct ServerConfig {
 
 impl ServerConfig {
     /// The upper limit of [`ServerConfig::message_bytes`]: the store's limit, minus room for attributes.
-    #[deprecated = "MAX_MESSAGE_BYTES"]
-    pub const LARGEST: usize = tally_embedded::BODY_LIMIT - (1 << 20);
+    pub const MAX_MESSAGE_BYTES: usize = tally_embedded::BODY_LIMIT - (1 << 20);
 
     /// A configuration with Amazon's limits, for this address and file.
     pub fn new(listen: SocketAddr, data: impl Into<PathBuf>) -> Self {

@@ -44,8 +44,7 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// Counts an action by its result. Unknown actions are not counted, because clients can make up any number of names.
-    #[deprecated = "count_action"]
-    pub(crate) fn performed(&self, action: &str, fault: Option<&SqsError>) {
+    pub(crate) fn count_action(&self, action: &str, fault: Option<&SqsError>) {
         // An index into `OUTCOMES`.
         let outcome = match fault {
             None => 0,
@@ -58,27 +57,23 @@ impl Metrics {
     }
 
     /// Counts messages that were stored.
-    #[deprecated = "count_sent"]
-    pub(crate) fn sent(&self, count: usize) {
+    pub(crate) fn count_sent(&self, count: usize) {
         self.sent.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Counts messages that were handed out.
-    #[deprecated = "count_received"]
-    pub(crate) fn received(&self, count: usize) {
+    pub(crate) fn count_received(&self, count: usize) {
         self.received.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Counts a receive that is under way, until the value is dropped.
-    #[deprecated = "track_poll"]
-    pub(crate) fn poll(&self) -> PollGuard<'_> {
+    pub(crate) fn track_poll(&self) -> PollGuard<'_> {
         self.polls.fetch_add(1, Ordering::Relaxed);
         PollGuard(&self.polls)
     }
 
     /// Counts messages that were deleted by receipt.
-    #[deprecated = "count_deleted"]
-    pub(crate) fn deleted(&self, count: usize) {
+    pub(crate) fn count_deleted(&self, count: usize) {
         self.deleted.fetch_add(count as u64, Ordering::Relaxed);
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn of_attributes(attributes: &BTreeMap<String, Attribute>) -> Option<
             }
             None => {
                 hash.update([BINARY_MARKER]);
-                hash_with_length(&mut hash, &attribute.binary().unwrap_or_default());
+                hash_with_length(&mut hash, &attribute.decode_binary().unwrap_or_default());
             }
         }
     }

@@ -23,15 +23,13 @@ pub(crate) struct Attribute {
 
 impl Attribute {
     /// The bytes of a binary value; `None` if it has none, or if it is not Base64.
-    #[deprecated = "decode_binary"]
-    pub(crate) fn binary(&self) -> Option<Vec<u8>> {
+    pub(crate) fn decode_binary(&self) -> Option<Vec<u8>> {
         STANDARD.decode(self.binary_value.as_ref()?).ok()
     }
 
     /// What it counts towards the size of a message, without its name.
-    #[deprecated = "size_bytes"]
-    pub(crate) fn bytes(&self) -> usize {
-        let binary = self.binary().map_or(0, |bytes| bytes.len());
+    pub(crate) fn size_bytes(&self) -> usize {
+        let binary = self.decode_binary().map_or(0, |bytes| bytes.len());
         self.data_type.len() + self.string_value.as_ref().map_or(0, String::len) + binary
     }
 }
@@ -55,7 +53,7 @@ impl Envelope {
     pub(crate) fn new(queue: QueueId, attributes: BTreeMap<String, Attribute>) -> Self {
         Self {
             id: uuid(rand::random()),
-            sent: now(),
+            sent: unix_millis(),
             queue: Some(queue.0),
             attributes,
         }
@@ -78,8 +76,7 @@ impl Envelope {
 }
 
 /// Milliseconds of Unix time.
-#[deprecated = "unix_millis"]
-pub(crate) fn now() -> u64 {
+pub(crate) fn unix_millis() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }

@@ -88,8 +88,7 @@ impl SqsError {
     }
 
     /// The header `x-amzn-query-error`.
-    #[deprecated = "query_error_header"]
-    pub(crate) fn query_error(&self) -> String {
+    pub(crate) fn query_error_header(&self) -> String {
         let party = if self.is_sender_fault() {
             "Sender"
         } else {

@@ -53,8 +53,7 @@ impl App {
     }
 
     /// A copy that serves only probes and metrics.
-    #[deprecated = "probes_only"]
-    pub(crate) fn probes(&self) -> Self {
+    pub(crate) fn probes_only(&self) -> Self {
         Self {
             serves_actions: false,
             ..self.clone()
@@ -127,7 +126,7 @@ impl App {
             host: host.unwrap_or("localhost"),
         };
         let result = call.perform(action, &body.to_bytes()).await;
-        self.service.metrics.performed(action, result.as_ref().err());
+        self.service.metrics.count_action(action, result.as_ref().err());
         match result {
             Ok(json) => respond(StatusCode::OK, JSON, json),
             Err(fault) => error_response(&fault),
@@ -194,7 +193,7 @@ fn respond(status: StatusCode, content_type: &'static str, body: impl Into<Bytes
 
 fn error_response(fault: &SqsError) -> HttpResponse {
     let mut response = respond(fault.status(), JSON, fault.body());
-    if let Ok(code) = HeaderValue::from_str(&fault.query_error()) {
+    if let Ok(code) = HeaderValue::from_str(&fault.query_error_header()) {
         response.headers_mut().insert("x-amzn-query-error", code);
     }
     response

@@ -8,8 +8,7 @@ use serde::{Deserialize, Deserializer};
 use crate::fault::{ErrorKind, SqsError};
 
 /// The input of an action. Unknown fields are ignored, as Amazon does: SDKs are newer than servers.
-#[deprecated = "parse_input"]
-pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
+pub(crate) fn parse_input<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
     // A request without a body means one without parameters.
     let body = if body.is_empty() { b"{}" } else { body };
     serde_json::from_slice(body).map_err(|error| {

@@ -10,7 +10,7 @@ use tally_ports::MetadataStore;
 use tokio::sync::Mutex;
 
 use crate::attributes::Attributes;
-use crate::envelope::now;
+use crate::envelope::unix_millis;
 use crate::fault::{ErrorKind, SqsError};
 
 /// The prefix of every queue's key.
@@ -100,13 +100,12 @@ impl Registry {
     }
 
     /// Names of the queues whose dead letters go to this one.
-    #[deprecated = "dead_letter_sources"]
-    pub(crate) fn sources(&self, arn: &str) -> Vec<String> {
+    pub(crate) fn dead_letter_sources(&self, arn: &str) -> Vec<String> {
         let is_source = |entry: &Entry| {
             entry
                 .attributes
-                .redrive()
-                .is_some_and(|policy| policy.target == arn)
+                .redrive_policy()
+                .is_some_and(|policy| policy.dead_letter_arn == arn)
         };
         self.read(|queues| {
             let sources = queues.iter().filter(|(_, entry)| is_source(entry));
@@ -122,9 +121,9 @@ impl Registry {
             // Redrive policies may form a cycle, so the walk takes at most one step per queue.
             for _ in 0..queues.len() {
                 let (name, entry) = queues.iter().find(|(_, entry)| entry.id() == current)?;
-                let policy = entry.attributes.redrive()?;
-                total_receives += policy.receives;
-                current = queues.get(name_of_arn(&policy.target))?.id();
+                let policy = entry.attributes.redrive_policy()?;
+                total_receives += policy.max_receives;
+                current = queues.get(name_of_arn(&policy.dead_letter_arn))?.id();
                 if current == to {
                     return Some((name.clone(), total_receives));
                 }
@@ -144,7 +143,7 @@ impl Registry {
         let _guard = self.update_lock.lock().await;
         self.check_dead_letter_queue(&given)?;
         if let Ok(entry) = self.get(name) {
-            return match given.differs_from(&entry.attributes, max_bytes) {
+            return match given.first_difference(&entry.attributes, max_bytes) {
                 None => Ok(()),
                 Some(attribute) => Err(SqsError::new(
                     ErrorKind::NameExists,
@@ -163,21 +162,25 @@ impl Registry {
         attributes.merge(given);
         let entry = Entry {
             id: allocate_id(store).await?,
-            created: now() / 1000,
-            modified: now() / 1000,
+            created: unix_millis() / 1000,
+            modified: unix_millis() / 1000,
             attributes,
         };
         self.put(store, name, entry).await
     }
 
     /// Sets attributes of a queue.
-    #[deprecated = "set_attributes"]
-    pub(crate) async fn set(&self, store: &Embedded, name: &str, given: Attributes) -> Result<(), SqsError> {
+    pub(crate) async fn set_attributes(
+        &self,
+        store: &Embedded,
+        name: &str,
+        given: Attributes,
+    ) -> Result<(), SqsError> {
         let _guard = self.update_lock.lock().await;
         let mut entry = self.get(name)?;
         self.check_dead_letter_queue(&given)?;
         entry.attributes.merge(given);
-        entry.modified = now() / 1000;
+        entry.modified = unix_millis() / 1000;
         self.put(store, name, entry).await
     }
 
@@ -206,11 +209,11 @@ impl Registry {
 
     /// A dead-letter queue must exist when it is named.
     fn check_dead_letter_queue(&self, given: &Attributes) -> Result<(), SqsError> {
-        match given.redrive() {
-            Some(policy) if self.get(name_of_arn(&policy.target)).is_err() => {
+        match given.redrive_policy() {
+            Some(policy) if self.get(name_of_arn(&policy.dead_letter_arn)).is_err() => {
                 let message = format!(
                     "Value {} for parameter RedrivePolicy is invalid. Reason: Dead letter target does not exist.",
-                    policy.target
+                    policy.dead_letter_arn
                 );
                 Err(SqsError::new(ErrorKind::InvalidParameter, message))
             }
@@ -222,11 +225,11 @@ impl Registry {
     fn apply_policies(&self, store: &Embedded) {
         self.read(|queues| {
             for entry in queues.values() {
-                let redrive = entry.attributes.redrive().and_then(|policy| {
-                    let target = queues.get(name_of_arn(&policy.target))?;
+                let redrive = entry.attributes.redrive_policy().and_then(|policy| {
+                    let target = queues.get(name_of_arn(&policy.dead_letter_arn))?;
                     Some(Redrive {
                         to: target.id(),
-                        receives: policy.receives,
+                        receives: policy.max_receives,
                     })
                 });
                 // The second argument, the size limit, does not affect this attribute.

@@ -58,11 +58,11 @@ impl Server {
     /// # Errors
     /// [`Error`], with its remedy.
     pub async fn bind(config: ServerConfig) -> Result<Self, Error> {
-        if !(1024..=ServerConfig::LARGEST).contains(&config.message_bytes) {
+        if !(1024..=ServerConfig::MAX_MESSAGE_BYTES).contains(&config.message_bytes) {
             return Err(Error::Config(format!(
                 "a message limit of {} bytes is not between 1024 and {}",
                 config.message_bytes,
-                ServerConfig::LARGEST
+                ServerConfig::MAX_MESSAGE_BYTES
             )));
         }
         // The store's built-in queues stay empty: this server uses only queues that clients create.
@@ -106,7 +106,7 @@ impl Server {
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
         let service = Arc::clone(&self.app.service);
         let stop = service.stop.clone();
-        let probes = self.app.probes();
+        let probes = self.app.probes_only();
         let serve_actions = tally_listen::serve(self.listener, listen_config(self.app), stop.cancelled());
         let serve_probes = async {
             if let Some(listener) = self.health {
@@ -138,8 +138,8 @@ fn listen_config(app: App) -> Listen<App, http_body_util::Full<bytes::Bytes>> {
         service: app,
         limits: service.config.limits,
         connections: Arc::clone(&service.metrics.connections),
-        refusal: TOO_MANY_CONNECTIONS,
-        ambiguous,
+        at_cap_response: TOO_MANY_CONNECTIONS,
+        ambiguous_length_response: ambiguous,
         stop: service.stop.clone(),
     }
 }

@@ -35,8 +35,7 @@ pub(crate) struct Call<'a> {
 impl Call<'_> {
     /// The name and registry entry of the queue that a URL refers to. Only the last path segment matters, because
     /// the host depends on how the client reached the server.
-    #[deprecated = "find_queue"]
-    pub(crate) fn queue(self, url: Option<&str>) -> Result<(String, Entry), SqsError> {
+    pub(crate) fn find_queue(self, url: Option<&str>) -> Result<(String, Entry), SqsError> {
         let url = required("QueueUrl", url)?;
         let name = url.trim_end_matches('/').rsplit('/').next().unwrap_or(url);
         Ok((name.to_owned(), self.service.registry.get(name)?))

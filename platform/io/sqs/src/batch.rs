@@ -67,8 +67,7 @@ pub(crate) struct FailedEntry {
 }
 
 /// The entries that failed. An entry that is missing from the response counts as failed.
-#[deprecated = "failed_entries"]
-pub(crate) fn failures<'a>(
+pub(crate) fn failed_entries<'a>(
     attempted: &[usize],
     succeeded: impl IntoIterator<Item = &'a str>,
     failed: &[BatchResultErrorEntry],
@@ -212,7 +211,7 @@ mod tests {
             entry("1", "AWS.SimpleQueueService.InternalError", false),
             entry("2", "InvalidMessageContents", true),
         ];
-        let found = failures(&[0, 1, 2, 3], ["0"], &reported);
+        let found = failed_entries(&[0, 1, 2, 3], ["0"], &reported);
         let summary: Vec<_> = found
             .iter()
             .map(|one| (one.index, one.code.as_str(), one.retryable))

@@ -106,8 +106,7 @@ impl Error {
 
     /// A call that failed as a whole. Lost connections and time-outs are transient, and so is an error that the
     /// service reports as its own fault.
-    #[deprecated = "from_sdk"]
-    pub(crate) fn call<E>(call: &'static str, queue: &str, error: &SdkError<E, HttpResponse>) -> Self
+    pub(crate) fn from_sdk<E>(call: &'static str, queue: &str, error: &SdkError<E, HttpResponse>) -> Self
     where
         E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
     {

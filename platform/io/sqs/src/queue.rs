@@ -31,7 +31,7 @@ async fn fetch_depth(sqs: &Inner, queue: QueueName) -> Result<Depth, Error> {
         .attribute_names(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)
         .send()
         .await;
-    let response = response.map_err(|error| sqs.failed("GetQueueAttributes", queue, &error))?;
+    let response = response.map_err(|error| sqs.call_error("GetQueueAttributes", queue, &error))?;
     let empty = HashMap::new();
     let attributes = response.attributes().unwrap_or(&empty);
     let count = |attribute: QueueAttributeName| {
@@ -75,7 +75,7 @@ impl Queue for Sqs {
             .config_override(Config::builder().timeout_config(timeouts))
             .send()
             .await;
-        let response = response.map_err(|error| self.0.failed("ReceiveMessage", queue, &error))?;
+        let response = response.map_err(|error| self.0.call_error("ReceiveMessage", queue, &error))?;
         Ok(response
             .messages
             .unwrap_or_default()

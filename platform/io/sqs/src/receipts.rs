@@ -9,7 +9,7 @@ use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry, DeleteMessage
 use tally_model::{QueueName, Receipt};
 
 use crate::Error;
-use crate::batch::{FailedEntry, entries_error, failures, in_batches, retry_failed, split_batches};
+use crate::batch::{FailedEntry, entries_error, failed_entries, in_batches, retry_failed, split_batches};
 use crate::error::strip_namespace;
 use crate::sqs::Inner;
 
@@ -115,9 +115,10 @@ async fn delete(
         call = call.entries(entry.build().map_err(|error| Error::Config(error.to_string()))?);
     }
     let response = call.send().await;
-    let response = response.map_err(|error| sqs.failed(ReceiptAction::Delete.api_name(), queue, &error))?;
+    let response =
+        response.map_err(|error| sqs.call_error(ReceiptAction::Delete.api_name(), queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
-    Ok(failures(&pending, succeeded, response.failed()))
+    Ok(failed_entries(&pending, succeeded, response.failed()))
 }
 
 /// Makes one call for the receipts at the `pending` indices, and returns the entries that failed.
@@ -141,9 +142,9 @@ async fn extend(
     }
     let response = call.send().await;
     let response =
-        response.map_err(|error| sqs.failed(ReceiptAction::Extend(seconds).api_name(), queue, &error))?;
+        response.map_err(|error| sqs.call_error(ReceiptAction::Extend(seconds).api_name(), queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
-    Ok(failures(&pending, succeeded, response.failed()))
+    Ok(failed_entries(&pending, succeeded, response.failed()))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use aws_sdk_sqs::types::SendMessageBatchRequestEntry;
 use tally_model::QueueName;
 
 use crate::Error;
-use crate::batch::{FailedEntry, entries_error, failures, in_batches, retry_failed, split_batches};
+use crate::batch::{FailedEntry, entries_error, failed_entries, in_batches, retry_failed, split_batches};
 use crate::sqs::Inner;
 
 const API_NAME: &str = "SendMessageBatch";
@@ -67,7 +67,7 @@ async fn send_batch(
         call = call.entries(entry);
     }
     let response = call.send().await;
-    let response = response.map_err(|error| sqs.failed(API_NAME, queue, &error))?;
+    let response = response.map_err(|error| sqs.call_error(API_NAME, queue, &error))?;
     let succeeded = response.successful().iter().map(|entry| entry.id());
-    Ok(failures(&pending, succeeded, response.failed()))
+    Ok(failed_entries(&pending, succeeded, response.failed()))
 }

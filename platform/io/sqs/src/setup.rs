@@ -20,8 +20,7 @@ pub(crate) const PROPAGATION_TIME: Duration = Duration::from_mins(1);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The URL of every queue, by [`QueueName::index`].
-#[deprecated = "find_or_create_queues"]
-pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<String>, Error> {
+pub(crate) async fn find_or_create_queues(client: &Client, config: &SqsConfig) -> Result<Vec<String>, Error> {
     if !config.create {
         return try_join_all(QueueName::ALL.map(|queue| find_url(client, config.name(queue)))).await;
     }
@@ -56,7 +55,7 @@ async fn retry_while_missing<T>(mut fetch: impl AsyncFnMut() -> Result<T, Error>
 
 async fn find_url(client: &Client, name: String) -> Result<String, Error> {
     let found = client.get_queue_url().queue_name(&name).send().await;
-    let found = found.map_err(|error| Error::call("GetQueueUrl", &name, &error))?;
+    let found = found.map_err(|error| Error::from_sdk("GetQueueUrl", &name, &error))?;
     found
         .queue_url
         .ok_or_else(|| missing_field("GetQueueUrl", &name, "QueueUrl"))
@@ -83,7 +82,7 @@ async fn create(
                 .queue_url
                 .ok_or_else(|| missing_field("CreateQueue", &name, "QueueUrl"));
         }
-        Err(error) => Error::call("CreateQueue", &name, &error),
+        Err(error) => Error::from_sdk("CreateQueue", &name, &error),
     };
     // "A queue already exists with the same name and a different value for attribute ..."
     let exists_with_other_attributes = error
@@ -97,7 +96,7 @@ async fn create(
     retry_while_missing(async || {
         let request = client.set_queue_attributes().queue_url(&url);
         let response = request.set_attributes(Some(desired.clone())).send().await;
-        response.map_err(|error| Error::call("SetQueueAttributes", &name, &error))
+        response.map_err(|error| Error::from_sdk("SetQueueAttributes", &name, &error))
     })
     .await?;
     Ok(url)
@@ -135,7 +134,7 @@ async fn fetch_arn(client: &Client, name: &str, url: &str) -> Result<String, Err
         .attribute_names(QueueAttributeName::QueueArn)
         .send()
         .await;
-    let response = response.map_err(|error| Error::call("GetQueueAttributes", name, &error))?;
+    let response = response.map_err(|error| Error::from_sdk("GetQueueAttributes", name, &error))?;
     response
         .attributes()
         .and_then(|attributes| attributes.get(&QueueAttributeName::QueueArn))
@@ -148,7 +147,7 @@ pub(crate) async fn remove(client: &Client, name: &str, url: &str) -> Result<(),
     match client.delete_queue().queue_url(url).send().await {
         Ok(_) => Ok(()),
         Err(error) => {
-            let error = Error::call("DeleteQueue", name, &error);
+            let error = Error::from_sdk("DeleteQueue", name, &error);
             if error.is_missing_queue() {
                 Ok(())
             } else {

@@ -17,15 +17,15 @@ use crate::{Error, SqsConfig, connect, setup};
 /// How sends are combined into shared calls.
 const SEND_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
-    full: MAX_ENTRIES,
-    is_awaited: true,
+    full_batch: MAX_ENTRIES,
+    delays_a_client: true,
 };
 /// Deletes wait up to a tenth of the shortest lease to share a call. If the process dies meanwhile, the messages are
 /// delivered again.
 const DELETE_PACING: Pacing = Pacing {
     interval: Duration::from_millis(100),
-    full: MAX_ENTRIES,
-    is_awaited: false,
+    full_batch: MAX_ENTRIES,
+    delays_a_client: false,
 };
 
 /// The queues of one platform at an SQS service. Clones share connections.
@@ -56,7 +56,7 @@ impl Sqs {
     pub async fn connect(config: SqsConfig) -> Result<Self, Error> {
         config.check()?;
         let client = connect::client(&config)?;
-        let urls = setup::urls(&client, &config).await?;
+        let urls = setup::find_or_create_queues(&client, &config).await?;
         let names = QueueName::ALL.iter().map(|&queue| config.name(queue)).collect();
         Ok(Self(Arc::new(Inner {
             client,
@@ -94,8 +94,7 @@ impl Inner {
     }
 
     /// The error of a call on a queue. A new queue takes time to propagate, so a missing queue is transient at first.
-    #[deprecated = "call_error"]
-    pub(crate) fn failed<E>(
+    pub(crate) fn call_error<E>(
         &self,
         call: &'static str,
         queue: QueueName,
@@ -104,7 +103,7 @@ impl Inner {
     where
         E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
     {
-        let error = Error::call(call, self.name(queue), error);
+        let error = Error::from_sdk(call, self.name(queue), error);
         let may_be_propagating = self.config.create && self.connected_at.elapsed() < setup::PROPAGATION_TIME;
         if may_be_propagating && error.is_missing_queue() {
             error.into_transient()

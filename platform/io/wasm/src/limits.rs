@@ -6,13 +6,11 @@ use wasmi::ResourceLimiter;
 use wasmi::errors::{LimiterError, MemoryError, TableError};
 
 /// The fuel of a call. The engine charges about one unit for each instruction.
-#[deprecated = "FUEL_PER_CALL"]
-pub(crate) const FUEL: u64 = 1_000_000_000;
+pub(crate) const FUEL_PER_CALL: u64 = 1_000_000_000;
 /// The fuel of a brief call, which is one by `Program::call_briefly`.
-pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
+pub(crate) const BRIEF_FUEL: u64 = FUEL_PER_CALL / 25;
 /// The CPU time of a brief call.
-#[deprecated = "BRIEF_CPU_TIME"]
-pub(crate) const BRIEF_TIME: Duration = Duration::from_millis(500);
+pub(crate) const BRIEF_CPU_TIME: Duration = Duration::from_millis(500);
 /// A call's wall-clock limit, as a multiple of its CPU time limit. On a crowded machine the scheduler would otherwise
 /// consider the worker and its replicas unresponsive and replace them, and the call would start over for ever.
 pub(crate) const WALL_TIME_PER_CPU_TIME: u32 = 4;

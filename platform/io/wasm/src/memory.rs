@@ -6,13 +6,15 @@ pub(crate) struct OutOfBounds;
 pub(crate) struct Memory<'a> {
     bytes: &'a mut [u8],
     /// Bytes read or written so far.
-    #[deprecated = "bytes_touched"]
-    pub(crate) touched: u64,
+    pub(crate) bytes_touched: u64,
 }
 
 impl<'a> Memory<'a> {
     pub(crate) const fn new(bytes: &'a mut [u8]) -> Self {
-        Self { bytes, touched: 0 }
+        Self {
+            bytes,
+            bytes_touched: 0,
+        }
     }
 
     pub(crate) fn slice(&mut self, address: usize, length: usize) -> Result<&mut [u8], OutOfBounds> {
@@ -20,13 +22,12 @@ impl<'a> Memory<'a> {
             .bytes
             .get_mut(address..address.saturating_add(length))
             .ok_or(OutOfBounds)?;
-        self.touched += length as u64;
+        self.bytes_touched += length as u64;
         Ok(slice)
     }
 
     /// Reads an unsigned little-endian integer of `width` bytes, at most 8.
-    #[deprecated = "read_uint"]
-    pub(crate) fn read(&mut self, address: usize, width: usize) -> Result<u64, OutOfBounds> {
+    pub(crate) fn read_uint(&mut self, address: usize, width: usize) -> Result<u64, OutOfBounds> {
         let mut bytes = [0; 8];
         bytes[..width].copy_from_slice(self.slice(address, width)?);
         Ok(u64::from_le_bytes(bytes))
@@ -43,8 +44,7 @@ impl<'a> Memory<'a> {
     }
 
     /// The address and length in one element of an array of `iovec`.
-    #[deprecated = "read_iovec"]
-    pub(crate) fn buffer(
+    pub(crate) fn read_iovec(
         &mut self,
         array_address: usize,
         index: usize,
@@ -52,8 +52,8 @@ impl<'a> Memory<'a> {
         // An `iovec` is a 4-byte address followed by a 4-byte length.
         let element = array_address + 8 * index;
         Ok((
-            self.read(element, 4)? as usize,
-            self.read(element + 4, 4)? as usize,
+            self.read_uint(element, 4)? as usize,
+            self.read_uint(element + 4, 4)? as usize,
         ))
     }
 }

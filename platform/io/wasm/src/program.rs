@@ -17,13 +17,13 @@ use wasmi::{
 
 use crate::cgi::parse_response;
 use crate::limits::{
-    BRIEF_FUEL, BRIEF_TIME, BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL, Limiter,
-    MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, START_SECTION_FUEL,
+    BRIEF_CPU_TIME, BRIEF_FUEL, BYTES_COPIED_PER_FUEL, FUEL_PER_CALL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL,
+    Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, START_SECTION_FUEL,
     WALL_TIME_PER_CPU_TIME,
 };
 use crate::memory::Memory;
 use crate::variables::{MODULE_HEADER, mask_values, variables_of};
-use crate::wasi::{Parameters, Process, Stop, Syscall, syscall};
+use crate::wasi::{Parameters, Process, Stop, Syscall, find_syscall};
 
 const WASI_MODULE: &str = "wasi_snapshot_preview1";
 const PAGE_BYTES: usize = 64 << 10;
@@ -135,13 +135,13 @@ impl Program {
     /// # Errors
     /// If the host failed, so that another replica could come to another result.
     pub fn call(&self, call: &Call, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
-        self.run(call, FUEL, cpu_time)
+        self.run(call, FUEL_PER_CALL, cpu_time)
     }
 
     /// The result of [`Self::call`], if that takes only a small part of its fuel and time. A guest cannot tell the
     /// difference.
     pub fn call_briefly(&self, call: &Call) -> Option<Completion> {
-        let completion = self.run(call, BRIEF_FUEL, BRIEF_TIME).ok()?;
+        let completion = self.run(call, BRIEF_FUEL, BRIEF_CPU_TIME).ok()?;
         let is_unfinished = matches!(
             completion.outcome.value(),
             Err(Failure::OutOfFuel | Failure::Deadline)
@@ -287,7 +287,7 @@ fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
             )));
         };
 
-        let syscall = syscall(import.name());
+        let syscall = find_syscall(import.name());
         linker
             .func_new(
                 WASI_MODULE,
@@ -319,7 +319,7 @@ fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) 
     let mut memory = Memory::new(bytes);
     let result = syscall(&mut guest.process, &mut memory, parameters);
 
-    let cost = FUEL_PER_SYSCALL + memory.touched;
+    let cost = FUEL_PER_SYSCALL + memory.bytes_touched;
     let fuel = caller.get_fuel()?;
     // The cost is paid from the store's fuel first, and the rest from the reserve.
     let shortfall = cost.saturating_sub(fuel);
@@ -351,7 +351,10 @@ fn failure_and_cause(error: &Error) -> (Failure, String) {
     match error.as_trap_code() {
         Some(TrapCode::OutOfFuel) => (
             Failure::OutOfFuel,
-            format!("ran for more than {} million instructions", FUEL / 1_000_000),
+            format!(
+                "ran for more than {} million instructions",
+                FUEL_PER_CALL / 1_000_000
+            ),
         ),
         Some(trap) => (Failure::Trap, format!("trapped: {trap}")),
         // The engine's own message may name handles, which differ between replicas.

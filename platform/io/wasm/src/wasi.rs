@@ -59,8 +59,7 @@ pub(crate) type Parameters = [usize; 4];
 pub(crate) type Syscall = fn(&mut Process, &mut Memory<'_>, Parameters) -> Result<(), Stop>;
 
 /// The implementation of an import. A guest may import anything of WASI, and gets an error from what is not supported.
-#[deprecated = "find_syscall"]
-pub(crate) fn syscall(name: &str) -> Syscall {
+pub(crate) fn find_syscall(name: &str) -> Syscall {
     match name {
         "args_sizes_get" => |process, memory, parameters| write_sizes(&process.argv, memory, parameters),
         "args_get" => |process, memory, parameters| write_strings(&process.argv, memory, parameters),
@@ -224,7 +223,7 @@ impl Process {
 
         let start = self.stdin_position;
         for index in 0..count.min(MAX_ELEMENTS) {
-            let (address, capacity) = memory.buffer(iovecs_address, index)?;
+            let (address, capacity) = memory.read_iovec(iovecs_address, index)?;
             let end = self.stdin.len().min(self.stdin_position + capacity);
             memory.write(address, &self.stdin[self.stdin_position..end])?;
             self.stdin_position = end;
@@ -246,7 +245,7 @@ impl Process {
 
         let mut written = 0;
         for index in 0..count.min(MAX_ELEMENTS) {
-            let (address, length) = memory.buffer(iovecs_address, index)?;
+            let (address, length) = memory.read_iovec(iovecs_address, index)?;
             let kept = length.min(limit - stream.len());
             stream.extend_from_slice(&memory.slice(address, length)?[..kept]);
             // Excess standard error is just dropped, but truncated output would be a wrong result.
@@ -309,17 +308,17 @@ impl Process {
         const CLOCK: u64 = 0;
         // Offsets in a subscription: user data 0, kind 8, file descriptor 16, timeout 24, flags 40.
         // Offsets in an event: user data 0, kind 10.
-        let kind = memory.read(subscription + 8, 1)?;
+        let kind = memory.read_uint(subscription + 8, 1)?;
         let mut event = [0; EVENT_BYTES];
         event[..8].copy_from_slice(memory.slice(subscription, 8)?);
         event[10] = kind as u8;
 
         if kind != CLOCK {
-            self.check_open(memory.read(subscription + 16, 4)? as usize)?;
+            self.check_open(memory.read_uint(subscription + 16, 4)? as usize)?;
             return Ok((self.now, event));
         }
-        let timeout = memory.read(subscription + 24, 8)?;
-        let is_absolute = memory.read(subscription + 40, 2)? & 1 == 1;
+        let timeout = memory.read_uint(subscription + 24, 8)?;
+        let is_absolute = memory.read_uint(subscription + 40, 2)? & 1 == 1;
         let due = if is_absolute {
             timeout.max(self.now)
         } else {

@@ -10,8 +10,7 @@ use crate::error::Error;
 use crate::proto;
 
 /// The headers are encoded as one string of `name:value` lines.
-#[deprecated = "encode_response"]
-pub(crate) fn response(response: &HttpResponse) -> proto::HttpResponse {
+pub(crate) fn encode_response(response: &HttpResponse) -> proto::HttpResponse {
     let headers = response.headers.iter();
     proto::HttpResponse {
         status: u32::from(response.status),
@@ -23,8 +22,7 @@ pub(crate) fn response(response: &HttpResponse) -> proto::HttpResponse {
 }
 
 /// Returns `None` if there is neither a response nor a log.
-#[deprecated = "decode_output"]
-pub(crate) fn to_output(
+pub(crate) fn decode_output(
     response: Option<proto::HttpResponse>,
     log: String,
 ) -> Result<Option<Arc<CallOutput>>, Error> {

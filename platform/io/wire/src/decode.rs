@@ -23,7 +23,7 @@ pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
         Kind::Suspect(fault) => Packet::Suspect(types::to_fault(fault)?),
         Kind::Led(led) => Packet::Led(Led {
             epoch: Epoch(led.epoch),
-            leader: types::u8_of(led.leader, "leader")?,
+            leader: types::narrow_to_u8(led.leader, "leader")?,
         }),
         Kind::Module(chunk) => Packet::Module(ModuleChunk {
             version: Version(
@@ -51,10 +51,10 @@ fn decode_task_done(done: proto::TaskDone) -> Result<TaskDone, Error> {
         job: types::to_job(done.job)?,
         outcome: types::to_outcome(done.outcome)?,
         certificate: done.certificate,
-        votes: types::u8_of(done.votes, "votes")?,
-        members: types::u8_of(done.members, "members")?,
+        votes: types::narrow_to_u8(done.votes, "votes")?,
+        members: types::narrow_to_u8(done.members, "members")?,
         worked: Duration::from_nanos(done.worked),
         waited: Duration::from_nanos(done.waited),
-        output: call_output::to_output(done.response, done.log)?,
+        output: call_output::decode_output(done.response, done.log)?,
     })
 }

@@ -38,7 +38,7 @@ fn task_done(done: &TaskDone) -> proto::TaskDone {
         waited: tally_model::nanos(done.waited),
         response: output
             .and_then(|output| output.response.as_ref())
-            .map(call_output::response),
+            .map(call_output::encode_response),
         log: output.map(|output| output.log.clone()).unwrap_or_default(),
     }
 }

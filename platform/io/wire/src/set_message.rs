@@ -12,7 +12,7 @@ use tally_model::{Epoch, Outcome};
 use crate::error::Error;
 use crate::proto;
 use crate::proto::set_message::Body as WireBody;
-use crate::types::{job, set_id, to_job, to_outcome, to_set_id, u8_of};
+use crate::types::{job, narrow_to_u8, set_id, to_job, to_outcome, to_set_id};
 
 mod pbft;
 
@@ -116,13 +116,13 @@ fn to_body(body: WireBody) -> Result<Body, Error> {
         }),
         WireBody::Commit(it) => Body::Commit(Commit {
             sequence: it.sequence,
-            member: u8_of(it.member, "commit.member")?,
+            member: narrow_to_u8(it.member, "commit.member")?,
             root: Digest(it.root.try_into().map_err(|_| Error::OutOfRange("commit.root"))?),
             outcomes: to_outcomes(it.outcomes)?,
             signature: to_signature(it.signature)?,
         }),
         WireBody::Reply(it) => Body::Reply(Reply {
-            slot: u8_of(it.slot, "reply.slot")?,
+            slot: narrow_to_u8(it.slot, "reply.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
             outcomes: to_outcomes(it.outcomes)?,
@@ -130,7 +130,7 @@ fn to_body(body: WireBody) -> Result<Body, Error> {
             signature: to_signature(it.signature)?,
         }),
         WireBody::NoQuorum(it) => Body::NoQuorum(NoQuorum {
-            slot: u8_of(it.slot, "no_quorum.slot")?,
+            slot: narrow_to_u8(it.slot, "no_quorum.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
             missing: check_len(it.missing, MAX_MEMBERS, "no_quorum.missing")?,
@@ -148,7 +148,7 @@ fn to_body(body: WireBody) -> Result<Body, Error> {
 fn to_propose(propose: Option<proto::Propose>) -> Result<Propose, Error> {
     let propose = propose.ok_or(Error::Missing("propose"))?;
     Ok(Propose {
-        slot: u8_of(propose.slot, "propose.slot")?,
+        slot: narrow_to_u8(propose.slot, "propose.slot")?,
         timestamp: propose.timestamp,
         items: to_items(propose.items, "propose.items")?,
         signature: to_signature(propose.signature)?,
@@ -171,7 +171,7 @@ fn to_item(item: proto::Item) -> Result<Item, Error> {
 fn to_votes(votes: Vec<proto::Vote>, field: &'static str) -> Result<Vec<Vote>, Error> {
     decode_list(votes, MAX_MEMBERS, field, |vote| {
         Ok(Vote {
-            member: u8_of(vote.member, "vote.member")?,
+            member: narrow_to_u8(vote.member, "vote.member")?,
             signature: to_signature(vote.signature)?,
         })
     })

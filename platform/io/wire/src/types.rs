@@ -2,7 +2,7 @@
 //!
 //! A function named after a type, such as `job`, encodes it. Its counterpart `to_job` decodes it and checks its limits.
 
-use tally_consensus::{MAX_OUTCOME, max_outcome};
+use tally_consensus::{MAX_OUTCOME, max_outcome_bytes};
 use tally_expression::MAX_TEXT_BYTES;
 use tally_model::function::MAX_INPUT_BYTES;
 use tally_model::http::MAX_REQUEST_JSON_BYTES;
@@ -43,8 +43,7 @@ const FAULTS: [FaultType; 4] = [
     FaultType::ControlPlane,
 ];
 
-#[deprecated = "narrow_to_u8"]
-pub(crate) fn u8_of(value: u32, field: &'static str) -> Result<u8, Error> {
+pub(crate) fn narrow_to_u8(value: u32, field: &'static str) -> Result<u8, Error> {
     u8::try_from(value).map_err(|_| Error::OutOfRange(field))
 }
 
@@ -105,7 +104,7 @@ fn to_node_id(node: Option<proto::NodeId>) -> Result<NodeId, Error> {
         WORKER_KIND => Ok(NodeId::Worker(to_set_id(node.set)?)),
         REPLICA_KIND => Ok(NodeId::Replica(
             to_set_id(node.set)?,
-            u8_of(node.index, "node.index")?,
+            narrow_to_u8(node.index, "node.index")?,
         )),
         _ => Err(Error::OutOfRange("node.kind")),
     }
@@ -151,7 +150,7 @@ pub(crate) fn to_record(record: proto::SetRecord) -> Result<SetRecord, Error> {
         id: to_set_id(record.id)?,
         epoch: Epoch(record.epoch),
         state: from_index(&STATES, record.state, "record.state")?,
-        leader: u8_of(record.leader, "record.leader")?,
+        leader: narrow_to_u8(record.leader, "record.leader")?,
         worker: record.worker.map(to_member).transpose()?,
         replicas: record
             .replicas
@@ -231,7 +230,7 @@ pub(crate) fn to_outcome(text: String) -> Result<Outcome, Error> {
     let length = text.len();
     let outcome = Outcome::try_from(text).ok();
     outcome
-        .filter(|outcome| length <= max_outcome(outcome))
+        .filter(|outcome| length <= max_outcome_bytes(outcome))
         .ok_or(Error::OutOfRange("outcome"))
 }
 

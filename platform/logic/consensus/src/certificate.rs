@@ -18,7 +18,7 @@ use crate::statement::{Kind, Scope, Statement};
 
 mod codec;
 
-pub use codec::{DecodeError, MAX_OUTCOME, MAX_SIGNATURE, max_outcome};
+pub use codec::{DecodeError, MAX_OUTCOME, MAX_SIGNATURE, max_outcome_bytes};
 
 /// A member's signature over a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -187,8 +187,7 @@ pub(crate) struct Ballot {
 
 impl Ballot {
     /// The ballot for a single job without a sequence number (`direct`), and its certificate without votes.
-    #[deprecated = "for_single_job"]
-    pub(crate) fn single(scope: &Scope, job: Digest, outcome: Outcome) -> (Self, Certificate) {
+    pub(crate) fn for_single_job(scope: &Scope, job: Digest, outcome: Outcome) -> (Self, Certificate) {
         let ballot = Self {
             sequence: 0,
             leaves: 1,
@@ -213,14 +212,13 @@ impl Ballot {
     }
 
     /// The bytes `member` signs in `collect`.
-    #[deprecated = "collect_statement"]
-    pub(crate) fn statement(&self, scope: &Scope, member: u8) -> Statement {
-        scope.vote(self.sequence, member, self.leaves, self.root)
+    pub(crate) fn collect_statement(&self, scope: &Scope, member: u8) -> Statement {
+        scope.vote_statement(self.sequence, member, self.leaves, self.root)
     }
 
     /// The bytes `member` signs in `pbft` and `vote`.
     pub(crate) fn reply_statement(&self, scope: &Scope, member: u8) -> Statement {
-        scope.result(Kind::Executed, self.sequence, member, self.leaves, self.root)
+        scope.result_statement(Kind::Executed, self.sequence, member, self.leaves, self.root)
     }
 
     fn statement_for_protocol(&self, membership: &Membership, member: u8) -> Statement {
@@ -228,7 +226,7 @@ impl Ballot {
             Protocol::Pbft | Protocol::Vote | Protocol::Direct => {
                 self.reply_statement(&membership.scope, member)
             }
-            Protocol::Collect | Protocol::None => self.statement(&membership.scope, member),
+            Protocol::Collect | Protocol::None => self.collect_statement(&membership.scope, member),
         }
     }
 
@@ -251,7 +249,10 @@ impl Ballot {
 
         let need = membership.certificate_quorum();
         // The configuration may exclude the leader's own vote from the count.
-        let have = voters.iter().filter(|member| membership.counts(**member)).count() as u8;
+        let have = voters
+            .iter()
+            .filter(|member| membership.counts_vote_of(**member))
+            .count() as u8;
         if have < need {
             return Err(CertificateError::TooFewVotes { have, need });
         }

@@ -23,8 +23,7 @@ impl Writer {
         self.0.extend_from_slice(&value.0);
     }
 
-    #[deprecated = "length_prefixed"]
-    pub(crate) fn bytes(&mut self, value: &[u8]) {
+    pub(crate) fn length_prefixed(&mut self, value: &[u8]) {
         self.u32(value.len() as u32);
         self.0.extend_from_slice(value);
     }
@@ -55,8 +54,7 @@ impl<'a> Reader<'a> {
         self.array().map(Digest)
     }
 
-    #[deprecated = "length_prefixed"]
-    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn length_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.u32()?;
         self.take(usize::try_from(length).ok()?)
     }

@@ -36,8 +36,7 @@ pub(crate) const SLOTS: u8 = 2;
 const RESENDS_PER_TIMEOUT: u32 = 4;
 
 /// How long to wait before sending again.
-#[deprecated = "resend_interval"]
-fn resend_after(quorum_timeout: Duration) -> Duration {
+fn resend_interval(quorum_timeout: Duration) -> Duration {
     quorum_timeout / RESENDS_PER_TIMEOUT
 }
 
@@ -81,8 +80,7 @@ fn verify_propose(
 }
 
 /// A message with this body, labelled with the set, epoch and view of `membership`.
-#[deprecated = "message_in_epoch"]
-fn wrap(membership: &Membership, body: Body) -> Message {
+fn message_in_epoch(membership: &Membership, body: Body) -> Message {
     Message {
         set: membership.set(),
         epoch: membership.epoch(),
@@ -131,7 +129,7 @@ pub(crate) fn leaves(suite: Suite, digests: &[Digest], outcomes: &[Outcome]) -> 
 
 impl CollectReplica {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
-        let index = identity.index();
+        let index = identity.replica_index();
         Self {
             signer: Signer::new(identity),
             index,
@@ -150,13 +148,13 @@ impl CollectReplica {
         match (&mut self.role, message.body) {
             (Role::None, _) => Err(Refusal::NotAMember),
             (Role::Leader(leader), Body::Propose(propose)) => {
-                leader.propose(&mut self.signer, membership, now, propose, out)
+                leader.on_propose(&mut self.signer, membership, now, propose, out)
             }
             (Role::Leader(leader), Body::Commit(commit)) => {
-                leader.commit(&mut self.signer, membership, now, commit, out)
+                leader.on_commit(&mut self.signer, membership, now, commit, out)
             }
             (Role::Follower(follower), Body::PrePrepare(pre_prepare)) => {
-                follower.pre_prepare(&mut self.signer, membership, pre_prepare, out)
+                follower.on_pre_prepare(&mut self.signer, membership, pre_prepare, out)
             }
             (Role::Leader(_) | Role::Follower(_), _) => Err(Refusal::Misdirected),
         }
@@ -257,7 +255,7 @@ impl Replica for CollectReplica {
     }
 
     fn effort(&self) -> SignatureCounts {
-        self.signer.effort
+        self.signer.signature_counts
     }
 
     fn refused(&self) -> &Refusals {

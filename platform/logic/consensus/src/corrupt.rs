@@ -137,7 +137,7 @@ impl Corruptible {
                     let request = (pre_prepare.propose.slot, pre_prepare.propose.timestamp);
                     pre_prepare.outcomes = pre_prepare.outcomes.iter().map(wrong).collect();
                     if let Some(ballot) = self.ballot(request, pre_prepare.sequence, &pre_prepare.outcomes) {
-                        let statement = ballot.statement(&membership.scope, membership.leader());
+                        let statement = ballot.collect_statement(&membership.scope, membership.leader());
                         pre_prepare.signature = self.identity.keys.sign(&statement);
                     }
                 }
@@ -168,7 +168,7 @@ impl Corruptible {
             commit.signature = self
                 .identity
                 .keys
-                .sign(&ballot.statement(&membership.scope, commit.member));
+                .sign(&ballot.collect_statement(&membership.scope, commit.member));
         }
     }
 

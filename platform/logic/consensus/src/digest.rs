@@ -164,7 +164,7 @@ pub(crate) fn digest_pair(suite: Suite, domain: Domain, left: Digest, right: Dig
 
 /// The digest by which a certificate names its job.
 pub fn job_digest(suite: Suite, job: &Job) -> Digest {
-    digest(suite, Domain::Job, &[&job.canonical()])
+    digest(suite, Domain::Job, &[&job.canonical_bytes()])
 }
 
 /// The digest of a job with its outcome, on which members vote.

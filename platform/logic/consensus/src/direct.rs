@@ -51,14 +51,14 @@ impl Voter {
     /// A certificate with this replica's vote alone; none unless it is a member of the newest epoch that it knows.
     pub fn vote(&mut self, job: &Job, outcome: &Outcome) -> Option<Certificate> {
         let membership = self.membership.as_ref()?;
-        let member = self.signer.identity.index();
+        let member = self.signer.identity.replica_index();
         // Another key at this index means that this replica has been replaced.
         if &membership.replica(member)?.key != self.signer.identity.keys.public_key() {
             return None;
         }
 
         let job = job_digest(membership.suite(), job);
-        let (ballot, mut certificate) = Ballot::single(&membership.scope, job, outcome.clone());
+        let (ballot, mut certificate) = Ballot::for_single_job(&membership.scope, job, outcome.clone());
         let signature = self
             .signer
             .sign(&ballot.reply_statement(&membership.scope, member));
@@ -73,7 +73,7 @@ impl Voter {
 
     /// The signatures made so far.
     pub const fn effort(&self) -> SignatureCounts {
-        self.signer.effort
+        self.signer.signature_counts
     }
 }
 
@@ -121,16 +121,14 @@ impl Poll {
     }
 
     /// The certified outcome, once there is one.
-    #[deprecated = "certified_outcome"]
-    pub const fn decided(&self) -> Option<&Outcome> {
+    pub const fn certified_outcome(&self) -> Option<&Outcome> {
         self.decided.as_ref()
     }
 
     /// The results that contradict the certified outcome. Each proves that its signer is faulty.
-    #[deprecated = "dissenting_results"]
-    pub fn dissent(&self) -> impl Iterator<Item = &SignedResult> {
+    pub fn dissenting_results(&self) -> impl Iterator<Item = &SignedResult> {
         self.results.iter().filter(|result| {
-            self.decided()
+            self.certified_outcome()
                 .is_some_and(|decided| *decided != result.certificate.outcome)
         })
     }

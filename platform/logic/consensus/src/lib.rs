@@ -39,7 +39,7 @@ pub mod hexadecimal;
 pub use authenticator::{KeyError, Keys, PublicKey, Signature, verify};
 pub use certificate::{
     Certificate, CertificateError, DecodeError, MAX_OUTCOME, MAX_SIGNATURE, NO_COLLECTOR, Verified, Vote,
-    max_outcome,
+    max_outcome_bytes,
 };
 pub use client::{Client, ClientEvent};
 pub use digest::{Digest, job_digest};

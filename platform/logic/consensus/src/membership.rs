@@ -145,8 +145,7 @@ impl Membership {
     }
 
     /// f, the number of faulty replicas that the set tolerates: (n-1)/3, or (n-1)/2 in `vote` and `direct`.
-    #[deprecated = "max_faulty"]
-    pub const fn faulty(&self) -> u8 {
+    pub const fn max_faulty(&self) -> u8 {
         let others = self.size.saturating_sub(1);
         match self.protocol {
             Protocol::Vote | Protocol::Direct => others / 2,
@@ -157,14 +156,14 @@ impl Membership {
     /// 2f+1: among 3f+1 replicas, any two groups of this size share a correct member.
     pub fn quorum(&self) -> u8 {
         if mutant::is(Mutant::SmallQuorum) {
-            return self.faulty() * 2;
+            return self.max_faulty() * 2;
         }
-        2 * self.faulty() + 1
+        2 * self.max_faulty() + 1
     }
 
     /// f+1: any group of this size has a correct member.
     pub const fn weak_quorum(&self) -> u8 {
-        self.faulty() + 1
+        self.max_faulty() + 1
     }
 
     /// Which protocol its replicas run.
@@ -173,8 +172,7 @@ impl Membership {
     }
 
     /// The epoch in which the set was first complete; none before.
-    #[deprecated = "founding_epoch"]
-    pub(crate) const fn founded(&self) -> Option<Epoch> {
+    pub(crate) const fn founding_epoch(&self) -> Option<Epoch> {
         self.founded
     }
 
@@ -188,8 +186,7 @@ impl Membership {
 
     /// Whether a vote of `member` counts. With `count_leader_vote = false`, the literal reading of the report, the
     /// leader's does not.
-    #[deprecated = "counts_vote_of"]
-    pub const fn counts(&self, member: u8) -> bool {
+    pub const fn counts_vote_of(&self, member: u8) -> bool {
         self.leader_vote_counts || member != self.leader
     }
 
@@ -210,15 +207,15 @@ impl Membership {
     }
 
     /// Whether the replica at `index` is the same in `next`.
-    #[deprecated = "keeps_replica"]
-    pub(crate) fn keeps(&self, next: &Self, index: u8) -> bool {
+    pub(crate) fn keeps_replica(&self, next: &Self, index: u8) -> bool {
         self.replica(index).is_some() && self.replica(index) == next.replica(index)
     }
 
     /// How many replicas were replaced in `next`.
-    #[deprecated = "count_replaced_in"]
-    pub(crate) fn replaced_in(&self, next: &Self) -> usize {
-        (0..self.size).filter(|index| !self.keeps(next, *index)).count()
+    pub(crate) fn count_replaced_in(&self, next: &Self) -> usize {
+        (0..self.size)
+            .filter(|index| !self.keeps_replica(next, *index))
+            .count()
     }
 
     /// The worker, once it is up.
@@ -237,8 +234,7 @@ impl Membership {
     }
 
     /// Every replica that is up except the one at `except`.
-    #[deprecated = "other_replicas"]
-    pub(crate) fn others(&self, except: u8) -> impl Iterator<Item = (u8, NodeId)> {
+    pub(crate) fn other_replicas(&self, except: u8) -> impl Iterator<Item = (u8, NodeId)> {
         let set = self.scope.set;
         self.replicas
             .keys()

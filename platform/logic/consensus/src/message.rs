@@ -237,7 +237,7 @@ impl Propose {
 impl Reply {
     /// The bytes that the leader signs.
     pub(crate) fn statement(&self, scope: &Scope, leader: u8) -> Statement {
-        let outcomes: Vec<Vec<u8>> = self.outcomes.iter().map(Outcome::canonical).collect();
+        let outcomes: Vec<Vec<u8>> = self.outcomes.iter().map(Outcome::canonical_bytes).collect();
         let members: Vec<[u8; 1]> = self.votes.iter().map(|vote| [vote.member]).collect();
         let mut parts: Vec<&[u8]> = outcomes.iter().map(Vec::as_slice).collect();
         for (member, vote) in members.iter().zip(&self.votes) {

@@ -26,8 +26,7 @@ pub struct MemberIdentity {
 
 impl MemberIdentity {
     /// Its index among the replicas of its set; `u8::MAX`, which no replica has, for any other member.
-    #[deprecated = "replica_index"]
-    pub(crate) const fn index(&self) -> u8 {
+    pub(crate) const fn replica_index(&self) -> u8 {
         match self.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,

@@ -21,8 +21,7 @@ pub struct Macs {
 #[derive(Debug)]
 pub(crate) struct Signer {
     pub(crate) identity: MemberIdentity,
-    #[deprecated = "signature_counts"]
-    pub(crate) effort: SignatureCounts,
+    pub(crate) signature_counts: SignatureCounts,
     pub(crate) macs: Macs,
     /// The MAC key shared with each other replica, by its index.
     session_keys: BTreeMap<u8, [u8; 32]>,
@@ -32,7 +31,7 @@ impl Signer {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
             identity,
-            effort: SignatureCounts::default(),
+            signature_counts: SignatureCounts::default(),
             macs: Macs::default(),
             session_keys: BTreeMap::new(),
         }
@@ -66,7 +65,7 @@ impl Signer {
     }
 
     pub(crate) fn sign(&mut self, statement: &[u8]) -> Signature {
-        self.effort.signed += 1;
+        self.signature_counts.signed += 1;
         self.identity.keys.sign(statement)
     }
 
@@ -76,7 +75,7 @@ impl Signer {
         statement: &[u8],
         signature: &[u8],
     ) -> Result<(), Refusal> {
-        self.effort.verified += 1;
+        self.signature_counts.verified += 1;
         if key.verify(statement, signature) {
             Ok(())
         } else {
@@ -96,8 +95,7 @@ impl Signer {
     }
 
     /// Authenticates a statement for one receiver: with a MAC, or with a signature if the two share no session key.
-    #[deprecated = "authenticate_for"]
-    pub(crate) fn tag(&mut self, to: u8, statement: &[u8]) -> Signature {
+    pub(crate) fn authenticate_for(&mut self, to: u8, statement: &[u8]) -> Signature {
         self.macs.made += 1;
         match self.session_keys.get(&to) {
             Some(key) => Signature::from_slice(blake3::keyed_hash(key, statement).as_bytes()),

@@ -162,14 +162,18 @@ impl Scope {
     }
 
     /// What a member signs about a batch: its size and the Merkle root over its (job digest, outcome) pairs.
-    #[deprecated = "vote_statement"]
-    pub(crate) fn vote(&self, sequence: u64, member: u8, leaf_count: u16, root: Digest) -> Statement {
-        self.result(Kind::Vote, sequence, member, leaf_count, root)
+    pub(crate) fn vote_statement(
+        &self,
+        sequence: u64,
+        member: u8,
+        leaf_count: u16,
+        root: Digest,
+    ) -> Statement {
+        self.result_statement(Kind::Vote, sequence, member, leaf_count, root)
     }
 
-    /// As [`Scope::vote`], of another kind.
-    #[deprecated = "result_statement"]
-    pub(crate) fn result(
+    /// As [`Scope::vote_statement`], of another kind.
+    pub(crate) fn result_statement(
         &self,
         kind: Kind,
         sequence: u64,

@@ -165,7 +165,7 @@ impl Verifier {
         // Only the vote and the epoch are taken from the replica. The rest is derived here, so that
         // a faulty replica cannot spoil the certificate that its vote ends up in.
         let digest_of_job = job_digest(membership.suite(), job);
-        let (ballot, certificate) = Ballot::single(&membership.scope, digest_of_job, outcome.clone());
+        let (ballot, certificate) = Ballot::for_single_job(&membership.scope, digest_of_job, outcome.clone());
         self.signatures_verified += 1;
         if !signer.key.verify(
             &ballot.reply_statement(&membership.scope, vote.member),
@@ -177,8 +177,7 @@ impl Verifier {
     }
 
     /// Signatures verified so far, not counting cache hits.
-    #[deprecated = "signatures_verified"]
-    pub const fn verified(&self) -> u64 {
+    pub const fn signatures_verified(&self) -> u64 {
         self.signatures_verified
     }
 }

@@ -39,7 +39,7 @@ pub(crate) struct VoteReplica {
 
 impl VoteReplica {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
-        let me = identity.index();
+        let me = identity.replica_index();
         Self {
             signer: Signer::new(identity),
             me,
@@ -185,7 +185,7 @@ impl Replica for VoteReplica {
     }
 
     fn effort(&self) -> SignatureCounts {
-        self.signer.effort
+        self.signer.signature_counts
     }
 
     fn refused(&self) -> &Refusals {

@@ -7,7 +7,7 @@ use tally_model::{Failure, Job, Operation, Outcome};
 
 use crate::call::{Call, outcome_of_result};
 use crate::parser::parse;
-use crate::rational::{Rational, combine_small, write_wide};
+use crate::rational::{Rational, combine_small, format_wide};
 
 /// Longest text that [`canonical`] looks at: the largest numerator and denominator, with room for
 /// leading zeros and common factors.
@@ -54,10 +54,10 @@ pub fn compute(job: &Job) -> Outcome {
 }
 
 fn try_apply(operation: Operation, left: &str, right: &str) -> Result<String, Failure> {
-    let left = Rational::read(left)?;
-    let right = Rational::read(right)?;
+    let left = Rational::parse_canonical(left)?;
+    let right = Rational::parse_canonical(right)?;
     match combine_small(operation, &left, &right) {
-        Some(result) => result.map(write_wide),
+        Some(result) => result.map(format_wide),
         None => left.combine(operation, &right).map(|value| value.to_string()),
     }
 }
@@ -77,7 +77,7 @@ pub fn canonical(text: &str) -> Option<String> {
     if text.len() > MAX_RATIONAL_TEXT {
         return None;
     }
-    let is_already_canonical = Rational::read(text).is_ok();
+    let is_already_canonical = Rational::parse_canonical(text).is_ok();
     if is_already_canonical {
         return Some(text.to_owned());
     }

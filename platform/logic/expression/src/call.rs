@@ -42,7 +42,7 @@ impl Call {
 
 /// The outcome of a call that gave this result.
 pub fn outcome_of_result(result: &str) -> Outcome {
-    match Rational::read(result) {
+    match Rational::parse_canonical(result) {
         Ok(_) => Outcome::Value(result.to_owned()),
         Err(_) => Outcome::Text(result.to_owned()),
     }
@@ -60,8 +60,7 @@ pub(crate) fn fits_input(arguments: &[String]) -> bool {
 }
 
 /// The canonical form of a result in decimal notation, such as `-0.50`.
-#[deprecated = "decimal_to_canonical"]
-pub(crate) fn number_in(text: &str) -> Result<String, Failure> {
+pub(crate) fn decimal_to_canonical(text: &str) -> Result<String, Failure> {
     let text = text.trim_ascii();
     let magnitude = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = magnitude.split_once('.').unwrap_or((magnitude, "0"));

@@ -61,8 +61,7 @@ pub struct Dag {
 
 impl Dag {
     /// Binds each call to the version of its function.
-    #[deprecated = "with_versions"]
-    pub fn pinned(mut self, versions: &Versions) -> Self {
+    pub fn with_versions(mut self, versions: &Versions) -> Self {
         for task in &mut self.tasks {
             // Only calls match: a function's name starts with a letter, so no number is in `versions`.
             if let Operand::Literal(name) = &mut task.left
@@ -75,16 +74,14 @@ impl Dag {
     }
 
     /// Number of tasks: the time on one worker, in operations.
-    #[deprecated = "task_count"]
-    pub fn work(&self) -> usize {
+    pub fn task_count(&self) -> usize {
         self.tasks.len()
     }
 
     /// Replaces all tasks by one, of the operation that the answer comes from, for a worker that is given the whole
     /// expression ([`tally_model::Dispatch::Whole`]). It has no operands, and its outcome is the answer. An expression
     /// without operations stays the literal that it is.
-    #[deprecated = "into_single_task"]
-    pub fn undivided(self) -> Self {
+    pub fn into_single_task(self) -> Self {
         let Some(last) = self.tasks.last() else {
             return self;
         };

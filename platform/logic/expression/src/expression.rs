@@ -99,8 +99,7 @@ impl Expression {
     }
 
     /// The value of every node, for checks of constants.
-    #[deprecated = "node_values"]
-    pub(crate) fn values(&self) -> Vec<Result<Rational, Failure>> {
+    pub(crate) fn node_values(&self) -> Vec<Result<Rational, Failure>> {
         let mut values: Vec<Result<Rational, Failure>> = Vec::with_capacity(self.nodes.len());
         for node in &self.nodes {
             let value_of = |index: u32| {

@@ -2,7 +2,7 @@
 
 use tally_model::{Failure, Operation, Outcome};
 
-use crate::call::{fits_input, number_in};
+use crate::call::{decimal_to_canonical, fits_input};
 use crate::dag::{Dag, Operand, Task};
 
 /// A task whose operands are known.
@@ -160,10 +160,9 @@ impl Frontier {
         &self.dag
     }
 
-    /// See [`Dag::work`].
-    #[deprecated = "task_count"]
-    pub fn work(&self) -> usize {
-        self.dag.work()
+    /// See [`Dag::task_count`].
+    pub fn task_count(&self) -> usize {
+        self.dag.task_count()
     }
 
     /// See [`Dag::critical_path`].
@@ -264,7 +263,7 @@ impl Frontier {
 
         let failure = match self.outcome(*index) {
             None => return OperandState::Pending,
-            Some(Outcome::Text(text)) if *negated || !accepts_text => number_in(text).err(),
+            Some(Outcome::Text(text)) if *negated || !accepts_text => decimal_to_canonical(text).err(),
             Some(outcome) => outcome.value().err(),
         };
         failure.map_or(OperandState::Value, OperandState::Failed)
@@ -277,7 +276,7 @@ impl Frontier {
             Operand::Task { index, negated } => (*index, *negated),
         };
         let number = match self.outcome(index)? {
-            Outcome::Text(text) => number_in(text).ok()?,
+            Outcome::Text(text) => decimal_to_canonical(text).ok()?,
             outcome => outcome.value().ok()?.to_owned(),
         };
         Some(if negated { negated_text(&number) } else { number })

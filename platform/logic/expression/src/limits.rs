@@ -32,8 +32,7 @@ const _: () = assert!(MAX_NODES <= u16::MAX as usize);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// See [`MAX_TEXT_BYTES`].
-    #[deprecated = "text_bytes"]
-    pub(crate) text: usize,
+    pub(crate) text_bytes: usize,
     /// See [`MAX_DEPTH`].
     pub(crate) depth: usize,
     /// See [`MAX_NODES`].
@@ -43,7 +42,7 @@ pub(crate) struct Limits {
 impl Limits {
     /// The documented bounds.
     pub(crate) const PUBLIC: Self = Self {
-        text: MAX_TEXT_BYTES,
+        text_bytes: MAX_TEXT_BYTES,
         depth: MAX_DEPTH,
         nodes: MAX_NODES,
     };

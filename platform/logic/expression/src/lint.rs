@@ -37,7 +37,7 @@ pub fn lint(expression: &Expression) -> Vec<Diagnostic> {
         return Vec::new();
     }
 
-    let values = expression.values();
+    let values = expression.node_values();
     let is_zero = |index: u32| {
         values
             .get(index as usize)

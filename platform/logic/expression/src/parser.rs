@@ -39,8 +39,8 @@ pub(crate) fn parse_with(text: &str, limits: Limits) -> Result<Expression, Parse
 }
 
 fn parse_tokens(text: &str, mut lexer: Lexer<'_>, limits: Limits) -> Result<Expression, ParseError> {
-    if text.len() > limits.text {
-        return Err(too_long(text, limits.text));
+    if text.len() > limits.text_bytes {
+        return Err(too_long(text, limits.text_bytes));
     }
 
     let mut parser = Parser::new(text, limits);

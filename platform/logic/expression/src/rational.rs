@@ -121,8 +121,7 @@ impl Rational {
     ///
     /// # Errors
     /// `syntax` when the text is anything else, `overflow` when a term has more than [`MAX_BITS`] bits.
-    #[deprecated = "parse_canonical"]
-    pub(crate) fn read(text: &str) -> Result<Self, Failure> {
+    pub(crate) fn parse_canonical(text: &str) -> Result<Self, Failure> {
         let (numerator, denominator) = match text.split_once('/') {
             None => (text, None),
             Some((numerator, denominator)) => (numerator, Some(denominator)),
@@ -219,8 +218,7 @@ fn lowest_terms(numerator: i128, denominator: i128) -> Wide {
 }
 
 /// Writes terms in canonical form.
-#[deprecated = "format_wide"]
-pub(crate) fn write_wide((numerator, denominator): Wide) -> String {
+pub(crate) fn format_wide((numerator, denominator): Wide) -> String {
     if denominator == 1 {
         numerator.to_string()
     } else {

@@ -7,7 +7,7 @@ use crate::parser::parse_with;
 use crate::{Expression, Frontier, apply, parse};
 
 const UNBOUNDED: Limits = Limits {
-    text: usize::MAX,
+    text_bytes: usize::MAX,
     depth: usize::MAX,
     nodes: usize::MAX,
 };

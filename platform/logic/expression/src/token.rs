@@ -1,6 +1,6 @@
 //! Text to tokens with spans. Invalid input gives a diagnostic, and the lexer continues after it.
 
-use tally_model::function::{FORBIDDEN_CHARACTERS, is_name, is_name_byte};
+use tally_model::function::{FORBIDDEN_CHARACTERS, is_function_name, is_name_byte};
 use tally_model::{Diagnostic, Failure, Operation, Span};
 
 use crate::error::ParseError;
@@ -121,7 +121,7 @@ impl<'t> Lexer<'t> {
         let end = self.end_of_run(start, is_name_byte);
         let open = self.end_of_run(end, |byte| byte.is_ascii_whitespace());
         let name = self.text.get(start..end)?;
-        if !self.allows_calls || self.byte_at(open) != Some(b'(') || !is_name(name) {
+        if !self.allows_calls || self.byte_at(open) != Some(b'(') || !is_function_name(name) {
             return None;
         }
 

@@ -28,8 +28,7 @@ named!(
 
 impl Protocol {
     /// Replicas that a set may have, the default first: 3f+1, in `vote` and `direct` 2f+1.
-    #[deprecated = "replica_counts"]
-    pub const fn sizes(self) -> &'static [u8] {
+    pub const fn replica_counts(self) -> &'static [u8] {
         match self {
             Self::Pbft | Self::Collect => &[4, 7],
             Self::Vote | Self::Direct => &[3, 5, 7],
@@ -243,7 +242,7 @@ pub struct PlatformConfig {
     pub protocol: Protocol,
     /// See [`Suite`].
     pub suite: Suite,
-    /// Replicas per set, n = 3f+1 (2f+1 in `vote` and `direct`, see [`Protocol::sizes`]); ignored with `protocol = none`.
+    /// Replicas per set, n = 3f+1 (2f+1 in `vote` and `direct`, see [`Protocol::replica_counts`]); ignored with `protocol = none`.
     pub replicas: u8,
     /// `collect`: whether the leader's own vote counts towards the quorum.
     pub count_leader_vote: bool,
@@ -338,8 +337,7 @@ impl PlatformConfig {
     }
 
     /// Faulty replicas tolerated per set, f = (n-1)/3 (in `vote` and `direct` (n-1)/2); 0 without replicas.
-    #[deprecated = "max_faulty"]
-    pub const fn faulty(&self) -> u8 {
+    pub const fn max_faulty(&self) -> u8 {
         match self.protocol {
             Protocol::None => 0,
             Protocol::Vote | Protocol::Direct => (self.replicas.saturating_sub(1)) / 2,
@@ -427,8 +425,7 @@ impl PlatformConfig {
     }
 
     /// Whether tasks of this operation have a service time; whole expressions have those of all their operations.
-    #[deprecated = "has_service_time"]
-    pub fn takes_time(&self, operation: Operation) -> bool {
+    pub fn has_service_time(&self, operation: Operation) -> bool {
         match self.dispatch {
             Dispatch::Event | Dispatch::Report => self.work_of(operation).is_some(),
             Dispatch::Whole => operation != Operation::Call && self.work.iter().any(Option::is_some),
@@ -474,7 +471,7 @@ impl Default for Timing {
             quorum_timeout: Duration::from_secs(2),
             task_timeout: Duration::from_secs(5),
             scale_tick: Duration::from_millis(100),
-            scale_down_after: Rules::SCALE_DOWN_AFTER,
+            scale_down_after: Rules::DEFAULT_SCALE_DOWN_AFTER,
             drain_timeout: Duration::from_secs(30),
             report_poll: Duration::from_millis(100),
             report_sleep: Duration::from_secs(10),

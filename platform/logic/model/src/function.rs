@@ -30,13 +30,12 @@ pub const CALLS_PER_MODULE: usize = 2;
 pub const CALLS_PER_MEMBER: usize = CALLS_PER_MODULE + 1;
 /// The environment variable that gives the gateway and its clients the token for changing functions.
 pub const TOKEN_VARIABLE: &str = "TALLY_DEPLOY_TOKEN";
-/// What [`is_name`] accepts, for messages.
+/// What [`is_function_name`] accepts, for messages.
 pub const NAME_RULE: &str =
     "a function's name is a letter and up to 62 letters, digits, `_` and `-`, and does not end in `-`";
 
 /// Whether a function may have this name.
-#[deprecated = "is_function_name"]
-pub fn is_name(name: &str) -> bool {
+pub fn is_function_name(name: &str) -> bool {
     name.len() < 64
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
         && !name.ends_with('-')
@@ -131,7 +130,7 @@ pub type Versions = BTreeMap<String, Version>;
 /// A function that can be called.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Function {
-    /// See [`is_name`].
+    /// See [`is_function_name`].
     pub name: String,
     /// The module that new requests get.
     pub version: Version,

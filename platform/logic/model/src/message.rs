@@ -73,8 +73,7 @@ impl Job {
 
     /// The bytes that are hashed and signed: every field that is set, each text with its length, so that no two jobs have
     /// the same bytes.
-    #[deprecated = "canonical_bytes"]
-    pub fn canonical(&self) -> Vec<u8> {
+    pub fn canonical_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(32 + self.left.len() + self.right.len());
         bytes.extend_from_slice(&self.task.request.0.to_be_bytes());
         bytes.extend_from_slice(&self.task.index.to_be_bytes());

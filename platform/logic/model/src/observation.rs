@@ -142,8 +142,7 @@ impl Observation {
     }
 
     /// About a layer.
-    #[deprecated = "with_layer"]
-    pub const fn with_operation(mut self, layer: Layer) -> Self {
+    pub const fn with_layer(mut self, layer: Layer) -> Self {
         self.operation = Some(layer);
         self
     }

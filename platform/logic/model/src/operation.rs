@@ -52,8 +52,7 @@ impl Operation {
     }
 
     /// Parses the symbol or the name of an arithmetic operator.
-    #[deprecated = "from_symbol_or_name"]
-    pub fn from_text(text: &str) -> Option<Self> {
+    pub fn from_symbol_or_name(text: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
             .find(|operation| operation.name() == text || text.chars().eq([operation.symbol()]))

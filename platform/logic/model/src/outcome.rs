@@ -181,8 +181,7 @@ impl Outcome {
     }
 
     /// The bytes that are hashed, signed and voted on.
-    #[deprecated = "canonical_bytes"]
-    pub fn canonical(&self) -> Vec<u8> {
+    pub fn canonical_bytes(&self) -> Vec<u8> {
         self.text().into_owned().into_bytes()
     }
 }

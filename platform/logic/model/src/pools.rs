@@ -108,8 +108,7 @@ impl PlatformConfig {
     }
 
     /// The configuration as it applies to one layer.
-    #[deprecated = "for_layer"]
-    pub fn of_layer(&self, layer: Layer) -> Cow<'_, Self> {
+    pub fn for_layer(&self, layer: Layer) -> Cow<'_, Self> {
         let mut config = Cow::Borrowed(self);
         if self.timing_of(layer) != self.timing {
             config.to_mut().timing = self.timing_of(layer);
@@ -129,8 +128,7 @@ impl PlatformConfig {
 
     /// What each member requests. More slots and consensus raise its CPU request, but only so far that the
     /// platform at its largest still fits on a small node.
-    #[deprecated = "member_resource_requests"]
-    pub fn member_requests(&self) -> ResourceRequests {
+    pub fn member_resource_requests(&self) -> ResourceRequests {
         let template = ResourceRequests::TEMPLATE;
         let mut wanted_millicores =
             template.cpu_millis + self.slots.saturating_sub(1) * ResourceRequests::MILLICORES_PER_SLOT;
@@ -174,7 +172,7 @@ mod tests {
             ("echo", Layer::Call, 0, Scaler::Kalman),
         ] {
             assert_eq!(config.layer_of_function(name), layer);
-            let own = config.of_layer(layer);
+            let own = config.for_layer(layer);
             assert_eq!((own.bounds.min, own.scaler), (min, scaler), "{name}");
         }
     }
@@ -196,7 +194,11 @@ mod tests {
                 scaler,
                 ..pools.clone()
             };
-            assert_eq!(config.member_requests().cpu_millis, millis, "{protocol} {scaler}");
+            assert_eq!(
+                config.member_resource_requests().cpu_millis,
+                millis,
+                "{protocol} {scaler}"
+            );
         }
     }
 }

@@ -17,16 +17,14 @@ pub struct Drift {
 impl Drift {
     /// The bit of a work key that marks an affected request. The plan sets it, so that every world and repetition affects
     /// the same requests.
-    #[deprecated = "WORK_KEY_BIT"]
-    pub const BIT: u64 = 1 << 63;
+    pub const WORK_KEY_BIT: u64 = 1 << 63;
 
     /// The work key with the bit set or cleared.
-    #[deprecated = "mark_work_key"]
-    pub const fn mark(work_key: u64, drifted: bool) -> u64 {
+    pub const fn mark_work_key(work_key: u64, drifted: bool) -> u64 {
         if drifted {
-            work_key | Self::BIT
+            work_key | Self::WORK_KEY_BIT
         } else {
-            work_key & !Self::BIT
+            work_key & !Self::WORK_KEY_BIT
         }
     }
 }
@@ -88,8 +86,8 @@ impl Default for Scaling {
     fn default() -> Self {
         Self {
             shadows: Vec::new(),
-            objective: Rules::OBJECTIVE,
-            interval: Rules::INTERVAL,
+            objective: Rules::DEFAULT_OBJECTIVE,
+            interval: Rules::DEFAULT_INTERVAL,
             start_delay: None,
             processors: None,
             spares: None,

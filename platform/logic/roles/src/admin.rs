@@ -223,7 +223,7 @@ impl Admin {
     fn mark_unready_if_overdue(&mut self, now: Instant) {
         let mut overdue = None;
         for (&node, probed) in &mut self.probed {
-            if probed.check_overdue(now) {
+            if probed.mark_overdue_if_due(now) {
                 overdue = Some(Unready {
                     node,
                     incarnation: probed.incarnation,
@@ -318,7 +318,11 @@ impl Admin {
     }
 
     fn most_are_silent(&self) -> bool {
-        let silent = self.probed.values().filter(|probed| probed.is_silent()).count();
+        let silent = self
+            .probed
+            .values()
+            .filter(|probed| probed.missed_last_probe())
+            .count();
         silent >= MASS_TIMEOUT_MIN_MEMBERS && silent * 2 > self.probed.len()
     }
 
@@ -336,7 +340,7 @@ impl Admin {
         };
 
         let (misses, total_weight) = probed.record_miss(now, self.config.interval, weight);
-        if !probed.is_raised() {
+        if !probed.is_fault_raised() {
             let missed = Observation::new(now, Step::ProbeMissed)
                 .with_node(node)
                 .with_value(f64::from(misses));
@@ -346,9 +350,9 @@ impl Admin {
         let has_enough_evidence = total_weight >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
         if !has_enough_evidence {
             // If its stream broke too, the member has probably exited, so it is probed again without waiting.
-            probed.confirm_exit(now);
+            probed.probe_soon_if_disconnected(now);
         }
-        if has_enough_evidence && probed.may_raise(now) && !mutant::is(Mutant::IgnoreSilence) {
+        if has_enough_evidence && probed.may_raise_fault(now) && !mutant::is(Mutant::IgnoreSilence) {
             self.raise(now, node, incarnation, out);
         }
     }
@@ -374,7 +378,7 @@ impl Admin {
         };
 
         if let Some(probed) = self.probed.get_mut(&node) {
-            probed.raise(now);
+            probed.mark_fault_raised(now);
         }
         self.last_token += 1;
         self.faults_in_flight.insert(self.last_token, event);
@@ -406,7 +410,7 @@ impl Admin {
     fn send_due_probes(&mut self, now: Instant, out: &mut Vec<Command>) {
         let mut timed_out = Vec::new();
         for (&node, probed) in &mut self.probed {
-            if now < probed.due() {
+            if now < probed.due_at() {
                 continue;
             }
             if probed.is_being_probed() {
@@ -414,7 +418,7 @@ impl Admin {
                 continue;
             }
 
-            probed.probe(now, &self.config);
+            probed.record_probe_sent(now, &self.config);
             out.push(Command::Probe {
                 node,
                 incarnation: probed.incarnation,

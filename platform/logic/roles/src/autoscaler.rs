@@ -126,7 +126,7 @@ impl Autoscaler {
         let mut active_scalers = Vec::new();
         let mut dormant_scalers = Vec::new();
         for layer in config.layers() {
-            let layer_config = config.of_layer(layer);
+            let layer_config = config.for_layer(layer);
             if config.on_demand_layers().contains(&layer) {
                 dormant_scalers.push(new_scaler(&layer_config, layer, &[], external_scalers));
             } else {
@@ -206,7 +206,7 @@ impl Autoscaler {
 
     fn write_decisions(&mut self, out: &mut Vec<Command>) {
         for scaler in &mut self.active_scalers {
-            scaler.write(&mut self.last_token, out);
+            scaler.write_decision(&mut self.last_token, out);
         }
     }
 
@@ -266,7 +266,7 @@ impl Autoscaler {
                     return;
                 };
                 let layers: Vec<Layer> = self.active_scalers.iter().map(LayerScaler::layer).collect();
-                report.since(&earlier, &layers)
+                report.intervals_since(&earlier, &layers)
             }
             Err(error) => Err(format!("the report cannot be read: {error}")),
         };
@@ -331,7 +331,7 @@ impl Autoscaler {
     fn put_done(&mut self, token: Token, result: &Result<Put, PortError>, out: &mut Vec<Command>) {
         let written = matches!(result, Ok(Put::Written(_)));
         for scaler in &mut self.active_scalers {
-            scaler.put_done(token, written);
+            scaler.on_put_done(token, written);
         }
         // A failed write is repeated at the next tick; a newer decision is written at once.
         if written {
@@ -371,7 +371,7 @@ impl Machine for Autoscaler {
                 let Some(scaler) = self.scaler_mut(layer) else {
                     return;
                 };
-                scaler.enqueued(now, count);
+                scaler.on_enqueued(now, count);
                 if is_deciding {
                     scaler.poll_if_due(now, out);
                 }

@@ -30,7 +30,7 @@ use tally_model::{
 
 use crate::port::{PortCommand, PortEvent};
 use backoff::RequeueTimer;
-use keys::{incarnation_in, next_key, places_key};
+use keys::{incarnations_key, next_set_number_key, parse_repair_incarnation};
 use pass::ReconcileContext;
 use pods::{PodCache, PodTransition};
 use set::Set;
@@ -40,8 +40,8 @@ use store_writer::StoreWriter;
 pub use election::draw_leader;
 pub use keys::{
     DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, Led, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, ScaleTarget,
-    UNREADY_KEY, Unready, drained_key, leader_key, lock_holder, lock_key, lock_of, record_key, repair_key,
-    scale_key,
+    UNREADY_KEY, Unready, drained_key, leader_key, lock_holder, lock_key, parse_lock_key, record_key,
+    repair_key, scale_key,
 };
 
 /// The events that a [`Fleet`] handles.
@@ -153,7 +153,7 @@ impl Fleet {
                 redraws_leader: config.leader_change() == Some(LeaderChange::Election),
                 uses_leader_lock: config.leader_lock && config.protocol == Protocol::Collect,
                 max_faulty: match config.protocol {
-                    Protocol::Pbft | Protocol::Vote | Protocol::Direct => usize::from(config.faulty()),
+                    Protocol::Pbft | Protocol::Vote | Protocol::Direct => usize::from(config.max_faulty()),
                     Protocol::Collect | Protocol::None => 0,
                 },
                 start_timeout: config.timing.start_timeout,
@@ -218,7 +218,7 @@ impl Fleet {
             PortEvent::Changed(prefix, changes) => self.on_keys_changed(&prefix, changes),
             PortEvent::Pods(pods) => {
                 if let Some(snapshot) = &mut self.snapshot {
-                    snapshot.pods_seen();
+                    snapshot.mark_pods_read();
                 }
                 let is_reading_snapshot = self.snapshot.is_some();
                 for pod in pods {
@@ -266,7 +266,7 @@ impl Fleet {
             _ => {}
         }
         if let Some(snapshot) = &mut self.snapshot {
-            snapshot.read(prefix, changes, &mut self.store);
+            snapshot.add_changes(prefix, changes, &mut self.store);
         }
     }
 
@@ -291,7 +291,7 @@ impl Fleet {
         match (node, &change.value) {
             (Some(node), Some(value)) => {
                 let version = value.version;
-                let incarnation = incarnation_in(&value.value);
+                let incarnation = parse_repair_incarnation(&value.value);
                 match incarnation {
                     Some(incarnation) => {
                         self.repairs.insert(node, ReplaceRequest { version, incarnation });
@@ -407,12 +407,13 @@ impl Fleet {
                 snapshot.mark_number_used(id);
             }
         }
-        self.next_set_numbers = snapshot.next;
+        self.next_set_numbers = snapshot.next_set_numbers;
         for &layer in &self.initial_layers {
             self.next_set_numbers.entry(layer).or_insert(1);
         }
         for (&layer, number) in &self.next_set_numbers {
-            self.store.write(next_key(layer), Some(number.to_string()));
+            self.store
+                .write(next_set_number_key(layer), Some(number.to_string()));
         }
 
         let (cx, borrowed) = self.split_borrow(now, out);
@@ -431,7 +432,7 @@ impl Fleet {
         }
         // The remaining incarnations belong to sets without a record.
         for id in snapshot.incarnations.into_keys() {
-            cx.store.write(places_key(id), None);
+            cx.store.write(incarnations_key(id), None);
         }
     }
 
@@ -481,7 +482,8 @@ impl Fleet {
         let next = self.next_set_numbers.entry(layer).or_insert(1);
         let id = SetId { layer, number: *next };
         *next = next.saturating_add(1);
-        self.store.write(next_key(layer), Some(next.to_string()));
+        self.store
+            .write(next_set_number_key(layer), Some(next.to_string()));
         self.sets.insert(id, Set::new(id, now, &self.set_config));
     }
 
@@ -532,7 +534,7 @@ impl Fleet {
         borrowed.sets.retain(|&id, set| {
             let deleted = set.is_deleted(&cx);
             if deleted {
-                cx.store.write(places_key(id), None);
+                cx.store.write(incarnations_key(id), None);
                 cx.observe(Observation::new(now, Step::SetDeleted).with_set(id));
             }
             !deleted
@@ -547,7 +549,8 @@ impl Fleet {
             set.is_some_and(|set| set.owns_pod(node, incarnation))
         };
         let mut commands = Vec::new();
-        self.pods.sweep(now, owned, &mut self.requeue, &mut commands);
+        self.pods
+            .delete_unowned(now, owned, &mut self.requeue, &mut commands);
         self.store.flush(now, &mut self.requeue, &mut commands);
         out.extend(commands.into_iter().map(Command::Port));
     }

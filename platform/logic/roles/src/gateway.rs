@@ -103,7 +103,7 @@ impl Gateway {
     /// The current gauges and counters.
     pub fn gauge(&self) -> Gauge {
         Gauge {
-            pending: (self.ledger.unfinished() + self.admission.unsent()) as u64,
+            pending: (self.ledger.unfinished_count() + self.admission.unsent()) as u64,
             waiting: self.readers.len() as u64,
             ..self.ledger.gauge
         }
@@ -180,14 +180,14 @@ impl Gateway {
             },
             PortEvent::Got(token, result) => self.on_get(now, token, result, out),
             PortEvent::PutDone(token, result) => match self.ledger.take_call(token) {
-                Some(PendingCall::Record(id)) => {
+                Some(PendingCall::WriteRecord(id)) => {
                     self.admission
                         .on_record_written(id, result, &mut self.ledger, out);
                 }
                 Some(PendingCall::RecordAndSend(id)) => {
                     self.admission.on_put_and_send(id, result, &mut self.ledger, out);
                 }
-                Some(PendingCall::Store(number)) => {
+                Some(PendingCall::WriteAnswer(number)) => {
                     if let Some(collected) = self.collector.on_stored(now, number, result, &mut self.ledger) {
                         self.on_collected(now, collected, out);
                     }
@@ -201,11 +201,11 @@ impl Gateway {
                 }
             }
             PortEvent::Listed(token, result) => match self.ledger.take_call(token) {
-                Some(PendingCall::Sweep) => {
+                Some(PendingCall::ListForSweep) => {
                     self.retention
-                        .on_listed(now, result, &self.admission, &mut self.ledger, out);
+                        .on_sweep_page(now, result, &self.admission, &mut self.ledger, out);
                 }
-                Some(PendingCall::Sample) => {
+                Some(PendingCall::ListForSample) => {
                     self.retention
                         .on_sample(now, result, &self.admission, &mut self.ledger, out);
                 }
@@ -227,7 +227,7 @@ impl Gateway {
         if !self.ledger.gauge.ready {
             // Requests that this process sent are counted already.
             let sent_by_this_process = self.ledger.pending.len() as u64;
-            self.ledger.inherited = messages.saturating_sub(sent_by_this_process);
+            self.ledger.inherited_requests = messages.saturating_sub(sent_by_this_process);
         }
         self.ledger.gauge.ready = true;
     }
@@ -241,11 +241,11 @@ impl Gateway {
     ) {
         match self.ledger.take_call(token) {
             Some(PendingCall::LookUpRecord(id)) => {
-                self.admission.on_lookup(id, result, &mut self.ledger, out);
+                self.admission.on_record_lookup(id, result, &mut self.ledger, out);
             }
             Some(PendingCall::LookUpAnswer(id)) => {
                 let result = self.decode_and_expire_answer(now, id, result, out);
-                self.admission.on_retry_lookup(id, result, &mut self.ledger, out);
+                self.admission.on_answer_lookup(id, result, &mut self.ledger, out);
             }
             Some(PendingCall::ReadAnswer(id)) => {
                 let result = self.decode_and_expire_answer(now, id, result, out);
@@ -301,7 +301,7 @@ impl Gateway {
             Collected::Duplicate(first, second) => {
                 self.on_second_answer(now, &first, &second, out);
                 // Stored by a process that died before it published the answer, or by a write whose confirmation was lost.
-                if self.ledger.recent.get(first.id).is_none() {
+                if self.ledger.recent_answers.get(first.id).is_none() {
                     self.complete(now, &first, out);
                 }
             }
@@ -316,15 +316,15 @@ impl Gateway {
         if !was_pending {
             let is_being_accepted = self.admission.mark_answered(id);
             if !is_being_accepted {
-                self.ledger.inherited = self.ledger.inherited.saturating_sub(1);
+                self.ledger.inherited_requests = self.ledger.inherited_requests.saturating_sub(1);
             }
         }
-        self.ledger.recent.insert(answer);
-        self.retention.schedule(now, id, &self.ledger);
+        self.ledger.recent_answers.insert(answer);
+        self.retention.schedule_removal(now, id, &self.ledger);
         let response = Response::Answered {
             answer: Arc::clone(answer),
         };
-        self.readers.resolve(id, &response, out);
+        self.readers.respond_to_waiters(id, &response, out);
         out.push(GatewayCommand::Publish {
             answer: Arc::clone(answer),
         });
@@ -351,7 +351,7 @@ impl Gateway {
             return;
         }
 
-        if first == second && self.ledger.recent.get(first.id).is_none() {
+        if first == second && self.ledger.recent_answers.get(first.id).is_none() {
             // This gateway's own earlier write, whose confirmation was lost.
             return;
         }
@@ -389,8 +389,8 @@ impl Gateway {
     fn after_event(&mut self, now: Instant, out: &mut Vec<GatewayCommand>) {
         if self.depth_query_at.is_some_and(|at| at <= now) {
             // The first depth query is due at once, so it marks the start of the process.
-            if self.ledger.started.is_none() {
-                self.ledger.started = Some(now);
+            if self.ledger.started_at.is_none() {
+                self.ledger.started_at = Some(now);
                 self.retention.start(now, &self.ledger);
             }
             self.depth_query_at = None;

@@ -45,8 +45,7 @@ pub struct Totals {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TaskTimes {
     /// Its service time.
-    #[deprecated = "service"]
-    pub(crate) worked: Duration,
+    pub(crate) service: Duration,
     /// Its waiting time; at most `response`.
     pub(crate) waiting: Duration,
     /// From ready to answered.
@@ -55,8 +54,7 @@ pub(crate) struct TaskTimes {
 
 impl LoadReport {
     /// A report with all counters at zero.
-    #[deprecated = "starting_at"]
-    pub(crate) fn begin(since: Instant) -> Self {
+    pub(crate) fn starting_at(since: Instant) -> Self {
         Self {
             since,
             at: since,
@@ -64,21 +62,19 @@ impl LoadReport {
         }
     }
 
-    #[deprecated = "record_arrivals"]
-    pub(crate) fn arrived(&mut self, layer: Layer, count: u64) {
+    pub(crate) fn record_arrivals(&mut self, layer: Layer, count: u64) {
         let arrivals = &mut self.layers[layer].arrivals;
         *arrivals = arrivals.saturating_add(count);
     }
 
-    #[deprecated = "record_completion"]
-    pub(crate) fn answered(&mut self, layer: Layer, times: TaskTimes) {
+    pub(crate) fn record_completion(&mut self, layer: Layer, times: TaskTimes) {
         let totals = &mut self.layers[layer];
         let add = |sum: &mut u64, time: Duration| {
             *sum = sum.saturating_add(tally_model::nanos(time));
         };
         totals.completions += 1;
-        totals.busy_squares += times.worked.as_secs_f64().powi(2);
-        add(&mut totals.busy, times.worked);
+        totals.busy_squares += times.service.as_secs_f64().powi(2);
+        add(&mut totals.busy, times.service);
         add(&mut totals.waiting, times.waiting.min(times.response));
         add(&mut totals.response, times.response);
     }
@@ -87,9 +83,8 @@ impl LoadReport {
     ///
     /// # Errors
     /// Counters or time went backwards, which no scheduler does, so the report is unusable.
-    #[deprecated = "intervals_since"]
-    pub fn since(&self, earlier: &Self, layers: &[Layer]) -> Result<ByLayer<Interval>, String> {
-        let zero_report = Self::begin(self.since);
+    pub fn intervals_since(&self, earlier: &Self, layers: &[Layer]) -> Result<ByLayer<Interval>, String> {
+        let zero_report = Self::starting_at(self.since);
         let is_same_scheduler = earlier.since == self.since;
         let earlier = if is_same_scheduler { earlier } else { &zero_report };
         if self.at < earlier.at {
@@ -134,7 +129,7 @@ mod tests {
 
     fn task(millis: u64) -> TaskTimes {
         TaskTimes {
-            worked: Duration::from_millis(millis),
+            service: Duration::from_millis(millis),
             waiting: Duration::from_millis(5),
             response: Duration::from_millis(millis + 7),
         }
@@ -143,21 +138,21 @@ mod tests {
     /// Two reports differ by what happened between them, and only on the layer where it happened.
     #[test]
     fn a_difference_is_what_happened_between_two_reports() {
-        let mut report = LoadReport::begin(at(1));
-        report.arrived(Layer::Mul, 5);
-        report.answered(Layer::Mul, task(20));
+        let mut report = LoadReport::starting_at(at(1));
+        report.record_arrivals(Layer::Mul, 5);
+        report.record_completion(Layer::Mul, task(20));
         let earlier = LoadReport {
             at: at(1_001),
             ..report.clone()
         };
-        report.arrived(Layer::Mul, 2);
-        report.answered(Layer::Mul, task(30));
-        report.answered(Layer::Mul, task(10));
+        report.record_arrivals(Layer::Mul, 2);
+        report.record_completion(Layer::Mul, task(30));
+        report.record_completion(Layer::Mul, task(10));
         let later = LoadReport {
             at: at(2_001),
             ..report
         };
-        let intervals = later.since(&earlier, &Layer::OPERATORS).unwrap();
+        let intervals = later.intervals_since(&earlier, &Layer::OPERATORS).unwrap();
         let mul = intervals[Layer::Mul];
         assert_eq!((mul.arrivals, mul.completions), (2, 2));
         assert_eq!(
@@ -189,31 +184,31 @@ mod tests {
     /// A new scheduler counts from its own start; counters and clocks that go backwards are refused.
     #[test]
     fn a_report_that_goes_backwards_is_rejected() {
-        let mut old = LoadReport::begin(at(0));
-        old.arrived(Layer::Add, 100);
+        let mut old = LoadReport::starting_at(at(0));
+        old.record_arrivals(Layer::Add, 100);
         old.at = at(5_000);
-        let mut new = LoadReport::begin(at(6_000));
-        new.arrived(Layer::Add, 3);
+        let mut new = LoadReport::starting_at(at(6_000));
+        new.record_arrivals(Layer::Add, 3);
         new.at = at(7_000);
-        let intervals = new.since(&old, &Layer::OPERATORS).unwrap();
+        let intervals = new.intervals_since(&old, &Layer::OPERATORS).unwrap();
         assert_eq!(intervals[Layer::Add].arrivals, 3);
         assert_eq!(intervals[Layer::Add].length, Duration::from_secs(1));
         let late = LoadReport {
             at: at(4_000),
             ..old.clone()
         };
-        assert!(late.since(&old, &Layer::OPERATORS).is_err());
+        assert!(late.intervals_since(&old, &Layer::OPERATORS).is_err());
         let mut fewer = LoadReport {
             at: at(6_000),
             ..old.clone()
         };
         fewer.layers[Layer::Add].arrivals = 99;
-        assert!(fewer.since(&old, &Layer::OPERATORS).is_err());
+        assert!(fewer.intervals_since(&old, &Layer::OPERATORS).is_err());
         let mut nan = LoadReport {
             at: at(6_000),
             ..old.clone()
         };
         nan.layers[Layer::Add].busy_squares = f64::NAN;
-        assert!(nan.since(&old, &Layer::OPERATORS).is_err());
+        assert!(nan.intervals_since(&old, &Layer::OPERATORS).is_err());
     }
 }

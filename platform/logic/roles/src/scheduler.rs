@@ -100,33 +100,26 @@ pub struct Scheduler {
     /// The depths that other roles were last told.
     published_depths: ByLayer<Depth>,
     /// How many tasks in the last receive of each layer were no longer needed.
-    #[deprecated = "stale_task_counts"]
-    stale: ByLayer<usize>,
+    stale_task_counts: ByLayer<usize>,
     recovery: Recovery,
     suspects: suspects::Suspects,
     silence: silence::Silence,
     votes: std::collections::BTreeMap<SetId, votes::SetVotes>,
     /// The sends that their queue has not confirmed yet, by token.
-    #[deprecated = "unconfirmed_sends"]
-    sending: std::collections::BTreeMap<u64, PendingSend>,
+    unconfirmed_sends: std::collections::BTreeMap<u64, PendingSend>,
     /// Whether a receive is outstanding, by the index of the queue.
-    #[deprecated = "is_receiving"]
-    receiving: [bool; QueueName::ALL.len()],
+    is_receiving: [bool; QueueName::ALL.len()],
     /// When to repeat failed sends and receives, and to dispatch the tasks that had to wait.
     retry_at: Option<Instant>,
-    #[deprecated = "failed_sends"]
-    retries: Vec<PendingSend>,
+    failed_sends: Vec<PendingSend>,
     next_token: u64,
     next_poll: Instant,
     /// When the leases of the held messages are next extended.
-    #[deprecated = "next_lease_renewal"]
-    next_lease: Instant,
+    next_lease_renewal: Instant,
     load: LoadReport,
-    #[deprecated = "next_load_report"]
-    next_report: Instant,
+    next_load_report: Instant,
     /// The token of the write that is storing a load report.
-    #[deprecated = "load_report_token"]
-    reporting: Option<u64>,
+    load_report_token: Option<u64>,
 }
 
 impl Scheduler {
@@ -140,21 +133,21 @@ impl Scheduler {
             tasks: TaskTracker::default(),
             call_durations: room::CallDurations::default(),
             published_depths: ByLayer::default(),
-            stale: ByLayer::default(),
+            stale_task_counts: ByLayer::default(),
             recovery: Recovery::default(),
             suspects: suspects::Suspects::default(),
             silence: silence::Silence::default(),
             votes: std::collections::BTreeMap::new(),
-            sending: std::collections::BTreeMap::new(),
-            receiving: [false; QueueName::ALL.len()],
+            unconfirmed_sends: std::collections::BTreeMap::new(),
+            is_receiving: [false; QueueName::ALL.len()],
             retry_at: None,
-            retries: Vec::new(),
+            failed_sends: Vec::new(),
             next_token: 0,
             next_poll: Instant::ZERO,
-            next_lease: Instant::ZERO,
-            load: LoadReport::begin(Instant::ZERO),
-            next_report: Instant::ZERO,
-            reporting: None,
+            next_lease_renewal: Instant::ZERO,
+            load: LoadReport::starting_at(Instant::ZERO),
+            next_load_report: Instant::ZERO,
+            load_report_token: None,
             config,
         }
     }
@@ -165,8 +158,8 @@ impl Scheduler {
             prefix: "sets/".into(),
         }));
         self.next_poll = now + self.config.timing.report_poll;
-        self.next_lease = now + self.config.timing.visibility / 3;
-        self.begin_reports(now);
+        self.next_lease_renewal = now + self.config.timing.visibility / 3;
+        self.begin_load_reports(now);
         self.receive_all(out);
     }
 
@@ -199,12 +192,11 @@ impl Scheduler {
             self.advance_request(now, id, out);
         }
         self.dispatch_all(now, out);
-        self.poll_ready(now, out);
+        self.poll_queues(now, out);
     }
 
     /// Receives from every queue, including the layers.
-    #[deprecated = "poll_queues"]
-    fn poll_ready(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn poll_queues(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.receive_all(out);
         if self.config.queues_tasks() {
             for layer in Layer::PER_OPERATION {
@@ -238,10 +230,10 @@ impl Machine for Scheduler {
                 Packet::Configure(_) | Packet::Module(_) | Packet::Assign(_) | Packet::Set(_) => {}
             },
             Event::ModuleGone(version) => self.on_module_gone(now, version, out),
-            Event::PeerUp(node) => self.peer_up(now, node, out),
-            Event::PeerLost(node) => self.peer_lost(now, node, out),
+            Event::PeerUp(node) => self.on_peer_up(now, node, out),
+            Event::PeerLost(node) => self.on_peer_lost(now, node, out),
             Event::Trigger { call } => {
-                self.poll_ready(now, out);
+                self.poll_queues(now, out);
                 out.push(Command::Triggered {
                     call,
                     pending: self.requests.len() as u64,
@@ -255,17 +247,17 @@ impl Machine for Scheduler {
         if self.retry_at.is_some_and(|at| at <= now) {
             self.retry(now, out);
         }
-        if self.recovery.resume(now) {
+        if self.recovery.resume_if_due(now) {
             out.push(Command::Observe(Observation::new(now, Step::DispatchResumed)));
             self.poll(now, out);
         }
         if self.uses_report_dispatch() && self.next_poll <= now {
             self.poll(now, out);
         }
-        if self.next_lease <= now {
+        if self.next_lease_renewal <= now {
             self.extend_leases(now, out);
         }
-        if self.next_report <= now {
+        if self.next_load_report <= now {
             self.store_load_report(now, out);
         }
         self.expire_assignments(now, out);
@@ -274,8 +266,8 @@ impl Machine for Scheduler {
 
     fn deadline(&self) -> Option<Deadline> {
         let due_at = |at, reason| Some(Deadline { at, reason });
-        let mut earliest = due_at(self.next_lease, "extend leases");
-        earliest = Deadline::earlier(earliest, due_at(self.next_report, "report the load"));
+        let mut earliest = due_at(self.next_lease_renewal, "extend leases");
+        earliest = Deadline::earlier(earliest, due_at(self.next_load_report, "report the load"));
         earliest = Deadline::earlier(
             earliest,
             self.retry_at.map(|at| Deadline {
@@ -297,12 +289,14 @@ impl Scheduler {
         match event {
             PortEvent::Received(queue, result) => self.on_received(now, queue, result, out),
             PortEvent::Sent(token, result) => self.on_sent(now, token, result, out),
-            PortEvent::PutDone(token, _) if self.reporting == Some(token) => self.reporting = None,
+            PortEvent::PutDone(token, _) if self.load_report_token == Some(token) => {
+                self.load_report_token = None;
+            }
             PortEvent::PutDone(token, result) if self.suspects.is_test_run_write(token) => {
                 self.on_test_run_recorded(now, result, out);
             }
-            PortEvent::PutDone(token, result) => self.repair_stored(now, token, result.is_ok(), out),
-            PortEvent::Changed(_, changes) => self.sets_changed(now, changes, out),
+            PortEvent::PutDone(token, result) => self.on_repair_written(now, token, result.is_ok(), out),
+            PortEvent::Changed(_, changes) => self.on_sets_changed(now, changes, out),
             PortEvent::Deleted(..)
             | PortEvent::Depth(..)
             | PortEvent::Got(..)
@@ -317,7 +311,7 @@ impl Scheduler {
     /// Extends every lease that would end within two thirds of the visibility timeout; called each third of it.
     fn extend_leases(&mut self, now: Instant, out: &mut Vec<Command>) {
         let visibility = self.config.timing.visibility;
-        self.next_lease = now + visibility / 3;
+        self.next_lease_renewal = now + visibility / 3;
         let expiring_by = now + visibility * 2 / 3;
         let new_lease_end = now + visibility;
 
@@ -331,15 +325,15 @@ impl Scheduler {
             }
         };
 
-        let (inbound, mut dead) = self.requests.renew(expiring_by, new_lease_end);
-        dead.extend(self.suspects.renew(expiring_by, new_lease_end));
+        let (inbound, mut dead) = self.requests.renew_leases(expiring_by, new_lease_end);
+        dead.extend(self.suspects.renew_leases(expiring_by, new_lease_end));
         extend(QueueName::Inbound, inbound);
         extend(QueueName::Dead, dead);
         if self.config.queues_tasks() {
             for layer in Layer::PER_OPERATION {
                 extend(
                     QueueName::Layer(layer),
-                    self.tasks.renew(layer, expiring_by, new_lease_end),
+                    self.tasks.renew_leases(layer, expiring_by, new_lease_end),
                 );
             }
         }
@@ -360,14 +354,13 @@ impl Scheduler {
     }
 
     fn count_arrivals(&mut self, layer: Layer, count: u64, out: &mut Vec<Command>) {
-        self.load.arrived(layer, count);
+        self.load.record_arrivals(layer, count);
         out.push(Command::Enqueued { layer, count });
     }
 
-    #[deprecated = "begin_load_reports"]
-    fn begin_reports(&mut self, now: Instant) {
-        self.load = LoadReport::begin(now);
-        self.next_report = now + self.config.scaling.interval;
+    fn begin_load_reports(&mut self, now: Instant) {
+        self.load = LoadReport::starting_at(now);
+        self.next_load_report = now + self.config.scaling.interval;
     }
 
     /// Counts an answered task. It waited here until it was sent, and again at its worker.
@@ -383,20 +376,20 @@ impl Scheduler {
         }
 
         let times = TaskTimes {
-            worked,
+            service: worked,
             waiting: answered
                 .dispatched
                 .since(answered.ready)
                 .saturating_add(done.waited),
             response: now.since(answered.ready),
         };
-        self.load.answered(layer, times);
+        self.load.record_completion(layer, times);
     }
 
     /// Stores the counters, unless the last write is still in flight: they are totals, so the next report has everything.
     fn store_load_report(&mut self, now: Instant, out: &mut Vec<Command>) {
-        self.next_report = now + self.config.scaling.interval;
-        if self.reporting.is_some() {
+        self.next_load_report = now + self.config.scaling.interval;
+        if self.load_report_token.is_some() {
             return;
         }
         self.load.at = now;
@@ -404,7 +397,7 @@ impl Scheduler {
             return;
         };
         let token = self.new_token();
-        self.reporting = Some(token);
+        self.load_report_token = Some(token);
         out.push(Command::Port(PortCommand::Put {
             token,
             key: LOAD_KEY.to_owned(),

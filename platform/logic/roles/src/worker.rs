@@ -236,7 +236,7 @@ impl WorkerRole {
                 self.waiting.push_back((now, task, service));
                 self.start_waiting_tasks(now, out);
             }
-            None => self.compute(now, task, None, None, TaskDurations::default(), out),
+            None => self.compute_and_submit(now, task, None, None, TaskDurations::default(), out),
         }
     }
 
@@ -253,7 +253,7 @@ impl WorkerRole {
                 return;
             };
 
-            self.announce(&task, out);
+            self.announce_to_replicas(&task, out);
             let delay_ends = if service.spin.is_zero() {
                 Some(now + service.delay)
             } else {
@@ -274,8 +274,7 @@ impl WorkerRole {
     }
 
     /// Tells the replicas that a task begins, so that they work on it at the same time.
-    #[deprecated = "announce_to_replicas"]
-    fn announce(&self, task: &TaskMessage, out: &mut Vec<WorkerCommand>) {
+    fn announce_to_replicas(&self, task: &TaskMessage, out: &mut Vec<WorkerCommand>) {
         let NodeId::Worker(set) = self.node else { return };
         // The replicas need no head start on a task that takes them no time.
         if !task.job.runs_module() && replica_service(&self.config, &task.job, task.work_key).is_none() {
@@ -326,13 +325,12 @@ impl WorkerRole {
             waited: running.waited,
             worked: now.since(running.started),
         };
-        self.compute(now, running.task, result, None, durations, out);
+        self.compute_and_submit(now, running.task, result, None, durations, out);
     }
 
     /// Computes a task, unless `result` already has its outcome. Then proposes it to the replicas or, without a
     /// consensus client, completes it.
-    #[deprecated = "compute_and_submit"]
-    fn compute(
+    fn compute_and_submit(
         &mut self,
         now: Instant,
         task: TaskMessage,

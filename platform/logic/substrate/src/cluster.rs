@@ -46,8 +46,7 @@ impl Cluster {
     }
 
     /// Marks a pod as running; false unless it was starting.
-    #[deprecated = "mark_running"]
-    pub fn run(&mut self, index: PodIndex) -> bool {
+    pub fn mark_running(&mut self, index: PodIndex) -> bool {
         let Some(pod) = self.all.get_mut(index.0 as usize) else {
             return false;
         };
@@ -61,8 +60,7 @@ impl Cluster {
     }
 
     /// Ends a pod; false if it had ended before.
-    #[deprecated = "mark_gone"]
-    pub fn end(&mut self, index: PodIndex) -> bool {
+    pub fn mark_gone(&mut self, index: PodIndex) -> bool {
         let Some(pod) = self.all.get_mut(index.0 as usize) else {
             return false;
         };
@@ -82,8 +80,7 @@ impl Cluster {
     }
 
     /// The live pod with this name.
-    #[deprecated = "index_of"]
-    pub fn named(&self, name: &str) -> Option<PodIndex> {
+    pub fn index_of(&self, name: &str) -> Option<PodIndex> {
         self.alive.get(name).copied()
     }
 
@@ -95,8 +92,7 @@ impl Cluster {
     }
 
     /// The first report of a new watch: every pod that is not gone.
-    #[deprecated = "begin_watch"]
-    pub fn list(&mut self) -> Vec<Pod> {
+    pub fn begin_watch(&mut self) -> Vec<Pod> {
         self.changed.clear();
         self.alive().map(|(_, pod)| pod.clone()).collect()
     }
@@ -114,8 +110,7 @@ fn address_of(index: PodIndex) -> String {
 
 impl PodIndex {
     /// The pod behind an address of this cluster.
-    #[deprecated = "from_address"]
-    pub fn at(address: &str) -> Option<Self> {
+    pub fn from_address(address: &str) -> Option<Self> {
         address.strip_prefix("pod:")?.parse().ok().map(Self)
     }
 }

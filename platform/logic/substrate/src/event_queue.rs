@@ -48,15 +48,13 @@ impl<T> EventQueue<T> {
     }
 
     /// When the next entry is due.
-    #[deprecated = "next_due"]
-    pub fn next(&self) -> Option<Instant> {
+    pub fn next_due(&self) -> Option<Instant> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
     /// Takes the next entry if it is due by `until`.
-    #[deprecated = "pop_due"]
-    pub fn pop(&mut self, until: Instant) -> Option<(Instant, T)> {
-        if self.next()? > until {
+    pub fn pop_due(&mut self, until: Instant) -> Option<(Instant, T)> {
+        if self.next_due()? > until {
             return None;
         }
         let Reverse((at, _, slot)) = self.heap.pop()?;
@@ -84,13 +82,13 @@ mod tests {
             event_queue.push(Instant::from_nanos(at), entry);
         }
         let mut out = String::new();
-        while let Some((_, entry)) = event_queue.pop(Instant::from_nanos(5)) {
+        while let Some((_, entry)) = event_queue.pop_due(Instant::from_nanos(5)) {
             out.push(entry);
             if entry == 'a' {
                 event_queue.push(Instant::from_nanos(6), 'e');
             }
         }
         assert_eq!(out, "abcd");
-        assert_eq!(event_queue.next(), Some(Instant::from_nanos(6)));
+        assert_eq!(event_queue.next_due(), Some(Instant::from_nanos(6)));
     }
 }

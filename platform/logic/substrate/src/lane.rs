@@ -12,8 +12,7 @@ use crate::{MessageId, message::State};
 pub(crate) struct Lane {
     pub(crate) policy: Policy,
     /// Queues whose dead letters come here.
-    #[deprecated = "dead_letter_sources"]
-    pub(crate) sources: BTreeSet<QueueId>,
+    pub(crate) dead_letter_sources: BTreeSet<QueueId>,
     /// The receivable messages, by their position in the queue.
     pub(crate) visible: BTreeSet<(u64, MessageId)>,
     /// The received messages, by the end of their lease.
@@ -27,7 +26,7 @@ impl Lane {
     pub(crate) fn emptied(&self) -> Self {
         Self {
             policy: self.policy,
-            sources: self.sources.clone(),
+            dead_letter_sources: self.dead_letter_sources.clone(),
             ..Self::default()
         }
     }

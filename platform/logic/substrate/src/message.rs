@@ -23,8 +23,7 @@ pub(crate) struct Message {
     pub(crate) body: Body,
     pub(crate) placement: Placement,
     /// Serial number of its newest receipt, if it was received since it was sent or loaded.
-    #[deprecated = "receipt_serial"]
-    pub(crate) receipt: Option<u64>,
+    pub(crate) receipt_serial: Option<u64>,
     pub(crate) state: State,
 }
 

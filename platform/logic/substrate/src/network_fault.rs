@@ -112,8 +112,7 @@ impl NodeNetworkFaults {
 
     /// For a message that the node receives (`inward`) or sends, returns the delay of each copy; empty if the message is lost.
     /// `draw` returns uniformly random 64-bit values.
-    #[deprecated = "delays_of_copies"]
-    pub fn pass(
+    pub fn delays_of_copies(
         &mut self,
         inward: bool,
         peer: NodeId,
@@ -230,7 +229,8 @@ mod tests {
     #[test]
     fn a_held_message_arrives_at_the_end() {
         let mut network_faults = affected_by(NetworkFailure::Held, Flow::Inward, &[replica(2)]);
-        let mut pass = |inward, other, now| network_faults.pass(inward, other, at(now), &mut rng());
+        let mut pass =
+            |inward, other, now| network_faults.delays_of_copies(inward, other, at(now), &mut rng());
         assert_eq!(pass(true, replica(1), 30), [MS * 70]);
         assert_eq!(pass(false, replica(1), 30), [Duration::ZERO]);
         assert_eq!(pass(true, replica(2), 30), [Duration::ZERO]);
@@ -256,7 +256,7 @@ mod tests {
             let mut network_faults = affected_by(NetworkFailure::Rough(conditions), Flow::Both, &[]);
             let mut draw = rng();
             let arrivals: Vec<Instant> = (0..80)
-                .map(|now| at(now) + network_faults.pass(true, replica(1), at(now), &mut draw)[0])
+                .map(|now| at(now) + network_faults.delays_of_copies(true, replica(1), at(now), &mut draw)[0])
                 .collect();
             assert_eq!(arrivals.is_sorted(), keeps_order, "{arrivals:?}");
         }
@@ -276,7 +276,7 @@ mod tests {
         let mut draw = rng();
         let mut copies = [0; 3];
         for _ in 0..10_000 {
-            let passed = network_faults.pass(false, NodeId::Control, at(50), &mut draw);
+            let passed = network_faults.delays_of_copies(false, NodeId::Control, at(50), &mut draw);
             assert!(passed.iter().all(|after| *after == MS * 50));
             copies[passed.len()] += 1;
         }

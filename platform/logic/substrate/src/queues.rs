@@ -72,14 +72,18 @@ impl Queues {
     /// has the default rules.
     pub fn configure(&mut self, queue: impl Into<QueueId>, policy: Policy) {
         let queue = queue.into();
-        if let Some(old) = self.redrive_of(queue)
+        if let Some(old) = self.redrive_target(queue)
             && let Some(target) = self.lanes.get_mut(&old)
         {
-            target.sources.remove(&queue);
+            target.dead_letter_sources.remove(&queue);
         }
         self.lanes.entry(queue).or_default().policy = policy;
         if let Some(redrive) = policy.redrive {
-            self.lanes.entry(redrive.to).or_default().sources.insert(queue);
+            self.lanes
+                .entry(redrive.to)
+                .or_default()
+                .dead_letter_sources
+                .insert(queue);
         }
     }
 
@@ -97,8 +101,7 @@ impl Queues {
     }
 
     /// Where the dead letters of a queue go.
-    #[deprecated = "redrive_target"]
-    pub fn redrive_of(&self, queue: impl Into<QueueId>) -> Option<QueueId> {
+    pub fn redrive_target(&self, queue: impl Into<QueueId>) -> Option<QueueId> {
         Some(self.lanes.get(&queue.into())?.policy.redrive?.to)
     }
 
@@ -287,8 +290,7 @@ impl Queues {
     }
 
     /// The depth of a queue as of the last other call; it does not expire leases.
-    #[deprecated = "last_known_depth"]
-    pub fn peek(&self, queue: impl Into<QueueId>) -> Depth {
+    pub fn last_known_depth(&self, queue: impl Into<QueueId>) -> Depth {
         let counts = self
             .lanes
             .get(&queue.into())
@@ -322,7 +324,10 @@ impl Queues {
     /// letters come here.
     pub fn deadline(&self, queue: impl Into<QueueId>) -> Option<Instant> {
         let lane = self.lanes.get(&queue.into())?;
-        let sources = lane.sources.iter().filter_map(|source| self.lanes.get(source));
+        let sources = lane
+            .dead_letter_sources
+            .iter()
+            .filter_map(|source| self.lanes.get(source));
         sources.chain([lane]).filter_map(Lane::deadline).min()
     }
 
@@ -352,14 +357,12 @@ impl Queues {
     }
 
     /// Bytes of the bodies that are held in memory.
-    #[deprecated = "resident_bytes"]
-    pub const fn held_bytes(&self) -> usize {
+    pub const fn resident_bytes(&self) -> usize {
         self.resident_bytes
     }
 
     /// The queues that have messages.
-    #[deprecated = "non_empty_queues"]
-    pub fn occupied(&self) -> Vec<QueueId> {
+    pub fn non_empty_queues(&self) -> Vec<QueueId> {
         let occupied = self.lanes.iter().filter(|(_, lane)| lane.ids().next().is_some());
         occupied.map(|(&queue, _)| queue).collect()
     }
@@ -382,7 +385,7 @@ impl Queues {
         let message = Message {
             body,
             placement,
-            receipt: None,
+            receipt_serial: None,
             state,
         };
         let previous = self.messages.insert(id, message);
@@ -400,7 +403,10 @@ impl Queues {
 
     /// Ends expired leases and delays in a queue and in those whose dead letters come to it.
     fn expire_with_sources(&mut self, now: Instant, queue: QueueId) {
-        let sources = self.lanes.get(&queue).map(|lane| lane.sources.clone());
+        let sources = self
+            .lanes
+            .get(&queue)
+            .map(|lane| lane.dead_letter_sources.clone());
         for source in sources.into_iter().flatten() {
             self.expire_queue(now, source);
         }
@@ -419,7 +425,7 @@ impl Queues {
         self.next_receipt += 1;
         let message = self.messages.get_mut(&id)?;
         message.placement.received += 1;
-        message.receipt = Some(serial);
+        message.receipt_serial = Some(serial);
         message.state = State::Leased(until);
 
         let delivery = Delivery {
@@ -465,7 +471,7 @@ impl Queues {
         };
         if let Some(queue) = dead_letter {
             message.placement = Placement { queue, received: 0 };
-            message.receipt = None;
+            message.receipt_serial = None;
         }
         message.state = State::Visible(position);
         self.lanes
@@ -482,7 +488,7 @@ impl Queues {
         let parts = ReceiptParts::read(receipt)?;
         let message = self.messages.get(&parts.message)?;
         let is_current = parts.generation == self.generation
-            && message.receipt == Some(parts.serial)
+            && message.receipt_serial == Some(parts.serial)
             && message.placement.queue == queue;
         is_current.then_some((parts.message, message.state))
     }

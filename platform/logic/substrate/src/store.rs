@@ -125,8 +125,7 @@ impl Store {
 
     /// The changes since the last call, the newest value of each key. The first call returns all existing keys, even if none.
     /// `None` if nothing changed, or if the watch was ended.
-    #[deprecated = "take_changes"]
-    pub fn changes(&mut self, watch: WatchId) -> Option<Vec<Change>> {
+    pub fn take_changes(&mut self, watch: WatchId) -> Option<Vec<Change>> {
         let watcher = self.watchers.get_mut(&watch)?;
         if watcher.has_reported_initial_keys && watcher.pending.is_empty() {
             return None;

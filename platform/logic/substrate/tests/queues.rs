@@ -385,7 +385,7 @@ fn a_body_may_be_kept_elsewhere() {
     let first = queues.send(QueueName::Inbound, "first".into());
     queues.send(QueueName::Inbound, "second".into());
     queues.evict_body(first);
-    assert_eq!((queues.bytes(), queues.held_bytes()), (11, 6));
+    assert_eq!((queues.bytes(), queues.resident_bytes()), (11, 6));
     let deliveries = queues.receive(second(0), QueueName::Inbound, 9);
     let seen: Vec<_> = deliveries
         .iter()
@@ -394,7 +394,7 @@ fn a_body_may_be_kept_elsewhere() {
     assert_eq!(seen, [("", Some(first)), ("second", None)]);
     let receipts: Vec<Receipt> = deliveries.into_iter().map(|one| one.receipt).collect();
     assert_eq!(queues.delete(second(0), QueueName::Inbound, &receipts), 0);
-    assert_eq!((queues.bytes(), queues.held_bytes()), (0, 0));
+    assert_eq!((queues.bytes(), queues.resident_bytes()), (0, 0));
 }
 
 /// A receive is bounded by bytes as well as by number, and always brings something.

@@ -79,14 +79,14 @@ proptest! {
                     prop_assert_eq!(store.get(&key).is_none(), before.is_none() || (held && when != Precondition::Absent));
                 }
                 Step::Poll(index) => {
-                    if let Some(changes) = store.changes(watches[index]) {
+                    if let Some(changes) = store.take_changes(watches[index]) {
                         apply(&mut views[index], changes);
                     }
                 }
             }
         }
         for (index, prefix) in PREFIXES.into_iter().enumerate() {
-            if let Some(changes) = store.changes(watches[index]) {
+            if let Some(changes) = store.take_changes(watches[index]) {
                 apply(&mut views[index], changes);
             }
             let listed: BTreeMap<_, _> = store.list(prefix, usize::MAX).into_iter().collect();
@@ -102,8 +102,8 @@ proptest! {
 fn a_watch_starts_with_what_exists() {
     let mut store = Store::new();
     let watch = store.watch("sets/");
-    assert_eq!(store.changes(watch), Some(vec![]));
-    assert_eq!(store.changes(watch), None);
+    assert_eq!(store.take_changes(watch), Some(vec![]));
+    assert_eq!(store.take_changes(watch), None);
     store.put("sets/add-0", "one".into(), Precondition::Absent);
     store.put("scale/add", "1".into(), Precondition::Any);
     let value = Some(Versioned {
@@ -111,7 +111,7 @@ fn a_watch_starts_with_what_exists() {
         version: 1,
     });
     assert_eq!(
-        store.changes(watch),
+        store.take_changes(watch),
         Some(vec![Change {
             key: "sets/add-0".into(),
             value
@@ -119,7 +119,7 @@ fn a_watch_starts_with_what_exists() {
     );
     store.delete("sets/add-0", Precondition::Version(1));
     assert_eq!(
-        store.changes(watch),
+        store.take_changes(watch),
         Some(vec![Change {
             key: "sets/add-0".into(),
             value: None
@@ -127,5 +127,5 @@ fn a_watch_starts_with_what_exists() {
     );
     store.unwatch(watch);
     store.put("sets/add-0", "two".into(), Precondition::Absent);
-    assert_eq!(store.changes(watch), None);
+    assert_eq!(store.take_changes(watch), None);
 }

@@ -137,8 +137,7 @@ fn unreplicated_reason(arm: &Arm) -> Option<&'static str> {
 }
 
 /// Whether a live HorizontalPodAutoscaler scales it.
-#[deprecated = "uses_live_hpa"]
-pub(crate) fn is_live(arm: &Arm) -> bool {
+pub(crate) fn uses_live_hpa(arm: &Arm) -> bool {
     let mut baselines = arm.label.split('+').map(str::trim).filter_map(baseline);
     baselines.any(|baseline| baseline.cluster == Some(HPA))
 }

@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
     let running_gateway = if args.reference {
         None
     } else {
-        crate::gateway::find(args.platform)
+        crate::gateway::find_address(args.platform)
     };
     if running_gateway.is_none()
         && let Some((name, _)) = expression.calls().next()

@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
     let experiments = read_experiments(args, &overrides, output)?;
     let settings = Settings {
         changes: set_flags(&overrides),
-        ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
+        ..Platform::at(Location::Local).into_settings(&global.runs_dir.join("calibration"))
     };
 
     let interrupt = Interrupt::listen();
@@ -133,7 +133,7 @@ fn read_experiments(
     let load_trials = |file: &PathBuf| {
         let (_, experiment) = load(file, overrides, output)?;
         unsupported::check_for_simulation([&experiment], output)?;
-        if let Some((problem, _)) = unsupported::settings(&experiment, Location::Local).first() {
+        if let Some((problem, _)) = unsupported::refusals(&experiment, Location::Local).first() {
             output.error(
                 &format!("{}: {problem}", experiment.name),
                 Some("--calibrate also runs it on local processes"),

@@ -47,8 +47,7 @@ impl ClusterState {
     }
 
     /// The saved platform, if it is still the one that responds at its address.
-    #[deprecated = "load_if_running"]
-    pub(crate) fn running() -> Option<Self> {
+    pub(crate) fn load_if_running() -> Option<Self> {
         let state = Self::read()?;
         let reply = Client::new(state.http, TIMEOUT).get("/v1/keys").ok()?;
         let keys: PublicKeys = serde_json::from_slice(&reply.body).ok()?;

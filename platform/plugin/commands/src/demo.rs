@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
 
     let settings = Settings {
         changes,
-        ..Platform::at(Location::Local).settings(&global.runs_dir)
+        ..Platform::at(Location::Local).into_settings(&global.runs_dir)
     };
     let started = Instant::now();
     let entry = Entry {

@@ -101,8 +101,8 @@ fn remove_stale_data(
     if data_dir.exists() && !args.dry_run && !args.keep_data && !tally_local::is_foreign_data(&data_dir) {
         // The canonical path, which is how the kernel reports open files.
         let dir = data_dir.canonicalize().unwrap_or_else(|_| data_dir.clone());
-        let mut members = crate::status::members().into_iter();
-        if members.any(|member| crate::status::has_open_file_in(member.id, &dir)) {
+        let mut members = crate::status::platform_processes().into_iter();
+        if members.any(|member| crate::status::has_open_file_in(member.pid, &dir)) {
             let help = "`tally status --leaks` names it; end it, then come back";
             output.error(
                 &format!(

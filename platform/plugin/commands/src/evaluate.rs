@@ -4,7 +4,7 @@
 //! arms. The venue is where they run: in the simulation, as local processes, or on a cluster.
 
 use crate::evaluation::{
-    Remaining, Schedule, TOPICS, Topic, check_output_dir, format_estimate, venue, write,
+    Remaining, Schedule, TOPICS, Topic, check_output_dir, format_estimate, venue_of, write_report_files,
 };
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
@@ -22,7 +22,7 @@ use tally_commands::Global;
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
     // On a cluster, the extra topics would take too long to run by default.
-    let skips_extras = args.only.is_empty() && venue(target) == Venue::Cluster;
+    let skips_extras = args.only.is_empty() && venue_of(target) == Venue::Cluster;
     let is_selected = |topic: &&Topic| {
         if args.only.is_empty() {
             !(skips_extras && topic.is_extra)
@@ -33,7 +33,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
-        .partition(|topic| topic.arms(venue(target)).is_some());
+        .partition(|topic| topic.arms(venue_of(target)).is_some());
     // A topic that cannot run here is skipped, unless the user asked for it by name.
     if let Some(topic) = unavailable.first()
         && !args.only.is_empty()
@@ -66,7 +66,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         let topic_json = |progress: &Remaining| {
             json!({
                 "name": progress.topic, "arms": progress.arms, "trials": progress.trials,
-                "done": progress.done, "seconds": progress.time.as_secs(),
+                "done": progress.finished_trials, "seconds": progress.estimated_time.as_secs(),
             })
         };
         output.document(
@@ -75,7 +75,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return Exit::Pass;
     }
     let output_dir = args.into.as_deref().unwrap_or(schedule.root());
-    if let Err(exit) = check_output_dir(&topics, venue(target), output_dir, output) {
+    if let Err(exit) = check_output_dir(&topics, venue_of(target), output_dir, output) {
         return exit;
     }
     if let Err(error) = std::fs::create_dir_all(output_dir) {
@@ -88,7 +88,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
 
     let unfinished_on_cluster = remaining
         .iter()
-        .filter(|progress| progress.done < progress.trials && progress.venue == Venue::Cluster);
+        .filter(|progress| progress.finished_trials < progress.trials && progress.venue == Venue::Cluster);
     let arms: Vec<Arm> = unfinished_on_cluster
         .flat_map(|progress| &progress.arms)
         .map(|label| Arm::of_label(label))
@@ -107,7 +107,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     };
     let settings = Settings {
         changes: args.cluster.flags(),
-        ..platform.settings(&global.runs_dir)
+        ..platform.into_settings(&global.runs_dir)
     };
     let (exit, sections) = schedule.run(&settings, output_dir, Interrupt::listen(), output);
     if let Some(cluster) = &cluster {
@@ -119,7 +119,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return exit;
     };
     let evaluation = Evaluation {
-        venue: venue(target),
+        venue: venue_of(target),
         command: reproduction_command(args),
         sections,
     };
@@ -133,15 +133,15 @@ fn print_plan(remaining: &[Remaining], schedule: &Schedule, output: &Output) {
         output.line(&format!(
             "{}: {} of {} trials to run ({arms})",
             progress.topic,
-            progress.trials - progress.done,
+            progress.trials - progress.finished_trials,
             progress.trials
         ));
     }
     let root = schedule.root().display();
-    output.line(&if remaining.iter().all(|progress| progress.done == progress.trials) {
+    output.line(&if remaining.iter().all(|progress| progress.finished_trials == progress.trials) {
         format!("All trials are in {root} already; remove it to measure again.")
     } else {
-        let time = format_estimate(remaining.iter().map(|progress| progress.time).sum());
+        let time = format_estimate(remaining.iter().map(|progress| progress.estimated_time).sum());
         format!("This takes {time}. Trials are saved in {root}, so the same command resumes after an interruption.")
     });
 }
@@ -151,7 +151,7 @@ fn write_report(evaluation: &Evaluation, output_dir: &std::path::Path, exit: Exi
     if evaluation.venue == Venue::Simulation {
         output.line("Virtual time, with modelled baselines. To measure: tally evaluate --target kind");
     }
-    let page = match write(evaluation, output_dir) {
+    let page = match write_report_files(evaluation, output_dir) {
         Ok(page) => page,
         Err(problem) => {
             output.error(&problem, Some("is the disk full, or the place not writable?"));

@@ -59,11 +59,9 @@ pub(crate) struct Remaining {
     /// Trials of all arms together.
     pub trials: usize,
     /// Those of them that an earlier call finished.
-    #[deprecated = "finished_trials"]
-    pub done: usize,
+    pub finished_trials: usize,
     /// A rough estimate for the others.
-    #[deprecated = "estimated_time"]
-    pub time: Duration,
+    pub estimated_time: Duration,
 }
 
 impl Schedule {
@@ -77,9 +75,9 @@ impl Schedule {
         trials: Option<u32>,
         runs_dir: &Path,
     ) -> Result<Self, String> {
-        let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(venue(target), trials)?));
+        let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(venue_of(target), trials)?));
         Ok(Self {
-            venue: venue(target),
+            venue: venue_of(target),
             root: runs_dir.join(format!("evaluation-{}", target.name())),
             plans: topics.iter().map(plan).collect::<Result<_, String>>()?,
         })
@@ -109,8 +107,8 @@ impl Schedule {
                 venue,
                 arms: plan.arms.iter().map(|arm| arm.label.clone()).collect(),
                 trials,
-                done,
-                time: per_trial * (trials - done) as u32,
+                finished_trials: done,
+                estimated_time: per_trial * (trials - done) as u32,
             }
         };
         self.plans.iter().map(remaining_of).collect()
@@ -128,7 +126,7 @@ impl Schedule {
             runs_dir: self.root.clone(),
             ..settings.clone()
         };
-        let estimates: Vec<Duration> = self.remaining().iter().map(|left| left.time).collect();
+        let estimates: Vec<Duration> = self.remaining().iter().map(|left| left.estimated_time).collect();
 
         let started = Instant::now();
         let mut exit = Exit::Pass;
@@ -209,23 +207,23 @@ impl Schedule {
             .iter()
             .map(|arm| Recovery::read(&arms[0], arm, &broken_by_lies));
         // If none of the selected topics is normally in the summary, each contributes its first number.
-        let has_summary = self.plans.iter().any(|(topic, _)| topic.summarized > 0);
+        let has_summary = self.plans.iter().any(|(topic, _)| topic.metrics_in_summary > 0);
         Ok(EvaluationSection {
             name: topic.name,
             title: topic.title,
             situation: topic.situation,
             baseline: topic.baseline,
             second_baseline: topic.second_baseline,
-            method: topic.method(self.venue),
+            method: topic.describe_method(self.venue),
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),
-            numbers: topic.numbers,
-            summarized: if has_summary { topic.summarized } else { 1 },
+            metric_keys: topic.metric_keys,
+            summary_metric_count: if has_summary { topic.metrics_in_summary } else { 1 },
             recoveries: recoveries.collect::<Result<_, _>>()?,
             comparison,
             arms,
             // Only a report that lies beside the trials links to their pages.
-            page: if output_dir == self.root {
+            page_link: if output_dir == self.root {
                 link(output_dir, &directory.join(PAGE))
             } else {
                 None
@@ -258,8 +256,7 @@ fn expectations_about_wrong_answers(plan: &ComparisonPlan) -> Vec<String> {
     expectations.filter(uses_wrong).map(Expectation::text).collect()
 }
 
-#[deprecated = "venue_of"]
-pub(crate) const fn venue(target: Location) -> Venue {
+pub(crate) const fn venue_of(target: Location) -> Venue {
     match target {
         Location::Sim => Venue::Simulation,
         Location::Local => Venue::Processes,
@@ -320,8 +317,7 @@ pub(crate) fn check_output_dir(
 ///
 /// # Errors
 /// If a file cannot be written.
-#[deprecated = "write_report_files"]
-pub(crate) fn write(evaluation: &Evaluation, output_dir: &Path) -> Result<PathBuf, String> {
+pub(crate) fn write_report_files(evaluation: &Evaluation, output_dir: &Path) -> Result<PathBuf, String> {
     let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
     if let Some((name, text)) = files.iter_mut().find(|(name, _)| name == "README.md") {
         let path = output_dir.join(name);

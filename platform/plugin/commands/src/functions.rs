@@ -25,21 +25,22 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
     let token = gateway::deploy_token(args.platform);
     let query = if args.http { "?http=true" } else { "" };
     let path = format!("/v1/functions/{}{query}", args.name);
-    let mut reply = client.change_with_variables("PUT", &path, token.as_deref(), &variables, &module);
+    let mut reply =
+        client.change_function_with_variables("PUT", &path, token.as_deref(), &variables, &module);
     // A gateway that refuses the token closes the connection during a large upload. A second request, without
     // the module, gets to read the refusal.
     if reply.is_err()
-        && let Ok(refusal) = client.change("PUT", &path, token.as_deref(), &[])
+        && let Ok(refusal) = client.change_function("PUT", &path, token.as_deref(), &[])
         && matches!(refusal.status, 401 | 403)
     {
         reply = Ok(refusal);
     }
-    let function: Function = gateway::read(reply, output)?;
+    let function: Function = gateway::parse_reply(reply, output)?;
 
     output.line(&format!("{}@{}", function.name, function.version));
     output.document(&function);
     note_dropped_settings(&function, output);
-    match gateway::find(args.platform) {
+    match gateway::find_address(args.platform) {
         Some(address) if function.http => {
             output.note(&format!(
                 "next: curl -i http://{address}{PATH_PREFIX}{}/",
@@ -94,22 +95,24 @@ pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, Exit> {
     let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
     let mut send_with_token = |method: &str, path: String| {
         let token = gateway::deploy_token(args.platform);
-        client.change(method, &format!("/v1/functions/{path}"), token.as_deref(), &[])
+        client.change_function(method, &format!("/v1/functions/{path}"), token.as_deref(), &[])
     };
 
     if let Some(name) = &args.remove {
-        let function: Function = gateway::read(send_with_token("DELETE", name.clone()), output)?;
+        let function: Function = gateway::parse_reply(send_with_token("DELETE", name.clone()), output)?;
         output.line(&format!("removed {name}"));
         output.document(&json!({ "removed": function }));
     } else if let Some(name) = &args.rollback {
-        let function: Function = gateway::read(send_with_token("POST", format!("{name}/rollback")), output)?;
+        let function: Function =
+            gateway::parse_reply(send_with_token("POST", format!("{name}/rollback")), output)?;
         output.line(&format!("{name}@{}", function.version));
         output.document(&function);
     } else if let Some(name) = &args.log {
-        let entries: Vec<LogEntry> = gateway::read(send_with_token("POST", format!("{name}/log")), output)?;
+        let entries: Vec<LogEntry> =
+            gateway::parse_reply(send_with_token("POST", format!("{name}/log")), output)?;
         print_log(&entries, output);
     } else {
-        let functions: Vec<Function> = gateway::read(client.get("/v1/functions"), output)?;
+        let functions: Vec<Function> = gateway::parse_reply(client.get("/v1/functions"), output)?;
         print_list(&functions, output);
     }
     Ok(Exit::Pass)

@@ -17,29 +17,28 @@ use crate::cluster_state::ClusterState;
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The gateway that the flags name, or else that of `tally up`: on this machine, or on kind.
-#[deprecated = "find_address"]
-pub(crate) fn find(args: GatewayArgs) -> Option<SocketAddr> {
+pub(crate) fn find_address(args: GatewayArgs) -> Option<SocketAddr> {
     let local_address = || {
         let state = StateFile::locate().read().ok()??;
         crate::up::is_alive(state.supervisor).then_some(state.http)
     };
     args.gateway
         .or_else(local_address)
-        .or_else(|| Some(ClusterState::running()?.http))
+        .or_else(|| Some(ClusterState::load_if_running()?.http))
 }
 
 /// The token for changing the functions of that gateway: the user's, or the one that `tally up` gave it.
 pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
     std::env::var(TOKEN_VARIABLE).ok().or_else(|| {
-        let state = ClusterState::running()?;
+        let state = ClusterState::load_if_running()?;
         // The saved token must not be sent to any other gateway.
-        (find(args) == Some(state.http)).then_some(state.deploy_token)
+        (find_address(args) == Some(state.http)).then_some(state.deploy_token)
     })
 }
 
 /// A client of that gateway. If there is none, it reports that with `help`.
 pub(crate) fn connect(args: GatewayArgs, help: &str, output: &Output) -> Result<Client, Exit> {
-    let Some(address) = find(args) else {
+    let Some(address) = find_address(args) else {
         output.error("no platform is running", Some(help));
         return Err(Exit::Setup);
     };
@@ -82,8 +81,7 @@ impl Refusal {
 }
 
 /// The JSON body of a successful response. Anything else is reported.
-#[deprecated = "parse_reply"]
-pub(crate) fn read<T: DeserializeOwned>(
+pub(crate) fn parse_reply<T: DeserializeOwned>(
     reply: Result<Reply, ClientError>,
     output: &Output,
 ) -> Result<T, Exit> {

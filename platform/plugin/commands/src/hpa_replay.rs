@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader};
 use tally_output::Output;
 use tally_platform_history::PlatformReader as _;
-use tally_platform_reports::{Agreement, LiveAutoscaler, against_model};
+use tally_platform_reports::{Agreement, LiveAutoscaler, compare_with_model};
 
 /// Compares the decisions of a trial's live autoscalers with the HPA model; `None` if it had no such autoscaler.
 /// `has_alternatives` says that the user asked to try other settings, which is an error for the platform.
@@ -15,7 +15,7 @@ pub(crate) fn replay(
     output: &Output,
 ) -> Result<Option<Value>, String> {
     let (lines, _) = trial.autoscalers().map_err(|error| error.to_string())?;
-    let autoscalers = against_model(&lines);
+    let autoscalers = compare_with_model(&lines);
     if autoscalers.is_empty() {
         return Ok(None);
     }

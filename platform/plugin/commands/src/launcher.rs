@@ -39,8 +39,7 @@ impl Platform {
     }
 
     /// Default settings with this launcher.
-    #[deprecated = "into_settings"]
-    pub(crate) fn settings(self, runs_dir: &Path) -> Settings {
+    pub(crate) fn into_settings(self, runs_dir: &Path) -> Settings {
         Settings {
             plugin_launcher: Some(Arc::new(Self {
                 runs_dir: Some(runs_dir.to_owned()),
@@ -99,7 +98,7 @@ impl Launcher for Platform {
                 "only if the cluster has none",
             );
         }
-        if let Some(name) = &cluster.kind {
+        if let Some(name) = &cluster.kind_cluster {
             list_as_created(
                 format!("the kind cluster {name}"),
                 "if it is missing, with its node image and kubeconfig context; it stays",

@@ -34,5 +34,5 @@ pub use cli::PlatformCommands;
 
 /// The settings for running experiments on a platform of local processes, recorded under `runs_dir`.
 pub fn local_settings(runs_dir: &std::path::Path) -> tally_runner::run::Settings {
-    launcher::Platform::at(tally_platform_target::Location::Local).settings(runs_dir)
+    launcher::Platform::at(tally_platform_target::Location::Local).into_settings(runs_dir)
 }

@@ -1,7 +1,7 @@
 //! `up`, `down` and `status` for the targets `kind` and `kube`.
 
 use serde_json::json;
-use tally_platform_cluster::{LOAD, Operator, PodSummary, SYSTEM, WORKERS};
+use tally_platform_cluster::{LOAD_NAMESPACE, Operator, PodSummary, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
 
 use crate::args::{ClusterArgs, Down, Status, Up};
 use crate::cluster_state::ClusterState;
@@ -61,8 +61,8 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
         Ok(platform) => {
             let state = ClusterState {
                 context: target.context.clone(),
-                http: platform.http(),
-                cluster: platform.cluster().to_owned(),
+                http: platform.gateway(),
+                cluster: platform.id().to_owned(),
                 deploy_token: platform.deploy_token().to_owned(),
             };
             if let Err(error) = state.save() {
@@ -71,9 +71,9 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
                 ));
             }
 
-            output.line(&format!("http://{}", platform.http()));
+            output.line(&format!("http://{}", platform.gateway()));
             output.document(
-                &json!({ "http": platform.http(), "context": target.context, "cluster": platform.cluster() }),
+                &json!({ "http": platform.gateway(), "context": target.context, "cluster": platform.id() }),
             );
             output.note(&format!("stop it with: tally down --target {}", args.target));
             Exit::Pass
@@ -129,7 +129,7 @@ fn require_image(target: &ClusterTarget, rebuild: bool, output: &Output) -> Resu
 /// Prints how to remove what stays on the cluster.
 pub(crate) fn print_cleanup_hint(target: &ClusterTarget, output: &Output) {
     let context = &target.context;
-    let Some(name) = &target.kind else {
+    let Some(name) = &target.kind_cluster else {
         return output.note(&format!(
             "to remove the platform: tally down --target kube --context {context} --any-context"
         ));
@@ -154,7 +154,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
         Err(exit) => return exit,
     };
     if args.dry_run {
-        return match deploy::leftovers(&target.context) {
+        return match deploy::cluster_scoped_objects(&target.context) {
             Ok(leftovers) => {
                 for name in &leftovers {
                     output.line(&format!("would remove {name}"));
@@ -166,7 +166,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
         };
     }
     let progress = tally_trial::Foreground::new(output.progress());
-    let removed = match &target.kind {
+    let removed = match &target.kind_cluster {
         Some(name) if args.delete_cluster => {
             Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress))
         }
@@ -203,9 +203,9 @@ pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
 }
 
 fn print_pods(pods: &[PodSummary], output: &Output) {
-    let platform_pods = pods
-        .iter()
-        .filter(|pod| [SYSTEM, WORKERS, LOAD].contains(&pod.namespace.as_str()));
+    let platform_pods = pods.iter().filter(|pod| {
+        [SYSTEM_NAMESPACE, WORKERS_NAMESPACE, LOAD_NAMESPACE].contains(&pod.namespace.as_str())
+    });
     let mut entries = Vec::new();
     for pod in platform_pods {
         let state = if pod.gone {
@@ -233,7 +233,7 @@ fn print_pods(pods: &[PodSummary], output: &Output) {
 }
 
 fn print_leaks(target: &ClusterTarget, output: &Output) -> Exit {
-    match deploy::leftovers(&target.context) {
+    match deploy::cluster_scoped_objects(&target.context) {
         Ok(leftovers) => {
             for name in &leftovers {
                 output.line(name);

@@ -51,8 +51,7 @@ pub(super) struct PolicyPlan {
     pub(super) cases: Vec<Case>,
     pub(super) policies: Vec<Scaler>,
     /// The command line that reproduces the comparison.
-    #[deprecated = "reproduction_command"]
-    pub(super) repro: String,
+    pub(super) reproduction_command: String,
 }
 
 /// The simulation's assumed costs and its number of threads.
@@ -115,7 +114,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         schema_version: 1,
         cases,
         effort: usage.describe(started.elapsed().as_secs_f64(), options.threads),
-        repro: plan.repro.clone(),
+        repro: plan.reproduction_command.clone(),
     };
     output.line(&policies_text(&comparison, TEXT_WIDTH, output.is_colored()));
 
@@ -159,8 +158,8 @@ impl ResourceUsage {
         Self {
             runs: results.len(),
             events: results.iter().map(|result| result.events).sum(),
-            simulated_seconds: results.iter().map(|result| result.simulated).sum(),
-            wall_seconds: results.iter().map(|result| result.real).sum(),
+            simulated_seconds: results.iter().map(|result| result.simulated_seconds).sum(),
+            wall_seconds: results.iter().map(|result| result.wall_seconds).sum(),
         }
     }
 

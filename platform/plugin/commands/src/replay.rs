@@ -14,8 +14,8 @@ use tally_simulated::Costs;
 use tally_simulated::swarm::{self, SwarmCase};
 
 use crate::args::Replay;
-use crate::sim::{PROTOCOLS_HELP, protocols};
-use crate::simulate::{Facts, Setup, execute};
+use crate::sim::{PROTOCOLS_HELP, parse_protocols};
+use crate::simulate::{Facts, Setup, run_trial};
 use tally_commands::Global;
 use tally_output::{Exit, Output};
 use tally_runner::run::{Watch, plan_of};
@@ -172,21 +172,21 @@ fn rerun(
         promises: experiment.promises(&plan),
         platform: experiment.platform(),
         loaded_layers: tally_platform_config::layers_in_use(experiment),
-        shadows: &[],
+        shadow_policies: &[],
         tag: tag_of(&run.id()),
-        interrupted: &|| false,
+        is_interrupted: &|| false,
         watch: &watch,
-        costs: facts.machine.map_or(costs, |machine| machine.apply(costs)),
+        costs: facts.machine.map_or(costs, |machine| machine.apply_to(costs)),
         calibration: None,
-        trace: Some(&|line| output.line(line)),
+        on_event_line: Some(&|line| output.line(line)),
     };
-    let (_, facts) = execute(setup, trial, &mut output.progress()).map_err(|error| to_message(&error))?;
+    let (_, facts) = run_trial(setup, trial, &mut output.progress()).map_err(|error| to_message(&error))?;
     Ok(facts)
 }
 
 fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, ReplayError> {
-    let protocols =
-        protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(PROTOCOLS_HELP)))?;
+    let protocols = parse_protocols(&args.protocols)
+        .map_err(|problem| (Exit::BadInput, problem, Some(PROTOCOLS_HELP)))?;
     let case = SwarmCase::new(seed, &protocols);
     let keep_event_lines = true;
     let report = swarm::run(
@@ -194,17 +194,17 @@ fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, Re
         tally_platform_history::reference::evaluate,
         keep_event_lines,
     );
-    for line in &report.lines {
+    for line in &report.trace_lines {
         output.line(line);
     }
     // A seed has no record, so without `--expect` it is compared with a second run.
     let expected = match &args.expect {
         Some(expected) => expected.clone(),
-        None => swarm::run(&case, tally_platform_history::reference::evaluate, false).trace,
+        None => swarm::run(&case, tally_platform_history::reference::evaluate, false).trace_hash,
     };
     Ok(Replayed {
         label: format!("seed {seed}"),
-        trace: report.trace,
+        trace: report.trace_hash,
         expected,
         violation: report.violation.map(|violation| violation.to_string()),
     })

@@ -51,7 +51,7 @@ impl RunPlugin for PlatformRun<'_> {
     fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal> {
         let name = &experiment.name;
         let prefix_name = |(problem, help)| (format!("{name}: {problem}"), help);
-        let mut refusals: Vec<Refusal> = unsupported::settings(experiment, self.target)
+        let mut refusals: Vec<Refusal> = unsupported::refusals(experiment, self.target)
             .into_iter()
             .map(prefix_name)
             .collect();
@@ -106,7 +106,7 @@ impl RunPlugin for PlatformRun<'_> {
             .borrow_mut()
             .extend(on_cluster.map(|arm| deploy::Arm::of_label(&arm.label)));
 
-        let has_live_autoscaler = named_arms.iter().any(arms::is_live);
+        let has_live_autoscaler = named_arms.iter().any(arms::uses_live_hpa);
         let all_arms = if is_complete {
             named_arms
         } else {

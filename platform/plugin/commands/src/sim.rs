@@ -15,7 +15,7 @@ use tally_simulated::Costs;
 use crate::args::Sim;
 use crate::launcher::Platform;
 use crate::policies::{self, SimulationOptions};
-use crate::simulate::{Swarm, all_twins, swarm};
+use crate::simulate::{Swarm, run_all_twins, run_swarm};
 use crate::sweep::PolicyChoice;
 use crate::unsupported;
 use tally_commands::Global;
@@ -48,10 +48,10 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
     }
     let jobs = args.jobs.unwrap_or_else(cores);
     let (exit, document) = if let Some(rounds) = args.twins {
-        all_twins(rounds, jobs, output)
+        run_all_twins(rounds, jobs, output)
     } else if args.files.is_empty() {
         match swarm_options(args, jobs) {
-            Ok(options) => swarm(&options, output),
+            Ok(options) => run_swarm(&options, output),
             Err(problem) => {
                 output.error(&problem, Some(PROTOCOLS_HELP));
                 return Exit::BadInput;
@@ -65,8 +65,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
 }
 
 /// Reads a list of protocols.
-#[deprecated = "parse_protocols"]
-pub(super) fn protocols(names: &[String]) -> Result<Vec<Protocol>, String> {
+pub(super) fn parse_protocols(names: &[String]) -> Result<Vec<Protocol>, String> {
     let parse =
         |name: &String| Protocol::from_name(name.trim()).ok_or_else(|| format!("`{name}` is not a protocol"));
     names.iter().map(parse).collect()
@@ -79,16 +78,16 @@ fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, String> {
         (None, None) => DEFAULT_SEEDS,
     };
     Ok(Swarm {
-        first: args.seed.unwrap_or(0),
-        seeds,
-        limit: args
+        first_seed: args.seed.unwrap_or(0),
+        seed_count: seeds,
+        time_limit: args
             .minutes
             .map(|minutes| Duration::from_secs_f64(minutes * 60.0)),
-        jobs,
-        protocols: protocols(&args.protocols)?,
+        threads: jobs,
+        protocols: parse_protocols(&args.protocols)?,
         shrink: args.shrink,
-        coverage: args.coverage,
-        trace: args.trace,
+        prints_coverage: args.coverage,
+        prints_events: args.trace,
     })
 }
 
@@ -168,7 +167,7 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             costs,
             ..Platform::at(Location::Sim)
         }
-        .settings(&global.runs_dir)
+        .into_settings(&global.runs_dir)
     };
     if args.jobs.is_some() {
         let help = "leave it out: files are run one after the other; swarms and comparisons of policies have threads";

@@ -18,12 +18,12 @@ pub(crate) use arm::{PolicyResult, Scenario};
 pub(crate) use calibration::Calibration;
 pub(crate) use facts::Facts;
 pub(crate) use fit::{Measured, fit, predict};
-pub(crate) use swarm::{Swarm, all_twins, swarm};
+pub(crate) use swarm::{Swarm, run_all_twins, run_swarm};
 pub(crate) use system::Simulated;
 #[cfg(feature = "mutants")]
 pub(crate) use threads::plant;
 pub(crate) use threads::run_parallel;
-pub(crate) use trial::{Setup, execute};
+pub(crate) use trial::{Setup, run_trial};
 
 #[cfg(test)]
 mod tests {

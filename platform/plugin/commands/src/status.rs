@@ -145,18 +145,17 @@ const ROLES: [&str; 4] = ["supervisor", "control-plane", "worker", "replica"];
 /// A process of a platform on this machine.
 #[derive(Debug)]
 pub(super) struct Member {
-    #[deprecated = "pid"]
-    pub(super) id: u32,
+    pub(super) pid: u32,
     command: String,
     is_orphan: bool,
 }
 
 /// Processes of platforms whose supervisor is gone, and programs of experiments whose supervisor is gone.
 pub(super) fn orphan_processes() -> Vec<(u32, String)> {
-    let orphans = members()
+    let orphans = platform_processes()
         .into_iter()
-        .filter(|member| member.is_orphan && !is_recorded_supervisor(member.id));
-    let orphans = orphans.map(|member| (member.id, member.command));
+        .filter(|member| member.is_orphan && !is_recorded_supervisor(member.pid));
+    let orphans = orphans.map(|member| (member.pid, member.command));
     orphans.chain(tally_programs::leftovers()).collect()
 }
 
@@ -173,8 +172,7 @@ fn is_recorded_supervisor(id: u32) -> bool {
 }
 
 /// Every process of a platform on this machine that this user may inspect, whoever its parent is.
-#[deprecated = "platform_processes"]
-pub(super) fn members() -> Vec<Member> {
+pub(super) fn platform_processes() -> Vec<Member> {
     Process::all().iter().filter_map(as_member).collect()
 }
 
@@ -206,7 +204,7 @@ fn as_member(process: &Process) -> Option<Member> {
         return None;
     }
     Some(Member {
-        id,
+        pid: id,
         command: arguments[1..].join(" ").trim().to_owned(),
         is_orphan: is_orphan(executable_name(id).as_deref(), executable_name(parent).as_deref()),
     })

@@ -156,7 +156,7 @@ impl PolicyChoice {
         Ok(Some(PolicyPlan {
             cases: loaded.iter().map(to_case).collect(),
             policies,
-            repro: reproduction_command(args),
+            reproduction_command: reproduction_command(args),
         }))
     }
 }

@@ -27,7 +27,7 @@ pub(crate) fn check_for_simulation<'a>(
     for experiment in experiments {
         for (problem, help) in comparison_refusal(experiment)
             .into_iter()
-            .chain(settings(experiment, Location::Sim))
+            .chain(refusals(experiment, Location::Sim))
         {
             output.error(&format!("{}: {problem}", experiment.name), Some(&help));
             result = Err(Exit::BadInput);
@@ -48,8 +48,7 @@ fn comparison_refusal(experiment: &Experiment) -> Option<Refusal> {
 }
 
 /// The settings and faults of an experiment that have no effect on `target`.
-#[deprecated = "refusals"]
-pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal> {
+pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal> {
     let mut unsupported = Vec::new();
     if let Some(service) = experiment.service() {
         let problem = match target {
@@ -260,7 +259,7 @@ mod tests {
         ] {
             let experiment = experiment_with(lines);
             for target in everywhere {
-                let refusals = settings(&experiment, target);
+                let refusals = refusals(&experiment, target);
                 assert_eq!(
                     !refusals.is_empty(),
                     unsupported_on.contains(&target),
@@ -286,7 +285,7 @@ mod tests {
                 "[platform]\npools = 'per-function'\nscaler = '{scaler}'\n{}",
                 declared.join("\n")
             ));
-            assert_eq!(!settings(&experiment, Location::Kind).is_empty(), is_refused);
+            assert_eq!(!refusals(&experiment, Location::Kind).is_empty(), is_refused);
         }
         let mut service = experiment_with("");
         service.target = tally_config::parse(
@@ -294,7 +293,7 @@ mod tests {
              [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"\n", tally_platform_config::format())
         .unwrap()
         .target;
-        let refused = everywhere.map(|target| !settings(&service, target).is_empty());
+        let refused = everywhere.map(|target| !refusals(&service, target).is_empty());
         assert_eq!(refused, [false, true, true, true]);
         let compared = experiment_with("[compare]\narms = [\"hpa\", \"fixed-2\"]");
         assert!(

@@ -226,7 +226,7 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
         platform.suite = suite;
     }
 
-    let sizes = platform.protocol.sizes();
+    let sizes = platform.protocol.replica_counts();
     platform.replicas = args.replicas.or(sizes.first().copied()).unwrap_or_default();
     if args.replicas.is_some() && !sizes.contains(&platform.replicas) {
         let problem = format!(

@@ -91,7 +91,7 @@ fn load_public_keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> 
     }
 
     let mut client = gateway::connect(GatewayArgs { gateway: None }, help, output)?;
-    gateway::read(client.get("/v1/keys"), output)
+    gateway::parse_reply(client.get("/v1/keys"), output)
 }
 
 fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {

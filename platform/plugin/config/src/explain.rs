@@ -5,7 +5,7 @@ use tally_model::{Dispatch, Operation, PlatformConfig, Pools, Protocol, Scaler, 
 
 use crate::experiment::PlatformExperiment;
 use crate::expr::{Shape, shape_of};
-use crate::plan::MAX_CLOSED;
+use crate::plan::MAX_CLOSED_LOOP_REQUESTS;
 
 const MILLIONTHS_PER_PERCENT: f64 = 10_000.0;
 
@@ -25,7 +25,7 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
             .iter()
             .map(|load| describe_shape(&shape_of(&load.extension)))
             .collect(),
-        max_closed_requests: MAX_CLOSED,
+        max_closed_requests: MAX_CLOSED_LOOP_REQUESTS,
         inconclusive_reasons: undecidable_expectations
             .map(|expectation| {
                 format!(
@@ -43,7 +43,7 @@ fn describe_platform(config: &PlatformConfig) -> String {
         protocol => format!(
             "{} replicas per set ({protocol}), {} may fail",
             config.replicas,
-            config.faulty()
+            config.max_faulty()
         ),
     };
 

@@ -335,8 +335,7 @@ fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagno
 }
 
 /// Whether a fault makes a member send wrong results.
-#[deprecated = "has_corrupt_fault"]
-pub(crate) fn corrupts(experiment: &Experiment) -> bool {
+pub(crate) fn has_corrupt_fault(experiment: &Experiment) -> bool {
     experiment
         .faults
         .iter()
@@ -387,7 +386,7 @@ pub(crate) fn validate(
     };
     let operation = operation.and_then(Layer::operation).unwrap_or(default_operation);
     let layer = experiment.platform().layer_of(operation);
-    let platform = experiment.platform().of_layer(layer);
+    let platform = experiment.platform().for_layer(layer);
 
     let (redelivery_timeout, key) = match role {
         FaultType::ControlPlane => (platform.timing.visibility, "visibility"),

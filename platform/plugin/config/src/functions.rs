@@ -55,7 +55,7 @@ pub fn layers_in_use(experiment: &Experiment) -> BTreeSet<Layer> {
         let Shape::Fixed { list } = &shape else {
             let operators = Operation::ALL
                 .into_iter()
-                .filter(|operator| shape.may_have(*operator));
+                .filter(|operator| shape.may_use_operator(*operator));
             used.extend(operators.map(|operator| platform.layer_of(operator)));
             continue;
         };

@@ -16,5 +16,5 @@ pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector, d
 pub use functions::{
     CallingExpression, ECHO, calling_expressions, calls_modules, layers_in_use, on_demand_layers_in_use,
 };
-pub use plan::{MAX_CLOSED, PlatformPlan, user_requests};
+pub use plan::{MAX_CLOSED_LOOP_REQUESTS, PlatformPlan, user_requests};
 pub use plugin::{Platform, format, parse_live};

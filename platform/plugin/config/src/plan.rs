@@ -12,8 +12,7 @@ use crate::experiment::PlatformExperiment;
 use crate::expr::{ExpressionStream, FixedExpression, shape_of};
 
 /// The most requests of one closed-loop load, for all its users together. A trial that uses them up is inconclusive.
-#[deprecated = "MAX_CLOSED_LOOP_REQUESTS"]
-pub const MAX_CLOSED: u64 = 100_000;
+pub const MAX_CLOSED_LOOP_REQUESTS: u64 = 100_000;
 
 /// The request's seed selects the service times of its tasks.
 fn payload(expression: FixedExpression, seed: u64) -> Payload {
@@ -36,7 +35,7 @@ pub(crate) fn requests(experiment: &Experiment, load: &Load) -> impl FnMut(u64) 
         let seed = work_seeds.word();
         payload(
             expressions.draw(),
-            drift_start.map_or(seed, |from| Drift::mark(seed, due >= from)),
+            drift_start.map_or(seed, |from| Drift::mark_work_key(seed, due >= from)),
         )
     }
 }

@@ -115,7 +115,7 @@ impl Plugin for Platform {
 
     fn derive_settings(&self, experiment: &mut Experiment) {
         let seed = experiment.seed;
-        let corruptible = fault::corrupts(experiment);
+        let corruptible = fault::has_corrupt_fault(experiment);
         let breakable = fault::breaks_links(experiment);
         experiment.edit_platform(|platform| {
             platform.seed = seed;

@@ -217,7 +217,7 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
     }
     config.replicas = keys
         .replicas
-        .or(config.protocol.sizes().first().copied())
+        .or(config.protocol.replica_counts().first().copied())
         .unwrap_or(config.replicas);
     config.scaler = keys.scaler.scaler;
     config.scaling.program = keys.scaler.program;
@@ -321,8 +321,8 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
                 "leave `replicas` out, or choose another protocol",
             );
         }
-    } else if !protocol.sizes().contains(&replicas) {
-        let sizes: Vec<String> = protocol.sizes().iter().map(u8::to_string).collect();
+    } else if !protocol.replica_counts().contains(&replicas) {
+        let sizes: Vec<String> = protocol.replica_counts().iter().map(u8::to_string).collect();
         let help = format!("write {}", sizes.join(" or "));
         refuse(
             "replicas",

@@ -48,7 +48,7 @@ use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Tr
 use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
-use self::audit::{certifies, verifier};
+use self::audit::{requires_certificates, verifier};
 use self::entry::{Entry, LaterRead};
 use self::sample::Sample;
 use self::stray::Strays;
@@ -176,7 +176,7 @@ impl Checker for PlatformChecker {
         match line.downcast() {
             Some(HistoryLine::Op(op)) => self.check_request(op),
             Some(HistoryLine::Read(read)) => self.reads.push(LaterRead::of(read)),
-            Some(HistoryLine::Stray(stray)) => self.strays.answer(stray),
+            Some(HistoryLine::Stray(stray)) => self.strays.record_answer(stray),
             None => {}
         }
     }
@@ -263,7 +263,7 @@ impl PlatformChecker {
             sample.lines.retain(|n, _| self.sampled.contains_key(n));
         }
         let mut audited = audit::audit(sample, &self.sampled, &self.oracle, keys, trial.options);
-        if certifies(keys) && !sample.is_torn {
+        if requires_certificates(keys) && !sample.is_torn {
             audit::report_missing_tasks(&self.entries, &sample.answers, &mut audited);
         }
         let lacks_keys = !sample.answers.is_empty() && keys.and_then(verifier).is_none();
@@ -343,7 +343,7 @@ impl PlatformChecker {
         }
 
         let correct = self.oracle.evaluate(&op.expression);
-        if *outcome != correct && self.oracle.lacks(&op.expression) {
+        if *outcome != correct && self.oracle.lacks_answer_to(&op.expression) {
             // Without the correct answer, the audit would report flaws that are not there.
             self.sample.lines.remove(&op.n);
             self.malformed
@@ -400,7 +400,8 @@ impl PlatformChecker {
             self.refused += u64::from(op.sent.is_some());
         } else {
             self.unknown += 1;
-            self.strays.unknown(&self.oracle.evaluate(&op.expression));
+            self.strays
+                .record_unknown_request(&self.oracle.evaluate(&op.expression));
         }
     }
 }

@@ -12,8 +12,7 @@ use tally_model::Layer;
 
 /// The controller's reaction to a metrics adapter response is reported within this time, a third of its period. More recent
 /// responses are left out, and a later status belongs to another reconcile.
-#[deprecated = "HPA_SETTLE_TIME"]
-pub const HPA_SETTLES: Duration = Duration::from_secs(5);
+pub const HPA_SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// One line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -29,7 +29,7 @@ mod tasks;
 pub use checker::Audit;
 pub use fault::PlatformFault;
 pub use files::{PlatformReader, PlatformWriter};
-pub use hpa::{HPA_SETTLES, HpaFact, HpaLine};
+pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};
 pub use measurements::{PlatformHistory, layers, view_changes};
 pub use oracle::Oracle;
 pub use reaction::{ScaleUp, Stage, scale_ups};

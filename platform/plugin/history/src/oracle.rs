@@ -74,8 +74,7 @@ impl Oracle {
     }
 
     /// Whether this expression calls a function and has not been computed.
-    #[deprecated = "lacks_answer_to"]
-    pub(crate) fn lacks(&self, text: &str) -> bool {
+    pub(crate) fn lacks_answer_to(&self, text: &str) -> bool {
         !self.expressions.contains_key(text)
             && tally_expression::parse_with_calls(text).is_ok_and(|parsed| parsed.calls().next().is_some())
     }

@@ -111,8 +111,7 @@ impl ScaleUp {
     }
 
     /// True if the policy asked for more sets.
-    #[deprecated = "has_decision"]
-    pub const fn is_answered(&self) -> bool {
+    pub const fn has_decision(&self) -> bool {
         self.at(Stage::Decision).is_some()
     }
 

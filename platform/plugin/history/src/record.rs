@@ -221,7 +221,7 @@ pub struct TrialKeys {
 const LAYERS: usize = Layer::NAMED.len();
 
 /// A [`Sample`] with the platform's fields. Arrays have an entry for each of [`Layer::NAMED`]; see
-/// [`LayerSample::position`].
+/// [`LayerSample::index_of`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LayerSample {
     /// When the sample was taken.
@@ -260,8 +260,7 @@ impl LayerSample {
     }
 
     /// The entry that counts a layer. Those of single functions add up under `call`, so that a sample stays small.
-    #[deprecated = "index_of"]
-    pub const fn position(layer: Layer) -> usize {
+    pub const fn index_of(layer: Layer) -> usize {
         match layer {
             Layer::Function(_) => Layer::Call.index(),
             _ => layer.index(),
@@ -270,7 +269,7 @@ impl LayerSample {
 
     /// Whether a layer has tasks or sets.
     pub fn is_in_use(&self, layer: Layer) -> bool {
-        let index = Self::position(layer);
+        let index = Self::index_of(layer);
         let has_tasks = self.visible[index] > 0 || self.in_flight[index] > 0;
         let has_sets = self.ready[index] > 0 || self.starting[index] > 0;
         has_tasks || has_sets
@@ -291,8 +290,7 @@ impl LayerSample {
     }
 
     /// Sets of all layers that take tasks or are starting.
-    #[deprecated = "total_sets"]
-    pub fn sets(&self) -> f64 {
+    pub fn total_sets(&self) -> f64 {
         f64::from(self.ready.iter().chain(&self.starting).sum::<u32>())
     }
 }

@@ -317,15 +317,15 @@ fn compute(operation: Operation, left: &Value, right: &Value) -> Value {
 /// `12`, `12.5`; a digit on both sides of the only point.
 fn parse_decimal(text: &str) -> Value {
     let Some((whole, fraction)) = text.split_once('.') else {
-        return match Number::short(text, "") {
+        return match Number::from_short_decimal(text, "") {
             Some(number) => Ok(number),
-            None => Number::big(BigRational::from_integer(parse_integer(text)?)),
+            None => Number::checked_big(BigRational::from_integer(parse_integer(text)?)),
         };
     };
     if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
         return Err(Failure::Syntax);
     }
-    if let Some(number) = Number::short(whole, fraction) {
+    if let Some(number) = Number::from_short_decimal(whole, fraction) {
         return Ok(number);
     }
     // Without trailing zeros, a fraction with more digits than the bit limit cannot fit: each digit leaves a factor of 2 or 5 in
@@ -336,7 +336,7 @@ fn parse_decimal(text: &str) -> Value {
     }
     let ten = BigInt::from(10);
     let scale = (0..fraction.len()).fold(BigInt::one(), |scale, _| scale * &ten);
-    Number::big(BigRational::new(
+    Number::checked_big(BigRational::new(
         parse_integer(whole)? * &scale + parse_integer(fraction)?,
         scale,
     ))

@@ -53,7 +53,7 @@ impl PlatformScaling {
                 .map(|sample| {
                     (
                         sample.at,
-                        sample.sets().mul_add(f64::from(pods_per_set), spare_pods),
+                        sample.total_sets().mul_add(f64::from(pods_per_set), spare_pods),
                     )
                 })
                 .collect(),
@@ -90,7 +90,7 @@ impl PlatformScaling {
             let sets: Vec<_> = self
                 .samples
                 .iter()
-                .map(|sample| (sample.at, sample.sets()))
+                .map(|sample| (sample.at, sample.total_sets()))
                 .collect();
             (sets.len() > 1).then(|| self.common.area(&sets, spans))
         } else {
@@ -136,7 +136,7 @@ impl PlatformScaling {
             // After the last sample, its state holds. Without any sample, the whole overload counts.
             let has_queued_tasks = next
                 .or(self.samples.last())
-                .is_none_or(|sample| sample.visible[LayerSample::position(overload.operation)] > 0);
+                .is_none_or(|sample| sample.visible[LayerSample::index_of(overload.operation)] > 0);
             if has_queued_tasks {
                 periods.push(Window { from, to });
             }

@@ -61,7 +61,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
     if path.exists() {
         let (partials, _) = fold_frames(path, threads, PartialTimes::new, |partial, line, frame| {
             let head = read_tasks(line, &mut partial.tasks, frame, path)?;
-            if partial.tasks.iter().any(|task| task.whole) {
+            if partial.tasks.iter().any(|task| task.is_whole_expression) {
                 for (sum, count) in partial.operations.iter_mut().zip(operations(&head.expression)) {
                     *sum += count;
                 }
@@ -72,8 +72,8 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
                 let Some([queue_wait, service_time]) = partial.layers.get_mut(task.layer.index()) else {
                     continue;
                 };
-                queue_wait.saturating_record(task.wait());
-                service_time.saturating_record(task.service());
+                queue_wait.saturating_record(task.queue_wait());
+                service_time.saturating_record(task.service_time());
             }
             partial.waits.extend(Waits::of(&head, &partial.tasks));
             Ok(())

@@ -37,7 +37,7 @@ fn samples() -> Vec<LayerSample> {
 
 fn decision(layer: Layer, at: u64, sets: f64) -> Observation {
     Observation::new(Instant::from_nanos(at * SECOND), Step::Decision)
-        .with_operation(layer)
+        .with_layer(layer)
         .with_value(sets)
 }
 

@@ -87,8 +87,7 @@ pub(crate) fn add_tolerated_faults(settings: &mut Value) {
 }
 
 /// Stores the scaler of each arm, and marks models and live objects in the title and the notes.
-#[deprecated = "label_scalers"]
-pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
+pub(crate) fn label_scalers(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
     let (mut labels, mut has_models) = (Vec::new(), false);
     for (result, ArmTrials { arm, .. }) in comparison.arms.iter_mut().zip(arms) {
         let configured_scaler = arm

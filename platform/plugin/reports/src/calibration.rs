@@ -52,8 +52,7 @@ pub struct CalibrationError {
 
 impl CalibrationError {
     /// Whether the error is within its target; none if there is no target.
-    #[deprecated = "is_within_target"]
-    pub fn is_within(&self) -> Option<bool> {
+    pub fn is_within_target(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
     }
 }
@@ -108,7 +107,7 @@ pub(crate) fn section(doc: &mut Document, comparison: &Comparison) {
     let calibrations: Vec<Calibration> = comparison.extra.get("calibrations");
     let rows = calibrations.iter().flat_map(|calibration| {
         calibration.errors.iter().map(move |duration| {
-            let side = if duration.is_within() == Some(true) {
+            let side = if duration.is_within_target() == Some(true) {
                 "within"
             } else {
                 "beyond"

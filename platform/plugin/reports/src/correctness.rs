@@ -10,8 +10,7 @@ use tally_platform_history::Audit;
 use tally_reports::{Correctness, Detail, Document, Layout, Table, Text, Tone, unit, violation_row};
 
 /// Stores the results of the audit.
-#[deprecated = "store_audit"]
-pub(crate) fn complete(correctness: &mut Correctness, check: &Extra) {
+pub(crate) fn store_audit(correctness: &mut Correctness, check: &Extra) {
     let audit = Audit::of(check);
     let flaws = audit.flaws.iter().map(|(name, finding)| (name, finding.count));
     correctness
@@ -58,7 +57,7 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
     let flaws: BTreeMap<String, u64> = correctness.extra.get("flaws");
     let flaw_count: u64 = flaws.values().sum();
     let violations = flaw_count + violation_kinds.iter().map(|(count, ..)| *count).sum::<u64>();
-    doc.paragraph(correctness.summary(
+    doc.paragraph(correctness.summary_line(
         violations,
         "accepted",
         violation_kinds.iter().map(|(count, name, _)| (*count, *name)),

@@ -6,7 +6,7 @@ use tally_reports::{Comparison, Detail, Document, Error, Options, Table, Text};
 
 use crate::simulation_error::SimulationError;
 pub use section::{EvaluationSection, SecondBaseline, Venue};
-use section::{PLUGINS, by_sentence};
+use section::{PLUGINS, text_split_by_sentence};
 
 const INTRODUCTION: &str = "Tally's platform runs small tasks on workers that it scales and repairs itself. This report compares it \
     with the same workers, under the same load, when Kubernetes does that instead. The p99 latency is the time within which 99 % \
@@ -78,8 +78,12 @@ impl Evaluation {
             Venue::Processes => "These figures were measured on local processes. Every baseline is a model: no Kubernetes took part.",
             Venue::Cluster => "These figures were measured on a Kubernetes cluster, against its own autoscaler and kubelet.",
         }));
-        doc.paragraph(by_sentence(INTRODUCTION));
-        for section in self.sections.iter().filter(|section| section.summarized > 0) {
+        doc.paragraph(text_split_by_sentence(INTRODUCTION));
+        for section in self
+            .sections
+            .iter()
+            .filter(|section| section.summary_metric_count > 0)
+        {
             doc.paragraph(section.finding());
         }
 

@@ -105,11 +105,17 @@ pub(crate) fn pod_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64>
 }
 
 fn requested_cpu(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    Some(pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_requests().cpu_millis) / 1_000.0)
+    Some(
+        pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_resource_requests().cpu_millis)
+            / 1_000.0,
+    )
 }
 
 fn requested_memory(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    Some(pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_requests().memory_mib) / 1_024.0)
+    Some(
+        pod_seconds(run, trial)? * f64::from(platform_config(run)?.member_resource_requests().memory_mib)
+            / 1_024.0,
+    )
 }
 
 /// The pods in the last sample of the measure phase. This shows whether an arm has shrunk again, and so has paid its
@@ -117,7 +123,7 @@ fn requested_memory(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
 fn final_pods(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let end = trial.measure_phase()?.to;
     let last = trial.samples.iter().rfind(|sample| sample.at <= end)?;
-    Some(LayerSample::of(last).sets() * f64::from(platform_config(run)?.members_per_set()))
+    Some(LayerSample::of(last).total_sets() * f64::from(platform_config(run)?.members_per_set()))
 }
 
 /// The CPU time of the whole trial. On a kind cluster, all CPU time of the machine counts, except Tally's own.

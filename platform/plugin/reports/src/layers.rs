@@ -6,7 +6,7 @@
 use tally_model::{Layer, Observation, Step};
 use tally_platform_history::{LayerSample, LayerTimes, layers};
 use tally_reports::chart::{
-    self, Axis, Chart, LegendEntry, Line, Mark, Panel, Point, ROWS, Style, Timeline, per_row,
+    self, Axis, Chart, LegendEntry, Line, MAX_DATA_ROWS, Mark, Panel, Point, Style, Timeline, items_per_row,
 };
 use tally_reports::{ArmTrials, ComparedTrial, Document, Error, Table, Text, TrialReport, named_row, unit};
 
@@ -27,16 +27,14 @@ pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> 
 }
 
 /// The name of a layer, with the symbol of its operator if it has one: `+ add`.
-#[deprecated = "layer_label"]
-pub(crate) fn label(layer: Layer) -> String {
+pub(crate) fn layer_label(layer: Layer) -> String {
     match layer.operation() {
         Some(operator) if Layer::OPERATORS.contains(&layer) => format!("{} {layer}", operator.symbol()),
         _ => layer.to_string(),
     }
 }
 
-#[deprecated = "write_queues"]
-pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
+pub(crate) fn write_queues(doc: &mut Document, trial: &TrialReport) {
     let samples = samples(trial);
     doc.sparkline(
         "queue depth",
@@ -90,10 +88,10 @@ fn depth_chart(timeline: &Timeline, samples: &[LayerSample]) -> Result<Chart, Er
         &lines.collect::<Vec<_>>(),
         &[],
     )?;
-    let legend =
-        timeline.legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
+    let legend = timeline
+        .legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &layer_label(layer))));
 
-    let samples_per_row = per_row(samples.len(), ROWS);
+    let samples_per_row = items_per_row(samples.len(), MAX_DATA_ROWS);
     let rows = samples.chunks(samples_per_row).map(|group| {
         let depths = layers().map(|layer| group.iter().map(|sample| sample.visible[layer.index()]).max());
         let peak = depths.chain([group.iter().map(|sample| sample.pending).max()]);
@@ -107,11 +105,10 @@ fn depth_chart(timeline: &Timeline, samples: &[LayerSample]) -> Result<Chart, Er
     let note = (samples_per_row > 1)
         .then(|| format!("Each row has the highest values of {samples_per_row} samples."));
 
-    Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).data(table, note))
+    Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).with_data(table, note))
 }
 
-#[deprecated = "write_sets"]
-pub(crate) fn sets(doc: &mut Document, trial: &TrialReport) {
+pub(crate) fn write_sets(doc: &mut Document, trial: &TrialReport) {
     if !doc.chart(|| sets_chart(&Timeline::of(trial), &samples(trial), events(trial))) {
         doc.note("No sample shows a worker set.");
     }
@@ -169,7 +166,7 @@ fn sets_chart(
             }),
         ];
         timeline.panel(
-            &label(*layer),
+            &layer_label(*layer),
             [130, 130],
             &y_axis,
             &lines,
@@ -185,7 +182,7 @@ fn sets_chart(
     ]);
     let panels = layers.iter().map(panel).collect::<Result<_, _>>()?;
 
-    let samples_per_row = per_row(samples.len(), ROWS);
+    let samples_per_row = items_per_row(samples.len(), MAX_DATA_ROWS);
     let note = (samples_per_row > 1)
         .then(|| format!("Each row covers {samples_per_row} samples, with the maximum of starting sets."));
     let chart = Chart::new(
@@ -195,7 +192,7 @@ fn sets_chart(
         legend,
     );
     Ok(Some(
-        chart.data(sets_table(&layers, samples, samples_per_row), note),
+        chart.with_data(sets_table(&layers, samples, samples_per_row), note),
     ))
 }
 
@@ -212,7 +209,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
             .collect::<Vec<_>>()
     };
     let thinned = |marks: Vec<(u64, Option<f64>)>| {
-        let stride = per_row(marks.len(), MAX_MARKS);
+        let stride = items_per_row(marks.len(), MAX_MARKS);
         marks.into_iter().step_by(stride)
     };
     let decision_marks = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
@@ -280,8 +277,7 @@ fn sets_table(layers: &[Layer], samples: &[LayerSample], samples_per_row: usize)
 }
 
 /// The queue wait and the compute time of the layers that had tasks.
-#[deprecated = "write_task_times"]
-pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
+pub(crate) fn write_task_times(doc: &mut Document, trial: &TrialReport) {
     let mut layers = layers(&trial.summary);
     layers.retain(|layer| layer.compute.count > 0);
     let longest = layers
@@ -299,7 +295,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
             let times =
                 [queue_wait, compute].map(|times| [times.mean as u64, times.p50, times.p99].map(unit::nanos));
             let mut row = named_row(
-                label(*operation),
+                layer_label(*operation),
                 [unit::count(compute.count)].into_iter().chain(times.concat()),
             );
             row.push(Text::bar(
@@ -331,8 +327,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
 }
 
 /// Worker sets against demand over time, one panel per arm.
-#[deprecated = "write_workers"]
-pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
+pub(crate) fn write_workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
     if arms
         .iter()
         .flat_map(|arm| &arm.trials)
@@ -342,10 +337,10 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
         return;
     }
 
-    let end = chart::longest_trial(arms);
+    let end = chart::longest_trial_seconds(arms);
     let lines = |arm: &ArmTrials<'_>| {
         let sets = chart::median_over_time(&arm.trials, end, &|trial, nanos| {
-            Some(sample_at(trial, nanos)?.sets())
+            Some(sample_at(trial, nanos)?.total_sets())
         });
         [
             Line::stepped(Style::series(0), sets),

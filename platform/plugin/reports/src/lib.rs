@@ -21,7 +21,7 @@ pub use evaluation::{
     evaluation_summary,
 };
 pub use figures::evaluation_metrics;
-pub use live_hpa::{Agreement, LiveAutoscaler, LiveReconcile, against_model, hpa_text};
+pub use live_hpa::{Agreement, LiveAutoscaler, LiveReconcile, compare_with_model, hpa_text};
 pub use policies::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };

@@ -7,11 +7,11 @@ mod replay;
 
 use serde::{Deserialize, Serialize};
 use tally_model::Layer;
-use tally_reports::chart::{Axis, Chart, LegendEntry, Line, Mark, ROWS, Style, Timeline};
+use tally_reports::chart::{Axis, Chart, LegendEntry, Line, MAX_DATA_ROWS, Mark, Style, Timeline};
 use tally_reports::{Detail, Document, Error, Layout, Table, Text, Tone, TrialReport, grid, unit};
 
-use crate::layers::label;
-pub use replay::against_model;
+use crate::layers::layer_label;
+pub use replay::compare_with_model;
 
 /// One live HorizontalPodAutoscaler, and the model's decisions on the same inputs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -285,17 +285,17 @@ fn chart(timeline: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Char
 
     let title = format!(
         "{}: desired pods of the live HPA and of the model",
-        label(autoscaler.operation)
+        layer_label(autoscaler.operation)
     );
     let panel = timeline.panel("", [130, 130], &y_axis, &lines, &marks)?;
-    let (shown, omitted) = select_reconciles(autoscaler.reconciles.iter(), ROWS);
+    let (shown, omitted) = select_reconciles(autoscaler.reconciles.iter(), MAX_DATA_ROWS);
     let chart = Chart::new(
         title,
         "Each step is a reconcile that changed the desired number.",
         vec![panel],
         legend,
     );
-    Ok(Some(chart.data(table(shown), Some(omitted))))
+    Ok(Some(chart.with_data(table(shown), Some(omitted))))
 }
 
 #[cfg(test)]

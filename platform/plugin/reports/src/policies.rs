@@ -103,8 +103,7 @@ struct Measure {
 const MISSED: usize = 0;
 const COST: usize = 1;
 /// The cost divided by that of the clairvoyant policy.
-#[deprecated = "COST_RATIO"]
-const RATIO: usize = 3;
+const COST_RATIO: usize = 3;
 
 /// The columns of every table, the two main scores first.
 const MEASURES: [Measure; 11] = [
@@ -236,8 +235,7 @@ impl PolicyComparison {
     }
 
     /// How many seeds each case ran with.
-    #[deprecated = "seed_count"]
-    fn seeds(&self) -> usize {
+    fn seed_count(&self) -> usize {
         let arm = self.cases.first().and_then(|case| case.arms.first());
         arm.map_or(0, |arm| arm.runs.len())
     }
@@ -262,7 +260,7 @@ impl PolicyComparison {
         let mut sentences = vec![format!(
             "{} in virtual time, {} each, {}.",
             plural(self.cases.len(), "experiment"),
-            plural(self.seeds(), "seed"),
+            plural(self.seed_count(), "seed"),
             plural(self.cases.first().map_or(0, |case| case.arms.len()), "policy")
         )];
         let rows = self.rows();
@@ -274,7 +272,7 @@ impl PolicyComparison {
                 best.policy,
                 unit::digits(missed),
                 best.cost_clause(),
-                best.median(RATIO)
+                best.median(COST_RATIO)
                     .map_or("", |_| " The ideal is the policy `clairvoyant`, which knows it.")
             ));
         }
@@ -373,7 +371,7 @@ impl PolicyRow {
 
     /// `, at 6.3 times the cost of the ideal`; without the ideal the cost itself.
     fn cost_clause(&self) -> String {
-        match (self.median(RATIO), self.median(COST)) {
+        match (self.median(COST_RATIO), self.median(COST)) {
             (Some(ratio), _) => format!(", at {} times the cost of the ideal", unit::digits(ratio)),
             (None, Some(cost)) => format!(", at a cost of {} set-seconds", unit::digits(cost)),
             (None, None) => String::new(),

@@ -71,8 +71,7 @@ impl Part {
     }
 
     /// The part's duration in nanoseconds; none unless both of its ends were observed.
-    #[deprecated = "duration_in"]
-    fn of(self, episode: &ScaleUp) -> Option<u64> {
+    fn duration_in(self, episode: &ScaleUp) -> Option<u64> {
         let between = |from, to| Some(episode.at(to)?.saturating_sub(episode.at(from)?));
         match self {
             Self::Measured => {
@@ -135,11 +134,11 @@ impl Reaction {
             );
         }
         let episodes: Vec<&ScaleUp> = all.iter().collect();
-        let answered = episodes.iter().filter(|episode| episode.is_answered()).count();
+        let answered = episodes.iter().filter(|episode| episode.has_decision()).count();
         let timed = most_complete_scale_ups(&episodes);
         let reached =
             |stage: Stage| Reached::of(timed.iter().filter_map(|episode| episode.since_onset(stage)));
-        let part = |part: Part| Reached::of(timed.iter().filter_map(|episode| part.of(episode)));
+        let part = |part: Part| Reached::of(timed.iter().filter_map(|episode| part.duration_in(episode)));
         Self {
             episodes: episodes.len(),
             answered,
@@ -150,8 +149,7 @@ impl Reaction {
     }
 
     /// The median; with the number of scale-ups that show it, if not all do.
-    #[deprecated = "format_median"]
-    fn show(&self, reached: Option<Reached>) -> String {
+    fn format_median(&self, reached: Option<Reached>) -> String {
         match reached.map(|reached| (unit::nanos(reached.median as u64), reached.count)) {
             None => "-".to_owned(),
             Some((median, count)) if count == self.timed => median,
@@ -160,8 +158,7 @@ impl Reaction {
     }
 
     /// What the times are computed from.
-    #[deprecated = "describe_basis"]
-    fn basis(&self) -> String {
+    fn describe_basis(&self) -> String {
         let Self {
             episodes,
             answered,
@@ -203,7 +200,7 @@ const CAUSAL_STAGES: [Stage; 7] = [
 /// stage could show a later time.
 fn most_complete_scale_ups<'a>(episodes: &[&'a ScaleUp]) -> Vec<&'a ScaleUp> {
     let observed_stages = |episode: &ScaleUp| CAUSAL_STAGES.map(|stage| episode.at(stage).is_some());
-    let scale_ups = episodes.iter().copied().filter(|episode| episode.is_answered());
+    let scale_ups = episodes.iter().copied().filter(|episode| episode.has_decision());
     // An observed onset ranks first, because all times count from it; then the number of stages; then the earlier stages.
     let most_complete = scale_ups.clone().map(observed_stages).max_by_key(|observed| {
         let has_onset = observed[0];
@@ -239,7 +236,7 @@ pub(crate) fn trial_section(doc: &mut Document, trial: &TrialReport) {
             head,
             scale_ups.iter().take(max_rows).map(scale_up_row),
         ));
-        doc.omitted(scale_ups.len().saturating_sub(max_rows), "results.json");
+        doc.mention_omitted(scale_ups.len().saturating_sub(max_rows), "results.json");
         doc.note("Times count from the onset, the first task of the busy period, and follow the set that answered first; \u{201c}-\u{201d} was not observed.");
     }
 }
@@ -269,7 +266,7 @@ fn scale_up_row(scale_up: &ScaleUp) -> Vec<String> {
 
 /// A sentence for overloads that the policy never reacted to, as with a fixed number of sets; none if it ever scaled up.
 fn no_reaction_summary(overloads: &[ScaleUp]) -> Option<String> {
-    if overloads.is_empty() || overloads.iter().any(ScaleUp::is_answered) {
+    if overloads.is_empty() || overloads.iter().any(ScaleUp::has_decision) {
         return None;
     }
     let layer_with_count = |operation: Layer| {
@@ -305,7 +302,7 @@ pub(crate) fn comparison_section(doc: &mut Document, comparison: &Comparison) {
         let cell = |reaction: &Reaction, stage| {
             let several = reaction.at(stage).filter(|reached| reached.count > 1);
             let range = several.map(|reached| [reached.first, reached.last].map(|at| unit::nanos(at as u64)).join(" to "));
-            Text::from(reaction.show(reaction.at(stage))).note(range.unwrap_or_default())
+            Text::from(reaction.format_median(reaction.at(stage))).note(range.unwrap_or_default())
         };
         let rows = arms.iter().map(|(label, reaction)| named_row(label, stages_after_onset().map(|stage| cell(reaction, stage))));
         doc.chart(|| chart(&arms));
@@ -313,7 +310,7 @@ pub(crate) fn comparison_section(doc: &mut Document, comparison: &Comparison) {
         if arms.iter().any(|(_, reaction)| stages_after_onset().any(|stage| reaction.at(stage).is_none())) {
             doc.paragraph("\u{201c}-\u{201d}: not reached, or the policy scaled up before any overload, so there is no onset.");
         }
-        doc.lines(arms.iter().map(|(label, reaction)| format!("{label}: {}", reaction.basis())));
+        doc.lines(arms.iter().map(|(label, reaction)| format!("{label}: {}", reaction.describe_basis())));
         doc.note(
             "The onset is the first task of a busy period, and an overload is a busy period in which the queue depth passed the threshold. \
              All stages of an arm are medians over the same scale-ups, with their range below; \u{201c}n = 3\u{201d} marks a stage that only \
@@ -321,7 +318,7 @@ pub(crate) fn comparison_section(doc: &mut Document, comparison: &Comparison) {
         );
     });
     doc.section(Detail::Summary, "parts of that delay", |doc| {
-        let rows = arms.iter().map(|(label, reaction)| named_row(label, Part::ALL.map(|part| reaction.show(reaction.part(part)))));
+        let rows = arms.iter().map(|(label, reaction)| named_row(label, Part::ALL.map(|part| reaction.format_median(reaction.part(part)))));
         doc.table(Table::new(["arm"].into_iter().chain(Part::ALL.map(Part::label)), rows));
         doc.note(
             "From a depth above the threshold: until the metric was measured, its age when the policy read it, until the call was accepted, \
@@ -379,7 +376,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
         rows: &rows,
         x: [&wide_axis, &narrow_axis],
         shaded: None,
-        upright: None,
+        vertical_line: None,
     }
     .panel("")?;
 
@@ -444,7 +441,7 @@ mod tests {
         };
         let whole = episode([0, 1, 16, 17, 18, 20, 21, 25, 90].map(Some));
         let late = episode([Some(0), None, Some(5), Some(6), Some(7), None, None, None, None]);
-        let of = |part: Part| [&whole, &late].map(|episode| part.of(episode));
+        let of = |part: Part| [&whole, &late].map(|episode| part.duration_in(episode));
         assert_eq!(of(Part::Measured), [Some(15), None]);
         assert_eq!(of(Part::Age), [None, None]);
         assert_eq!(of(Part::Decision), [Some(2), Some(2)]);
@@ -454,7 +451,7 @@ mod tests {
             metric_age: Some(11),
             ..whole.clone()
         };
-        let parts = Part::ALL.map(|part| part.of(&sampled).unwrap_or(0));
+        let parts = Part::ALL.map(|part| part.duration_in(&sampled).unwrap_or(0));
         assert_eq!(parts, [4, 11, 2, 3, 4]);
         assert_eq!(parts.iter().sum::<u64>(), 25 - 1);
         assert_eq!(Part::ALL.map(|part| part as usize), [0, 1, 2, 3, 4]);
@@ -480,7 +477,7 @@ mod tests {
         };
         let shown = |reaction: &Reaction| {
             [Stage::OverThreshold, Stage::MetricVisible, Stage::Decision]
-                .map(|stage| reaction.show(reaction.at(stage)))
+                .map(|stage| reaction.format_median(reaction.at(stage)))
         };
         assert_eq!(shown(&reaction), ["2 s", "2 s (n = 2)", "-"]);
         reaction.timed = 4;

@@ -22,7 +22,7 @@ static SUBJECT: Subject = Subject {
     needs_read_back: false,
     metrics: &metrics::SCALING,
     fault_metrics: &metrics::FAULTS,
-    cost: Some("set_seconds"),
+    cost_metric: Some("set_seconds"),
     shared_settings: &[
         "platform.functions",
         "platform.limits",
@@ -117,10 +117,10 @@ impl Sections for Platform {
 
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
         match slot {
-            Slot::Load => layers::queues(doc, trial),
+            Slot::Load => layers::write_queues(doc, trial),
             Slot::BeforeFaults => {
                 doc.section(Detail::Summary, "scaling reaction", |doc| {
-                    layers::sets(doc, trial);
+                    layers::write_sets(doc, trial);
                     reaction::trial_section(doc, trial);
                 });
                 doc.section(Detail::Summary, "the live HPA and its model", |doc| {
@@ -140,13 +140,13 @@ impl Sections for Platform {
                 }
             }
             Slot::AfterCorrectness => doc.section(Detail::Full, "where tasks spend their time", |doc| {
-                layers::task_times(doc, trial);
+                layers::write_task_times(doc, trial);
             }),
         }
     }
 
     fn comparison(&self, doc: &mut Document, comparison: &Comparison, arms: &[ArmTrials<'_>]) {
-        doc.section(Detail::Full, "workers", |doc| layers::workers(doc, arms));
+        doc.section(Detail::Full, "workers", |doc| layers::write_workers(doc, arms));
         reaction::comparison_section(doc, comparison);
         calibration::section(doc, comparison);
     }
@@ -162,9 +162,9 @@ impl Sections for Platform {
         check: &Extra,
     ) -> tally_history::Result<()> {
         if let Some(counts) = &mut trial.correctness {
-            correctness::complete(counts, check);
+            correctness::store_audit(counts, check);
         }
-        let autoscalers = live_hpa::against_model(&reader.autoscalers()?.0);
+        let autoscalers = live_hpa::compare_with_model(&reader.autoscalers()?.0);
         if !autoscalers.is_empty() {
             trial.extra.set("autoscalers", &autoscalers);
         }
@@ -183,7 +183,7 @@ impl Sections for Platform {
     }
 
     fn complete_comparison(&self, comparison: &mut Comparison, trials: &[ArmTrials<'_>]) {
-        arms::describe(comparison, trials);
+        arms::label_scalers(comparison, trials);
         for (result, arm) in comparison.arms.iter_mut().zip(trials) {
             result.extra.set("reaction", &reaction::Reaction::of(arm));
         }

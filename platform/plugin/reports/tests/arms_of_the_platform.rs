@@ -147,7 +147,7 @@ fn a_simulated_arm_is_calibrated_against_its_real_counterpart() {
         );
         let p50 = found.errors.iter().find(|one| one.name == "p50 latency").unwrap();
         assert!((p50.error - error).abs() < 0.01, "{p50:?}");
-        assert_eq!(p50.is_within(), Some(factor < 1.1));
+        assert_eq!(p50.is_within_target(), Some(factor < 1.1));
         let text = comparison_text(&arms, 110);
         assert!(
             text.contains("simulated against measured") && text.contains(word),

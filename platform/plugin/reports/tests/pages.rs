@@ -4,7 +4,7 @@ use tally_history::{Document, Environment, RunReader, RunStart, RunStatus, RunWr
 use tally_platform_history::elasticity::Scores;
 use tally_platform_history::{PlatformWriter, scale_ups_of};
 use tally_platform_reports::{Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html};
-use tally_reports::{Attachment, MOST_BYTES, RunReport};
+use tally_reports::{Attachment, MAX_PAGE_BYTES, RunReport};
 
 use crate::browser::assert_nothing_clipped;
 use crate::golden::golden;
@@ -105,7 +105,7 @@ fn any_number_of_events_fits_into_a_page() {
     let events = synthetic::events(3_600);
     let many: Vec<_> = (0..20_000).flat_map(|_| events[..2].to_vec()).collect();
     report.trials[0].attachment = Attachment::new(many);
-    assert!(html(&report).unwrap().len() < MOST_BYTES / 2);
+    assert!(html(&report).unwrap().len() < MAX_PAGE_BYTES / 2);
 }
 
 /// `results.json` has no events or samples; with those of the run directory, the same page comes out.

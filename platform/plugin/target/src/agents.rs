@@ -33,7 +33,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         target: assignment.address,
         tag: assignment.tag,
         trial: assignment.trial,
-        agents: share.parts(),
+        agent_count: share.parts(),
     };
     let driver = &LoadDriver::new(&plan, address, share).map_err(|error| error.to_string())?;
     let Some(trial_start) = harness.start(&plan)? else {

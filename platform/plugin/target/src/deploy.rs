@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 pub use arm::Arm;
 pub use bundle::Bundle;
-pub use objects::{leftovers, remove};
+pub use objects::{cluster_scoped_objects, remove};
 use script::Script;
 pub use start::{INSTALL_WITH_ROLES, can_make_image, install, start};
 pub use target::{ClusterTarget, Flags, resolve};
@@ -45,7 +45,7 @@ impl Deploy {
         if let Some(dir) = find_deploy_directory()? {
             return Ok(Self { dir, bundle });
         }
-        let dir = bundle.dir();
+        let dir = bundle.unpack_directory();
         bundle.unpack(&dir).map_err(|error| {
             format!(
                 "the manifests cannot be unpacked to {}: {error}; TALLY_STATE_DIR chooses another place",
@@ -63,8 +63,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last lines of the script's output.
-    #[deprecated = "ensure_cluster"]
-    pub fn cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
+    pub fn ensure_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
         let up = self
             .script("kind/cluster.sh")
             .args(["up", "--name", name, "--no-install"]);
@@ -75,8 +74,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    #[deprecated = "provide_images"]
-    fn images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), String> {
+    fn provide_images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), String> {
         if build {
             // Without a program, the script builds one from the checkout.
             let program = self.bundle.has_roles.then(current_exe).transpose()?;
@@ -95,7 +93,11 @@ impl Deploy {
 
     /// Applies an overlay of `kind` or `eks`. Its roles stay stopped, because they would run with the overlay's configuration.
     fn apply(&self, target: &ClusterTarget, overlay: &str, cx: &dyn Context) -> Result<(), String> {
-        let provider = if target.kind.is_some() { "kind" } else { "eks" };
+        let provider = if target.kind_cluster.is_some() {
+            "kind"
+        } else {
+            "eks"
+        };
         let path = self.dir.join(provider).join("overlays").join(overlay);
         let path = path.to_string_lossy().into_owned();
         let arguments = [target.context.as_str(), &path, "--stopped"];
@@ -110,7 +112,7 @@ impl Deploy {
         let down = self.script("kind/cluster.sh").args(["down", "--name", name]);
         down.run(cx)?;
         // A checkout or the user's own copy is not ours to remove.
-        if self.dir != self.bundle.dir() {
+        if self.dir != self.bundle.unpack_directory() {
             return Ok(());
         }
         std::fs::remove_dir_all(&self.dir)

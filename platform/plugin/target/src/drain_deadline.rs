@@ -55,9 +55,8 @@ impl DrainDeadline {
 
     /// How long the drain phase must be, in seconds, for silence to prove that `pending` is lost. None if the idle
     /// timeout is already long enough.
-    #[deprecated = "needed_drain_seconds"]
-    pub fn needed_drain(&self, pending: PendingWork) -> Option<u64> {
-        let needed = self.visibility + pending.silence();
+    pub fn needed_drain_seconds(&self, pending: PendingWork) -> Option<u64> {
+        let needed = self.visibility + pending.max_silence();
         (needed > self.idle_timeout).then_some(needed.as_secs() + 1)
     }
 
@@ -69,8 +68,7 @@ impl DrainDeadline {
 
     /// Takes the number of requests `answered` so far; new answers restart the idle timeout. Returns why the wait
     /// is over, if it is.
-    #[deprecated = "advance"]
-    pub fn check(&mut self, now: Instant, answered: u64) -> Option<DrainEnd> {
+    pub fn advance(&mut self, now: Instant, answered: u64) -> Option<DrainEnd> {
         if answered > self.answered && !self.is_shortened {
             self.answered = answered;
             self.idle_deadline = now + self.idle_timeout;
@@ -104,11 +102,11 @@ mod tests {
     fn idle_timeout_ends_the_wait() {
         let start = Instant::ZERO;
         let mut deadline = deadline(start);
-        assert_eq!(deadline.check(start, 5), None);
-        assert_eq!(deadline.check(start + SECOND * 9, 5), None);
-        assert_eq!(deadline.check(start + SECOND * 9, 6), None);
-        assert_eq!(deadline.check(start + SECOND * 18, 6), None);
-        assert_eq!(deadline.check(start + SECOND * 19, 6), Some(DrainEnd::Idle));
+        assert_eq!(deadline.advance(start, 5), None);
+        assert_eq!(deadline.advance(start + SECOND * 9, 5), None);
+        assert_eq!(deadline.advance(start + SECOND * 9, 6), None);
+        assert_eq!(deadline.advance(start + SECOND * 18, 6), None);
+        assert_eq!(deadline.advance(start + SECOND * 19, 6), Some(DrainEnd::Idle));
     }
 
     /// A platform that keeps answering, but too slowly, is late, not idle.
@@ -117,10 +115,10 @@ mod tests {
         let start = Instant::ZERO;
         let mut deadline = deadline(start);
         for second in 0..30_u32 {
-            assert_eq!(deadline.check(start + SECOND * second, u64::from(second)), None);
+            assert_eq!(deadline.advance(start + SECOND * second, u64::from(second)), None);
         }
         assert_eq!(
-            deadline.check(start + SECOND * 30, 30),
+            deadline.advance(start + SECOND * 30, 30),
             Some(DrainEnd::StillAnswering)
         );
     }
@@ -153,7 +151,7 @@ mod tests {
             for expression in expressions {
                 pending.include(&platform, expression);
             }
-            deadline(Instant::ZERO).needed_drain(pending)
+            deadline(Instant::ZERO).needed_drain_seconds(pending)
         };
         assert_eq!(needed(&["long(1)", "short(1)"]), Some(247));
         assert_eq!(needed(&["random(1)"]), Some(47));
@@ -169,13 +167,13 @@ mod tests {
     fn an_interrupted_run_does_not_wait_longer() {
         let start = Instant::ZERO;
         let mut deadline = deadline(start);
-        assert_eq!(deadline.check(start, 7), None);
+        assert_eq!(deadline.advance(start, 7), None);
         for second in 0..2 {
             let now = start + SECOND * second;
             deadline.shorten(now, SECOND * 2);
-            assert_eq!(deadline.check(now, 8 + u64::from(second)), None);
+            assert_eq!(deadline.advance(now, 8 + u64::from(second)), None);
         }
         deadline.shorten(start + SECOND * 2, SECOND * 2);
-        assert_eq!(deadline.check(start + SECOND * 2, 20), Some(DrainEnd::Idle));
+        assert_eq!(deadline.advance(start + SECOND * 2, 20), Some(DrainEnd::Idle));
     }
 }

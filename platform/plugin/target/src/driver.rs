@@ -97,7 +97,7 @@ pub(crate) struct LoadDriver {
 impl LoadDriver {
     pub(crate) fn new(plan: &Arc<Plan>, address: Address, share: Share) -> std::io::Result<Self> {
         Ok(Self {
-            lanes: lanes::of(plan, &address, share)?,
+            lanes: lanes::from_plan(plan, &address, share)?,
             address,
             plan: Arc::clone(plan),
         })
@@ -132,7 +132,7 @@ impl LoadDriver {
 
     /// Subscribes to the answers of the agent with this index. Without agents, the index is 0.
     pub(crate) fn subscribe(&self, trial_start: TrialStart, agent: u32) -> std::io::Result<Subscription> {
-        let name = self.address.stream(agent);
+        let name = self.address.stream_tag(agent);
         AnswerStream::open(self.address.target, &name, trial_start.instant, STREAM_CAPACITY)
     }
 

@@ -84,7 +84,7 @@ impl Functions {
                 "computing the answers of functions: {computed_count} of {}",
                 self.expressions.len()
             ));
-            oracle.learn(text, expression.dag().pinned(&self.versions), |job| {
+            oracle.learn(text, expression.dag().with_versions(&self.versions), |job| {
                 self.run(job, cx)
             })?;
             check_answer(&oracle.trace(text), answer.as_ref())
@@ -137,7 +137,7 @@ impl Functions {
             let mut reply = client.get(&path).map_err(|error| error.to_string())?;
             if reply.status == 404 {
                 reply = client
-                    .change("PUT", &path, world.deploy_token().as_deref(), module)
+                    .change_function("PUT", &path, world.deploy_token().as_deref(), module)
                     .map_err(|error| error.to_string())?;
             }
 

@@ -9,6 +9,6 @@ mod submission;
 pub use answers::{Answer, AnswerStream, StreamEvent};
 pub use client::{Client, ClientError, Reply};
 pub use status::{LayerStatus, Status};
-pub use submission::{Submission, serialise};
+pub use submission::{Submission, serialise_submission};
 
-pub(crate) use answers::ticket;
+pub(crate) use answers::accepted_request_id;

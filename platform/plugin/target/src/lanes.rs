@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, ScheduledRequest, Sent, Source};
 use tally_config::{ClosedLoad, Payload, Plan, Share};
-use tally_platform_config::MAX_CLOSED;
+use tally_platform_config::MAX_CLOSED_LOOP_REQUESTS;
 use tally_trial::Lane;
 
-use super::gateway::{Submission, serialise, ticket};
+use super::gateway::{Submission, accepted_request_id, serialise_submission};
 use super::recorder::PlannedRequest;
 
 /// Capacity of the channel of finished requests to the recorder; the generator forwards further ones later.
@@ -29,21 +29,18 @@ pub(crate) struct Address {
     pub tag: String,
     pub trial: u32,
     /// How many agents share the requests; 0 if this process sends them itself.
-    #[deprecated = "agent_count"]
-    pub agents: u32,
+    pub agent_count: u32,
 }
 
 impl Address {
     /// The idempotency key of a request: unique, and the same for every sender.
-    #[deprecated = "idempotency_key"]
-    pub(super) fn key(&self, n: u64) -> String {
+    pub(super) fn idempotency_key(&self, n: u64) -> String {
         format!("{}-{}-{n}", self.tag, self.trial)
     }
 
     /// The name of an agent's answer stream, so that it receives only the answers to its own requests of this trial.
-    #[deprecated = "stream_tag"]
-    pub(super) fn stream(&self, agent: u32) -> String {
-        if self.agents == 0 {
+    pub(super) fn stream_tag(&self, agent: u32) -> String {
+        if self.agent_count == 0 {
             return format!("{}-{}", self.tag, self.trial);
         }
         format!("{}-{}-agent-{agent}", self.tag, self.trial)
@@ -148,8 +145,11 @@ impl Source for Requests {
         let Some((expression, work_key)) = payload else {
             return;
         };
-        let (key, stream) = (self.address.key(n), self.address.stream(self.share.index()));
-        serialise(
+        let (key, stream) = (
+            self.address.idempotency_key(n),
+            self.address.stream_tag(self.share.index()),
+        );
+        serialise_submission(
             &self.address.submission(expression, &key, work_key, &stream),
             bytes,
         );
@@ -164,7 +164,7 @@ impl Requests {
 
     /// The planned request with number `n`, if it belongs to this lane.
     pub(crate) fn planned(&self, n: u64) -> Option<PlannedRequest> {
-        let agents = self.address.agents.max(1);
+        let agents = self.address.agent_count.max(1);
         match &self.origin {
             Origin::Plan(plan) => plan.schedule.get(n).map(|planned| PlannedRequest {
                 load: planned.load as u16,
@@ -193,8 +193,11 @@ impl Requests {
 }
 
 /// One lane for all open loads and one for each closed load, with this process's share of the plan.
-#[deprecated = "from_plan"]
-pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Vec<Lane<Requests>>> {
+pub(crate) fn from_plan(
+    plan: &Arc<Plan>,
+    address: &Address,
+    share: Share,
+) -> std::io::Result<Vec<Lane<Requests>>> {
     let mut lanes = Vec::new();
     let mut add_lane = |origin, mode, answer_capacity| -> std::io::Result<()> {
         let requests = Requests {
@@ -240,7 +243,7 @@ fn closed_load_payloads(load: &ClosedLoad) -> Vec<Payload> {
     let mut users: Vec<_> = (0..load.users)
         .map(|user| tally_platform_config::user_requests(load, user))
         .collect();
-    let rounds = MAX_CLOSED / u64::from(load.users.max(1));
+    let rounds = MAX_CLOSED_LOOP_REQUESTS / u64::from(load.users.max(1));
     let mut requests = Vec::new();
     for _ in 0..rounds {
         requests.extend(users.iter_mut().filter_map(Iterator::next));
@@ -262,7 +265,7 @@ pub(super) fn run(
         deadline,
         seed,
         mode: lane.mode,
-        extract_ticket: Some(ticket),
+        extract_ticket: Some(accepted_request_id),
         connections_min: 32,
         connections_max: 1_024,
         // A 429 is a definite refusal. After a 503 the outcome is unknown, and the idempotency key makes a retry safe.

@@ -53,7 +53,7 @@ impl<'a> PlatformLoad<'a> {
             target: world.http(),
             tag: trial.tag(),
             trial: trial.number,
-            agents: trial.agents.map_or(0, |agents| agents.count),
+            agent_count: trial.agents.map_or(0, |agents| agents.count),
         };
         let driver = LoadDriver::new(trial.plan, address, Share::ALL).map_err(LoadError::from)?;
         let has_faults = !trial.plan.faults.is_empty();
@@ -89,8 +89,8 @@ impl<'a> PlatformLoad<'a> {
 
     fn record(&self, event: Event) {
         match event {
-            Event::Sent(sent) => self.recorder.sent(&sent),
-            Event::Answer(answer) => self.recorder.answer(&answer),
+            Event::Sent(sent) => self.recorder.record_sent(&sent),
+            Event::Answer(answer) => self.recorder.record_delivery(&answer),
             Event::Missed(dropped) => self.missed.report(dropped),
         }
     }
@@ -186,7 +186,7 @@ impl Load for PlatformLoad<'_> {
             if trial.is_cancelled() {
                 deadline.shorten(now(), CANCELLATION_GRACE.min(planned_drain));
             }
-            end_reason = deadline.check(now(), self.recorder.counts().answered);
+            end_reason = deadline.advance(now(), self.recorder.counts().answered);
             if end_reason.is_some() {
                 break;
             }
@@ -208,7 +208,7 @@ impl Load for PlatformLoad<'_> {
             self.recorder
                 .for_each_open(&pending, |request| work.include(platform, &request.expression));
             self.recorder.for_each_open(&pending, |request| {
-                request.needed_drain = deadline.needed_drain(work);
+                request.needed_drain = deadline.needed_drain_seconds(work);
             });
         }
         rereader.reread_sample();

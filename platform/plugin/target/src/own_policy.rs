@@ -19,6 +19,6 @@ pub fn program(platform: &PlatformConfig) -> Result<Option<Script>, String> {
 /// # Errors
 /// As for [`program`].
 pub fn with_absolute_path(mut platform: PlatformConfig) -> Result<PlatformConfig, String> {
-    platform.scaling.program = program(&platform)?.map(|program| program.line());
+    platform.scaling.program = program(&platform)?.map(|program| program.command_line());
     Ok(platform)
 }

@@ -49,8 +49,7 @@ impl PendingWork {
     }
 
     /// The time that may pass without an answer. The longest request counts twice, because a crash makes a task start again.
-    #[deprecated = "max_silence"]
-    pub(crate) fn silence(self) -> Duration {
+    pub(crate) fn max_silence(self) -> Duration {
         self.longest_request * 2 + self.intermediate_tasks
     }
 }
@@ -85,7 +84,7 @@ mod tests {
             let operands: Vec<String> = (0..=*tasks).map(|operand| (operand + 2).to_string()).collect();
             pending.include(platform, &operands.join("+"));
         }
-        pending.silence()
+        pending.max_silence()
     }
 
     fn requests() -> impl Strategy<Value = Vec<usize>> {

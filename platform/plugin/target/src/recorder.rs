@@ -94,28 +94,24 @@ impl Recorder {
     }
 
     /// Records that the generator has finished a request.
-    #[deprecated = "record_sent"]
-    pub(crate) fn sent(&self, sent: &Sent) {
+    pub(crate) fn record_sent(&self, sent: &Sent) {
         self.with_table(|table| table.record_sent(sent));
     }
 
     /// An answer arrived on the stream.
-    #[deprecated = "record_delivery"]
-    pub(crate) fn answer(&self, answer: &Answer) {
+    pub(crate) fn record_delivery(&self, answer: &Answer) {
         if let Ok(message) = serde_json::from_slice::<AnswerMessage>(&answer.json) {
             self.with_table(|table| table.record_answer(answer.at_ns, message, Sight::Delivery));
         }
     }
 
     /// Records an answer that was read by its id.
-    #[deprecated = "record_read"]
-    pub(super) fn read(&self, at: u64, message: AnswerMessage) {
+    pub(super) fn record_read(&self, at: u64, message: AnswerMessage) {
         self.with_table(|table| table.record_answer(at, message, Sight::Read));
     }
 
     /// Records that the platform no longer knows an answer that it gave before.
-    #[deprecated = "record_vanished"]
-    pub(super) fn vanished(&self, n: u64, at: u64) {
+    pub(super) fn record_vanished(&self, n: u64, at: u64) {
         self.with_table(|table| {
             let read = Read {
                 n,
@@ -159,8 +155,7 @@ impl Recorder {
     }
 
     /// A request whose acceptance was unknown was sent again under its key: it has an id, or it was refused.
-    #[deprecated = "record_resubmission"]
-    pub(super) fn resolved(&self, n: u64, id: Option<RequestId>, status: u16) {
+    pub(super) fn record_resubmission(&self, n: u64, id: Option<RequestId>, status: u16) {
         self.with_table(|table| {
             let Some(mut operation) = table.open.remove(&n) else {
                 return;
@@ -184,8 +179,7 @@ impl Recorder {
     }
 
     /// A sample of the answered requests, to be read again.
-    #[deprecated = "answered_sample"]
-    pub(super) fn sample(&self) -> Vec<(u64, RequestId)> {
+    pub(super) fn answered_sample(&self) -> Vec<(u64, RequestId)> {
         self.with_table(|table| table.answered_sample.sorted())
     }
 

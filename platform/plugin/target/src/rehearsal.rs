@@ -46,15 +46,15 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         target,
         tag: "rehearsal".into(),
         trial: 1,
-        agents: 0,
+        agent_count: 0,
     };
     let driver = &LoadDriver::new(&plan, address, Share::ALL).map_err(|error| error.to_string())?;
 
     let writer = SharedWriter::from(writer);
     let recorder = Recorder::new(writer.clone(), driver.lookup(), None);
     let record = &|event| match event {
-        Event::Sent(sent) => recorder.sent(&sent),
-        Event::Answer(answer) => recorder.answer(&answer),
+        Event::Sent(sent) => recorder.record_sent(&sent),
+        Event::Answer(answer) => recorder.record_delivery(&answer),
         Event::Missed(_) => {}
     };
 

@@ -95,7 +95,7 @@ impl<'a> Rereader<'a> {
                 break;
             }
             match self.read(id) {
-                ReadResult::Answer(message) => self.recorder.read(self.cx.now(), *message),
+                ReadResult::Answer(message) => self.recorder.record_read(self.cx.now(), *message),
                 ReadResult::Pending | ReadResult::Failure => pending.push(id),
                 ReadResult::NotFound => {}
             }
@@ -110,7 +110,7 @@ impl<'a> Rereader<'a> {
             if self.should_stop() {
                 return;
             }
-            let (key, stream) = (address.key(n), address.stream(planned.agent));
+            let (key, stream) = (address.idempotency_key(n), address.stream_tag(planned.agent));
             let submission = address.submission(&planned.expression, &key, planned.work_key, &stream);
             let Ok(reply) = self.client.submit(&submission, READ_TIMEOUT) else {
                 self.consecutive_failures += 1;
@@ -124,7 +124,7 @@ impl<'a> Rereader<'a> {
             let is_refused = matches!(reply.status, 400..=499) && !matches!(reply.status, 408 | 429);
             if is_accepted || is_refused {
                 let accepted_id = if is_accepted { id } else { None };
-                self.recorder.resolved(n, accepted_id, reply.status);
+                self.recorder.record_resubmission(n, accepted_id, reply.status);
                 self.consecutive_failures = 0;
             } else {
                 self.consecutive_failures += 1;
@@ -135,15 +135,15 @@ impl<'a> Rereader<'a> {
     /// Rereads a sample of the answered requests.
     pub(super) fn reread_sample(&mut self) {
         self.consecutive_failures = 0;
-        for (n, id) in self.recorder.sample() {
+        for (n, id) in self.recorder.answered_sample() {
             if self.should_stop() {
                 return;
             }
             let result = self.read(id);
             let at = self.cx.now();
             match result {
-                ReadResult::Answer(message) => self.recorder.read(at, *message),
-                ReadResult::Pending | ReadResult::NotFound => self.recorder.vanished(n, at),
+                ReadResult::Answer(message) => self.recorder.record_read(at, *message),
+                ReadResult::Pending | ReadResult::NotFound => self.recorder.record_vanished(n, at),
                 ReadResult::Failure => {}
             }
         }

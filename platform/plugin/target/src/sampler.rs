@@ -52,7 +52,7 @@ impl<'a> Sampler<'a> {
         let usage = (self.read_memory)();
         if let Some(usage) = usage {
             let [_, _, harness] = sample.rss;
-            sample.rss = [usage.control_plane, usage.member, harness];
+            sample.rss = [usage.control_plane, usage.largest_member, harness];
             peaks.observe("control plane", usage.control_plane_peak);
             peaks.observe("largest worker or replica", usage.member_peak);
         }
@@ -63,7 +63,7 @@ impl<'a> Sampler<'a> {
         sample.pending = status.pending;
         for layer in status.layers {
             // The layers of all functions share one position, so their counts are added up.
-            let index = LayerSample::position(layer.operation);
+            let index = LayerSample::index_of(layer.operation);
             sample.visible[index] += layer.visible;
             sample.in_flight[index] += layer.in_flight;
             sample.ready[index] += layer.ready;

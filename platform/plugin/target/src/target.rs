@@ -45,7 +45,7 @@ impl Target for Platform {
                 let started = start(target, config.clone(), *arm, trial);
                 // `stop` is never called after a failed start, so the cluster objects are released here.
                 if started.is_err()
-                    && let Err(problem) = arm.release(target)
+                    && let Err(problem) = arm.release_metrics_adapter(target)
                 {
                     trial.event(&problem);
                 }
@@ -98,7 +98,13 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, OwnedPlatform), TrialError
         tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
     let world = Local(platform.state().clone());
     wait_until_ready(&world, &options.platform, START_TIMEOUT, trial).map_err(TrialError::Setup)?;
-    Ok((world, OwnedPlatform { platform, data }))
+    Ok((
+        world,
+        OwnedPlatform {
+            platform,
+            data_directory: data,
+        },
+    ))
 }
 
 struct RunningPlatform<'a> {
@@ -155,7 +161,9 @@ impl Deployment for RunningPlatform<'_> {
         drop((self.sampler, self.world));
         let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
         let stopped = started.map_or(Ok(()), StartedPlatform::stop);
-        let released = self.cluster.map_or(Ok(()), |(target, arm)| arm.release(target));
+        let released = self
+            .cluster
+            .map_or(Ok(()), |(target, arm)| arm.release_metrics_adapter(target));
         stopped.and(released)
     }
 }

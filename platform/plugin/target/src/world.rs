@@ -24,8 +24,7 @@ pub struct MemoryUsage {
     /// The current resident bytes of the control plane.
     pub control_plane: u64,
     /// The current resident bytes of the largest worker or replica.
-    #[deprecated = "largest_member"]
-    pub member: u64,
+    pub largest_member: u64,
     /// The control plane's peak.
     pub control_plane_peak: u64,
     /// The highest memory use of any worker or replica that is running now.

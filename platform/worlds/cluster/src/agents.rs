@@ -7,7 +7,7 @@ use std::time::Duration;
 use tally_platform_kubernetes::{COMPONENT, PodSummary, Template};
 use tally_process::Error;
 
-use crate::operator::{LOAD, Operator, SYSTEM, platform_selector};
+use crate::operator::{LOAD_NAMESPACE, Operator, SYSTEM_NAMESPACE, platform_selector};
 
 /// The config map with their pod template (deploy/base/load/pod.json).
 const POD_CONFIG_MAP: &str = "agent-pod";
@@ -37,17 +37,24 @@ impl Agents {
         active_deadline: Duration,
     ) -> Result<Self, Error> {
         remove_agents(operator)?;
-        let (pod_json, image, gateway) = operator.call(async |api| {
+        let (pod_json, image, gateway) = operator.call_api(async |api| {
             Ok((
-                api.setting(LOAD, POD_CONFIG_MAP, "pod.json").await?,
-                api.image(SYSTEM, "gateway").await?,
-                api.service(SYSTEM, "gateway", "http").await?,
+                api.config_map_value(LOAD_NAMESPACE, POD_CONFIG_MAP, "pod.json")
+                    .await?,
+                api.deployment_image(SYSTEM_NAMESPACE, "gateway").await?,
+                api.service_address(SYSTEM_NAMESPACE, "gateway", "http").await?,
             ))
         })?;
-        let pod_json = pod_json
-            .ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD_CONFIG_MAP} has no pod.json")))?;
-        let gateway = gateway
-            .ok_or_else(|| Error::Start(format!("service {SYSTEM}/gateway has no address for pods")))?;
+        let pod_json = pod_json.ok_or_else(|| {
+            Error::Start(format!(
+                "config map {LOAD_NAMESPACE}/{POD_CONFIG_MAP} has no pod.json"
+            ))
+        })?;
+        let gateway = gateway.ok_or_else(|| {
+            Error::Start(format!(
+                "service {SYSTEM_NAMESPACE}/gateway has no address for pods"
+            ))
+        })?;
         let template =
             Template::parse(&pod_json, image.as_deref()).map_err(|error| Error::Start(error.to_string()))?;
         // Built before the Jobs, so that dropping it removes them if a later step fails.
@@ -59,9 +66,12 @@ impl Agents {
         };
         for index in 0..agent_count {
             let name = format!("agent-{index}");
-            operator.call(async |api| api.run_job(LOAD, &name, &template, active_deadline).await)?;
+            operator.call_api(async |api| {
+                api.run_job(LOAD_NAMESPACE, &name, &template, active_deadline)
+                    .await
+            })?;
         }
-        let pod_names = operator.wait(START_TIMEOUT, "a running pod of every agent", |pods| {
+        let pod_names = operator.wait_for_pods(START_TIMEOUT, "a running pod of every agent", |pods| {
             running_pods(pods, agent_count)
         })?;
         started.pods = pod_names.map_err(Error::Start)?;
@@ -106,10 +116,13 @@ fn running_pods(pods: &[PodSummary], agent_count: u32) -> Option<Result<Vec<Stri
         let prefix = format!("agent-{index}-");
         let mut agent_pods = pods
             .iter()
-            .filter(|pod| pod.namespace == LOAD && pod.name.starts_with(&prefix));
+            .filter(|pod| pod.namespace == LOAD_NAMESPACE && pod.name.starts_with(&prefix));
         let pod = agent_pods.next()?;
         if pod.gone {
-            return Some(Err(format!("agent {index} ({}): {}", pod.name, pod.ended)));
+            return Some(Err(format!(
+                "agent {index} ({}): {}",
+                pod.name, pod.last_termination
+            )));
         }
         if !pod.running {
             return None;
@@ -121,12 +134,12 @@ fn running_pods(pods: &[PodSummary], agent_count: u32) -> Option<Result<Vec<Stri
 
 fn remove_agents(operator: &Operator) -> Result<(), Error> {
     let labels = format!("{},{COMPONENT}=agent", platform_selector());
-    operator.call(async |api| {
-        api.delete_jobs(LOAD, &labels).await?;
-        api.delete_pods(LOAD, &labels).await
+    operator.call_api(async |api| {
+        api.delete_jobs(LOAD_NAMESPACE, &labels).await?;
+        api.delete_pods(LOAD_NAMESPACE, &labels).await
     })?;
-    operator.wait(DELETE_TIMEOUT, "the end of every load agent", |pods| {
-        (!pods.iter().any(|pod| pod.namespace == LOAD)).then_some(())
+    operator.wait_for_pods(DELETE_TIMEOUT, "the end of every load agent", |pods| {
+        (!pods.iter().any(|pod| pod.namespace == LOAD_NAMESPACE)).then_some(())
     })
 }
 
@@ -137,10 +150,10 @@ mod tests {
     fn pod(name: &str, running: bool, gone: bool) -> PodSummary {
         PodSummary {
             name: name.into(),
-            namespace: LOAD.into(),
+            namespace: LOAD_NAMESPACE.into(),
             running,
             gone,
-            ended: "exit code 2 (Error)".into(),
+            last_termination: "exit code 2 (Error)".into(),
             ..PodSummary::default()
         }
     }

@@ -12,7 +12,7 @@ mod roles;
 mod timing;
 
 pub use agents::Agents;
-pub use operator::{LOAD, LiveFact, Operator, SYSTEM, WORKERS};
+pub use operator::{LOAD_NAMESPACE, LiveFact, Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
 pub use platform::{NODE_PORT, Options, Platform, Sets};
 pub use role::Role;
 #[cfg(feature = "roles")]

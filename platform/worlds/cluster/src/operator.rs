@@ -20,14 +20,11 @@ pub use live::LiveFact;
 use live::{Observed, watch_autoscalers, watch_deployments};
 
 /// The namespace of the control plane.
-#[deprecated = "SYSTEM_NAMESPACE"]
-pub const SYSTEM: &str = "tally-system";
+pub const SYSTEM_NAMESPACE: &str = "tally-system";
 /// The namespace of workers and replicas.
-#[deprecated = "WORKERS_NAMESPACE"]
-pub const WORKERS: &str = "tally-workers";
+pub const WORKERS_NAMESPACE: &str = "tally-workers";
 /// The namespace of load agents.
-#[deprecated = "LOAD_NAMESPACE"]
-pub const LOAD: &str = "tally-load";
+pub const LOAD_NAMESPACE: &str = "tally-load";
 /// Observations kept; a trial has far fewer.
 const OBSERVATIONS_MAX: usize = 4_000_000;
 /// Pause before a log that could not be read is tried again.
@@ -61,8 +58,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    #[deprecated = "with_view"]
-    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
+    pub(crate) fn with_view<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
         act(&mut self.view.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -84,7 +80,7 @@ impl Shared {
     }
 
     fn apply(&self, changes: Vec<Change<PodSummary>>) {
-        self.with(|view| {
+        self.with_view(|view| {
             view.has_pod_list = true;
             for change in changes {
                 match change {
@@ -103,11 +99,11 @@ impl Shared {
 
     /// Returns the running containers whose logs are not followed yet, and marks them as followed.
     fn claim_unfollowed(&self) -> Vec<PodSummary> {
-        self.with(|view| {
+        self.with_view(|view| {
             let unfollowed = view.pods.values().filter(|pod| pod.running);
             let unfollowed: Vec<PodSummary> = unfollowed
                 // The harness reads the output of load agents itself, and pods elsewhere may only share the platform's label.
-                .filter(|pod| [SYSTEM, WORKERS].contains(&pod.namespace.as_str()))
+                .filter(|pod| [SYSTEM_NAMESPACE, WORKERS_NAMESPACE].contains(&pod.namespace.as_str()))
                 .filter(|pod| !view.followed.contains(&(pod.uid.clone(), pod.restarts)))
                 .cloned()
                 .collect();
@@ -119,7 +115,7 @@ impl Shared {
 
     fn on_log_line(&self, text: &str) {
         if let Ok(observation) = serde_json::from_str(text) {
-            self.with(|view| {
+            self.with_view(|view| {
                 if view.observations.len() < OBSERVATIONS_MAX {
                     view.observations.push(observation);
                 }
@@ -151,7 +147,7 @@ impl Operator {
             .map_err(Error::system("cannot start a runtime"))?;
         let access = Access::Context(context.to_owned());
         let client = runtime.block_on(connect(&access)).map_err(start_error)?;
-        let autoscalers = Autoscalers::discover(client.clone(), WORKERS);
+        let autoscalers = Autoscalers::discover(client.clone(), WORKERS_NAMESPACE);
         let autoscalers = runtime.block_on(autoscalers).map_err(start_error)?;
         let operator = Self {
             context: context.to_owned(),
@@ -179,15 +175,15 @@ impl Operator {
 
     /// Every pod of the platform, as of the newest event.
     pub fn pods(&self) -> Vec<PodSummary> {
-        self.shared.with(|view| view.pods.values().cloned().collect())
+        self.shared
+            .with_view(|view| view.pods.values().cloned().collect())
     }
 
     /// Waits until `condition` returns `Some` for the current pods.
     ///
     /// # Errors
     /// If that takes longer than `limit`; the error names `what`.
-    #[deprecated = "wait_for_pods"]
-    pub fn wait<T>(
+    pub fn wait_for_pods<T>(
         &self,
         limit: Duration,
         what: &str,
@@ -222,26 +218,24 @@ impl Operator {
         let satisfied = self
             .shared
             .wait(limit, |view| condition(&all(view)).then_some(()));
-        satisfied.ok_or_else(|| self.shared.with(|view| all(view)))
+        satisfied.ok_or_else(|| self.shared.with_view(|view| all(view)))
     }
 
     /// What the platform's processes observed since [`Operator::connect`], in no order.
     pub fn observations(&self) -> Vec<Observation> {
-        self.shared.with(|view| view.observations.clone())
+        self.shared.with_view(|view| view.observations.clone())
     }
 
     /// The observed changes of the existing live autoscalers and their Deployments, ordered by wall-clock time.
-    #[deprecated = "scaling_changes"]
-    pub fn live(&self) -> Vec<(tally_model::Instant, LiveFact)> {
-        self.shared.with(|view| view.observed_facts.all())
+    pub fn scaling_changes(&self) -> Vec<(tally_model::Instant, LiveFact)> {
+        self.shared.with_view(|view| view.observed_facts.all())
     }
 
     /// The version of the API server: `v1.20.2`.
     ///
     /// # Errors
     /// If the API call fails.
-    #[deprecated = "server_version"]
-    pub fn version(&self) -> Result<String, Error> {
+    pub fn server_version(&self) -> Result<String, Error> {
         self.runtime.block_on(self.api.version()).map_err(start_error)
     }
 
@@ -257,15 +251,13 @@ impl Operator {
     ///
     /// # Errors
     /// If the API call fails.
-    #[deprecated = "delete_pod"]
-    pub fn delete(&self, pod: &PodSummary, grace: Option<u32>) -> Result<(), Error> {
+    pub fn delete_pod(&self, pod: &PodSummary, grace: Option<u32>) -> Result<(), Error> {
         let work = self.api.delete_pod(&pod.namespace, &pod.name, grace);
         self.runtime.block_on(work).map_err(start_error)
     }
 
     /// Blocks on calls to the autoscaler API.
-    #[deprecated = "call_autoscaler_api"]
-    pub(crate) fn autoscalers<T>(
+    pub(crate) fn call_autoscaler_api<T>(
         &self,
         work: impl AsyncFnOnce(&Autoscalers) -> Result<T, tally_kubernetes::Error>,
     ) -> Result<T, Error> {
@@ -275,8 +267,7 @@ impl Operator {
     }
 
     /// Blocks on calls to the Kubernetes API.
-    #[deprecated = "call_api"]
-    pub(crate) fn call<T>(
+    pub(crate) fn call_api<T>(
         &self,
         work: impl AsyncFnOnce(&ApiClient) -> Result<T, tally_kubernetes::Error>,
     ) -> Result<T, Error> {
@@ -332,7 +323,7 @@ mod tests {
         PodSummary {
             name: name.into(),
             uid: name.into(),
-            namespace: WORKERS.into(),
+            namespace: WORKERS_NAMESPACE.into(),
             running: true,
             restarts,
             ..PodSummary::default()
@@ -370,6 +361,6 @@ mod tests {
         let shared = Shared::default();
         shared.on_log_line("thread panicked");
         shared.on_log_line(r#"{"at":5,"step":"role_started"}"#);
-        assert_eq!(shared.with(|view| view.observations.len()), 1);
+        assert_eq!(shared.with_view(|view| view.observations.len()), 1);
     }
 }

@@ -15,7 +15,7 @@ use tally_model::{Layer, PlatformConfig};
 use tally_platform_kubernetes::{COMPONENT, PodSummary};
 use tally_process::Error;
 
-use crate::operator::{Operator, SYSTEM, WORKERS, platform_selector};
+use crate::operator::{Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE, platform_selector};
 use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
@@ -94,14 +94,14 @@ impl Platform {
         deploy(&operator, options, &cluster)?;
         if roles.is_empty() {
             return Err(Error::Start(format!(
-                "there is no platform in namespace {SYSTEM} of context {}; `tally up` applies deploy/",
+                "there is no platform in namespace {SYSTEM_NAMESPACE} of context {}; `tally up` applies deploy/",
                 options.context
             )));
         }
-        operator.wait(options.timeout, "a control plane that is ready", |pods| {
+        operator.wait_for_pods(options.timeout, "a control plane that is ready", |pods| {
             let is_ready = |role: &String| {
                 pods.iter()
-                    .any(|pod| pod.namespace == SYSTEM && pod.component == *role && pod.ready)
+                    .any(|pod| pod.namespace == SYSTEM_NAMESPACE && pod.component == *role && pod.ready)
             };
             roles.iter().all(is_ready).then_some(())
         })?;
@@ -116,14 +116,12 @@ impl Platform {
     }
 
     /// The gateway.
-    #[deprecated = "gateway"]
-    pub const fn http(&self) -> SocketAddr {
+    pub const fn gateway(&self) -> SocketAddr {
         self.http
     }
 
     /// Its name, part of everything signed: 32 hexadecimal digits.
-    #[deprecated = "id"]
-    pub fn cluster(&self) -> &str {
+    pub fn id(&self) -> &str {
         &self.cluster
     }
 
@@ -157,21 +155,24 @@ impl Platform {
 /// Scales every role to `pods` pods, and returns the names of their Deployments.
 fn scale_roles(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
     let role_selector = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
-    operator.call(async |api| api.scale(SYSTEM, &role_selector, pods).await)
+    operator.call_api(async |api| api.scale(SYSTEM_NAMESPACE, &role_selector, pods).await)
 }
 
 fn stop_all_pods(operator: &Operator) -> Result<(), Error> {
     let role_selector = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
     let member_selector = format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector());
     scale_roles(operator, 0)?;
-    operator.call(async |api| api.scale(WORKERS, &platform_selector(), 0).await)?;
+    operator.call_api(async |api| api.scale(WORKERS_NAMESPACE, &platform_selector(), 0).await)?;
     let has_stopped = |pods: &[PodSummary]| (!pods.iter().any(is_active_role)).then_some(());
     let what = "the end of an earlier control plane";
     // A pod that is deleted by force disappears before its processes end, so this is only for those that do not end by
     // themselves.
-    if operator.wait(TERMINATION_TIMEOUT, what, has_stopped).is_err() {
-        operator.call(async |api| api.delete_pods(SYSTEM, &role_selector).await)?;
-        operator.wait(DELETE_TIMEOUT, what, has_stopped)?;
+    if operator
+        .wait_for_pods(TERMINATION_TIMEOUT, what, has_stopped)
+        .is_err()
+    {
+        operator.call_api(async |api| api.delete_pods(SYSTEM_NAMESPACE, &role_selector).await)?;
+        operator.wait_for_pods(DELETE_TIMEOUT, what, has_stopped)?;
     }
     delete_members(operator, &member_selector)
 }
@@ -179,7 +180,7 @@ fn stop_all_pods(operator: &Operator) -> Result<(), Error> {
 /// Whether a pod belongs to the control plane and its process runs or may still start. The kubelet keeps the object of an ended
 /// pod for ten seconds and more.
 fn is_active_role(pod: &PodSummary) -> bool {
-    let is_role = pod.namespace == SYSTEM && ROLES.split(',').any(|role| role == pod.component);
+    let is_role = pod.namespace == SYSTEM_NAMESPACE && ROLES.split(',').any(|role| role == pod.component);
     is_role && (pod.running || !pod.gone)
 }
 
@@ -188,8 +189,8 @@ fn is_active_role(pod: &PodSummary) -> bool {
 fn delete_members(operator: &Operator, member_selector: &str) -> Result<(), Error> {
     for _ in 0..MAX_DELETE_ROUNDS {
         let deleted: BTreeSet<String> = member_pods(&operator.pods()).map(|pod| pod.uid.clone()).collect();
-        operator.call(async |api| api.delete_pods(WORKERS, member_selector).await)?;
-        match operator.wait(DELETE_TIMEOUT, "the end of an earlier platform", |pods| {
+        operator.call_api(async |api| api.delete_pods(WORKERS_NAMESPACE, member_selector).await)?;
+        match operator.wait_for_pods(DELETE_TIMEOUT, "the end of an earlier platform", |pods| {
             remaining(pods, &deleted)
         })? {
             Remaining::Nothing => return Ok(()),
@@ -197,7 +198,7 @@ fn delete_members(operator: &Operator, member_selector: &str) -> Result<(), Erro
         }
     }
     Err(Error::Start(format!(
-        "something makes pods of namespace {WORKERS} anew as soon as they are deleted; `tally status --leaks` shows them"
+        "something makes pods of namespace {WORKERS_NAMESPACE} anew as soon as they are deleted; `tally status --leaks` shows them"
     )))
 }
 
@@ -222,15 +223,15 @@ fn remaining(pods: &[PodSummary], deleted: &BTreeSet<String>) -> Option<Remainin
 }
 
 fn member_pods(pods: &[PodSummary]) -> impl Iterator<Item = &PodSummary> {
-    pods.iter().filter(|pod| pod.namespace == WORKERS)
+    pods.iter().filter(|pod| pod.namespace == WORKERS_NAMESPACE)
 }
 
 fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> Result<(), Error> {
     let text = serde_json::to_string(platform).map_err(|error| Error::Start(error.to_string()))?;
     let data = BTreeMap::from([("platform.json", text), ("cluster", cluster.to_owned())]);
-    operator.call(async |api| {
-        api.configure(SYSTEM, CONFIG_MAP, &data).await?;
-        api.configure(WORKERS, CONFIG_MAP, &data).await
+    operator.call_api(async |api| {
+        api.patch_config_map(SYSTEM_NAMESPACE, CONFIG_MAP, &data).await?;
+        api.patch_config_map(WORKERS_NAMESPACE, CONFIG_MAP, &data).await
     })
 }
 
@@ -241,7 +242,10 @@ fn store_deploy_token(operator: &Operator) -> Result<String, Error> {
         .filter(|token| !token.trim().is_empty());
     let token = given.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
 
-    operator.call(async |api| api.store_secret(SYSTEM, DEPLOY_SECRET, "token", &token).await)?;
+    operator.call_api(async |api| {
+        api.store_secret(SYSTEM_NAMESPACE, DEPLOY_SECRET, "token", &token)
+            .await
+    })?;
     Ok(token)
 }
 
@@ -283,9 +287,9 @@ mod tests {
     fn pods_created_after_a_deletion_are_detected() {
         let deleted = BTreeSet::from(["1".to_owned(), "2".to_owned()]);
         let (role, old, new) = (
-            pod(SYSTEM, "fleet", "9"),
-            pod(WORKERS, "worker", "2"),
-            pod(WORKERS, "replica", "3"),
+            pod(SYSTEM_NAMESPACE, "fleet", "9"),
+            pod(WORKERS_NAMESPACE, "worker", "2"),
+            pod(WORKERS_NAMESPACE, "replica", "3"),
         );
         let seen =
             |pods: &[&PodSummary]| remaining(&pods.iter().copied().cloned().collect::<Vec<_>>(), &deleted);
@@ -301,13 +305,16 @@ mod tests {
         let fleet = |running, gone| PodSummary {
             running,
             gone,
-            ..pod(SYSTEM, "fleet", "9")
+            ..pod(SYSTEM_NAMESPACE, "fleet", "9")
         };
         assert!(is_active_role(&fleet(true, false)));
         assert!(is_active_role(&fleet(true, true)), "still terminating");
         assert!(is_active_role(&fleet(false, false)), "not started yet");
         assert!(!is_active_role(&fleet(false, true)));
-        assert!(!is_active_role(&pod(WORKERS, "worker", "2")) && !is_active_role(&pod(SYSTEM, "queue", "8")));
+        assert!(
+            !is_active_role(&pod(WORKERS_NAMESPACE, "worker", "2"))
+                && !is_active_role(&pod(SYSTEM_NAMESPACE, "queue", "8"))
+        );
     }
 
     /// The gateway is reached through a node that no fault targets, or else through any ready node.

@@ -73,7 +73,7 @@ pub fn serve() -> Result<(), Error> {
 
 async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     tally_log::redirect(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
-    let clock = SystemClock::ahead(config.clock);
+    let clock = SystemClock::with_offset_millis(config.clock);
     // The supervisor compares this with its own clock, to see whether a clock fault is in effect.
     tally_supervisor::child::report(&FaultNotice::Clock(clock.now().as_nanos()));
 
@@ -156,7 +156,7 @@ fn role_context(
             queue: Arc::clone(store),
             metadata: Arc::clone(store),
             // Queues and metadata share one database, so one transaction can write to both.
-            joint: Some(Arc::clone(store) as Arc<_>),
+            atomic_put_send: Some(Arc::clone(store) as Arc<_>),
             cluster: Arc::new(cluster),
         },
         depths: Arc::default(),
@@ -189,11 +189,11 @@ fn scheduler_hints(
     admin: Inbox<tally_roles::admin::Event>,
 ) -> Hints {
     Hints {
-        enqueued: Box::new(move |layer, count| {
+        on_enqueued: Box::new(move |layer, count| {
             let _ = autoscaler.try_send(tally_roles::autoscaler::Event::Enqueued { layer, count });
         }),
-        depth: Box::new(move |layer, depth| depths.set(layer, depth)),
-        lost: Box::new(move |node| {
+        on_depth: Box::new(move |layer, depth| depths.set(layer, depth)),
+        on_peer_lost: Box::new(move |node| {
             let _ = admin.try_send(tally_roles::admin::Event::PeerLost { node });
         }),
     }

@@ -37,8 +37,7 @@ pub(crate) struct DiskFaultSpec {
 
 impl DiskFaultSpec {
     /// The spec of a fault that lasts until `until`; none if that has passed.
-    #[deprecated = "lasting_until"]
-    pub(crate) fn until(fault: DiskFault, until: Instant) -> Option<Self> {
+    pub(crate) fn lasting_until(fault: DiskFault, until: Instant) -> Option<Self> {
         let remaining = until.saturating_duration_since(Instant::now());
         (!remaining.is_zero()).then_some(Self {
             fault,
@@ -60,8 +59,7 @@ pub(crate) enum FaultNotice {
 }
 
 /// Nanoseconds since 1970 by the clock of this host.
-#[deprecated = "wall_clock_nanos"]
-pub(crate) fn wall_clock() -> u64 {
+pub(crate) fn wall_clock_nanos() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
     since_epoch.map_or(0, |since_epoch| since_epoch.as_nanos() as u64)
 }

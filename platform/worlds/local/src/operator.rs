@@ -42,8 +42,7 @@ pub struct PodStatus {
     /// The pod.
     pub pod: Pod,
     /// How its process ended, such as `signal 9` or `exit code 1`; empty while it runs.
-    #[deprecated = "exit_reason"]
-    pub ended: String,
+    pub exit_reason: String,
 }
 
 /// The processes of a local platform.
@@ -197,7 +196,10 @@ impl Operator {
         let pod_status = |pod: tally_wire::services::Pod| {
             let ended = pod.ended.clone();
             pod_from_wire(pod)
-                .map(|pod| PodStatus { pod, ended })
+                .map(|pod| PodStatus {
+                    pod,
+                    exit_reason: ended,
+                })
                 .map_err(OperatorError::Refused)
         };
         let control_plane = reply

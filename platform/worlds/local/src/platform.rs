@@ -13,7 +13,7 @@ use tally_supervisor::{Poller, Signal, child, signal};
 
 use crate::announce::Announcement;
 use crate::config::SupervisorConfig;
-use crate::private::{SUPERVISOR_LOG, append_to, create_folder, create_private_data_dir};
+use crate::private::{SUPERVISOR_LOG, create_folder, create_private_data_dir, open_private_for_append};
 use crate::state::State;
 pub use stored_settings::{MadeWith, is_foreign_data};
 
@@ -78,8 +78,7 @@ fn made_with(made: Option<&MadeWith>) -> String {
     )
 }
 
-#[deprecated = "system_error"]
-pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
+pub(crate) fn system_error(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     let what = what.into();
     move |source| Error::System { what, source }
 }
@@ -121,7 +120,7 @@ impl Platform {
         let exit_reason = match child.try_wait() {
             Ok(None) => return Ok(None),
             Ok(Some(status)) => status.to_string(),
-            Err(error) => return Err(system("cannot wait for the supervisor")(error)),
+            Err(error) => return Err(system_error("cannot wait for the supervisor")(error)),
         };
         let (child, state) = launch(&self.options, self.state.http, self.state.supervisor)?;
         self.child = Some(child);
@@ -152,7 +151,7 @@ impl Platform {
             match child.try_wait() {
                 Ok(Some(_)) => return Ok(()),
                 Ok(None) => poller.pause(),
-                Err(error) => return Err(system("cannot wait for the supervisor")(error)),
+                Err(error) => return Err(system_error("cannot wait for the supervisor")(error)),
             }
         }
         // The kernel then kills its children too.
@@ -176,9 +175,9 @@ impl Drop for Platform {
 fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Child, State), Error> {
     MadeWith::of(&options.platform).claim(&options.data)?;
     create_private_data_dir(&options.data)
-        .map_err(system(format!("cannot keep {}", options.data.display())))?;
+        .map_err(system_error(format!("cannot keep {}", options.data.display())))?;
     let logs = options.data.join("logs");
-    create_folder(&logs).map_err(system(format!("cannot create {}", logs.display())))?;
+    create_folder(&logs).map_err(system_error(format!("cannot create {}", logs.display())))?;
 
     let mut child = spawn_supervisor(options, &logs, http, grpc)?;
     let announced = await_announcement(&mut child, options.timeout).and_then(|announcement| {
@@ -211,7 +210,8 @@ fn spawn_supervisor(
     grpc: SocketAddr,
 ) -> Result<Child, Error> {
     let log = logs.join(SUPERVISOR_LOG);
-    let log_file = append_to(&log).map_err(system(format!("cannot write {}", log.display())))?;
+    let log_file =
+        open_private_for_append(&log).map_err(system_error(format!("cannot write {}", log.display())))?;
     let config = SupervisorConfig {
         data: options.data.clone(),
         platform: options.platform.clone(),
@@ -221,7 +221,7 @@ fn spawn_supervisor(
     };
     child::command("supervisor")
         .and_then(|mut command| child::spawn(command.stderr(log_file), &config))
-        .map_err(system("cannot start the supervisor"))
+        .map_err(system_error("cannot start the supervisor"))
 }
 
 /// Waits for the announcement on a thread of its own, because reading a pipe has no time limit.

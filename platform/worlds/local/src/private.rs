@@ -34,8 +34,7 @@ pub(crate) fn create_private_data_dir(path: &Path) -> Result<()> {
 }
 
 /// Opens a file to append to, which only its owner may read.
-#[deprecated = "open_private_for_append"]
-pub(crate) fn append_to(path: &Path) -> Result<File> {
+pub(crate) fn open_private_for_append(path: &Path) -> Result<File> {
     OpenOptions::new()
         .create(true)
         .append(true)

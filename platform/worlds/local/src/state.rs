@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::owner::other_owner;
-use crate::private::{append_to, create_folder};
+use crate::private::{create_folder, open_private_for_append};
 
 /// What is known of a running platform.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl StateFile {
         let temp_path = self.path.with_extension("json.new");
         // Left over from an interrupted write.
         let _ignored = std::fs::remove_file(&temp_path);
-        append_to(&temp_path)?.write_all(&serde_json::to_vec_pretty(state)?)?;
+        open_private_for_append(&temp_path)?.write_all(&serde_json::to_vec_pretty(state)?)?;
         std::fs::rename(temp_path, &self.path)
     }
 

@@ -130,7 +130,7 @@ fn control_plane_config(
 
 async fn announce_when_ready(control_plane: ControlPlane, address: SocketAddr, shutdown: CancellationToken) {
     let ready = async {
-        let http = control_plane.announced().await.http;
+        let http = control_plane.wait_for_announcement().await.http;
         let announcement = Announcement { grpc: address, http };
         if let Err(error) = announce(&announcement) {
             tracing::error!(%error, "cannot report that the platform is up");

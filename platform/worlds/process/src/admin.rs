@@ -12,7 +12,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
     let (sender, receiver) = inbox();
     let machine = Admin::new(&context.platform);
 
-    let runner = context.runner(sender.clone(), Event::Port);
+    let runner = context.port_runner(sender.clone(), Event::Port);
     let role_context = context.clone();
     let own_inbox = sender.clone();
     let probe = Probe::default();

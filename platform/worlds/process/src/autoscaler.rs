@@ -36,7 +36,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
     let platform = &context.platform;
     let machine =
         Autoscaler::with_external_scalers(platform, &platform.scaling.shadows, &external_scalers(platform));
-    let runner = context.runner(sender.clone(), Event::Port);
+    let runner = context.port_runner(sender.clone(), Event::Port);
     let role_context = context.clone();
     let own_inbox = sender.clone();
     let execute = move |command| match command {

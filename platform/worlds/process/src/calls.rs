@@ -108,8 +108,7 @@ impl Calls {
     }
 
     /// Returns the packet if the machine can handle it now. One that waits for results is passed to `deliver` later.
-    #[deprecated = "pass_or_hold"]
-    pub(crate) fn admit(
+    pub(crate) fn pass_or_hold(
         self: &Arc<Self>,
         from: NodeId,
         packet: Packet,
@@ -119,7 +118,7 @@ impl Calls {
         let calls = Arc::clone(self);
 
         match packet {
-            Packet::Module(chunk) if from == NodeId::Control => self.modules.receive(chunk),
+            Packet::Module(chunk) if from == NodeId::Control => self.modules.receive_chunk(chunk),
             // The worker announces a call: run it now, so that the result is cached when the proposal arrives.
             Packet::Assign(task)
                 if is_replica && task.job.runs_module() && matches!(from, NodeId::Worker(_)) =>

@@ -72,8 +72,7 @@ impl<W: World> Debug for RoleContext<W> {
 
 impl<W: World> RoleContext<W> {
     /// Creates the runner of one state machine's port commands. Their results go to `inbox`, wrapped by `to_event`.
-    #[deprecated = "port_runner"]
-    pub fn runner<E: Send + 'static>(
+    pub fn port_runner<E: Send + 'static>(
         &self,
         inbox: Inbox<E>,
         to_event: fn(PortEvent) -> E,

@@ -24,7 +24,7 @@ pub fn start<W: World>(
     let (sender, receiver) = inbox();
     let machine = Fleet::new(&context.platform, pod_config);
 
-    let runner = context.runner(sender.clone(), Event::Port);
+    let runner = context.port_runner(sender.clone(), Event::Port);
     let role_context = context.clone();
     let probe = Probe::default();
     let execute = move |command| match command {

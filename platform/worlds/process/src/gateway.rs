@@ -8,7 +8,7 @@ use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
 use tally_runtime::inbox;
 use tokio::sync::mpsc;
 
-use crate::large_answers::{self, LargeAnswer, MAX_KEPT_BYTES, MAX_WAITING};
+use crate::large_answers::{self, LARGE_ANSWER_CAPACITY, LargeAnswer, MAX_KEPT_BYTES};
 use crate::registry::StoredRegistry;
 use crate::{RoleContext, World};
 
@@ -25,7 +25,7 @@ pub fn start<W: World>(
     handle.reserve_synthetic(context.platform.functions.keys().cloned().collect());
     handle.serve_functions(Box::new(registry), token.filter(|token| !token.is_empty()));
 
-    let (large_sender, large_receiver) = mpsc::channel(MAX_WAITING);
+    let (large_sender, large_receiver) = mpsc::channel(LARGE_ANSWER_CAPACITY);
     let store = Arc::clone(&context.ports.metadata);
     let discard_old_answers = large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES);
     context.tasks.spawn(
@@ -38,11 +38,11 @@ pub fn start<W: World>(
     let (sender, receiver) = inbox();
     let mut machine = Gateway::of_platform(&context.platform);
     // Store and queue share a database, so one write can accept a request.
-    if context.ports.joint.is_some() {
+    if context.ports.atomic_put_send.is_some() {
         machine.enable_atomic_writes();
     }
 
-    let runner = context.runner(sender.clone(), GatewayEvent::Port);
+    let runner = context.port_runner(sender.clone(), GatewayEvent::Port);
     let role_context = context.clone();
     let execute = move |command| match command {
         GatewayCommand::Observe(observation) => role_context.observe(&observation),

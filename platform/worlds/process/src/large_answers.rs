@@ -18,8 +18,7 @@ pub(crate) const MAX_KEPT_BYTES: usize = 128 << 20;
 const SMALL_BYTES: usize = 16 << 10;
 /// Capacity of the channel to [`keep_newest`]. An answer that does not fit is not counted, and stays whole until it
 /// expires.
-#[deprecated = "LARGE_ANSWER_CAPACITY"]
-pub(crate) const MAX_WAITING: usize = 4_096;
+pub(crate) const LARGE_ANSWER_CAPACITY: usize = 4_096;
 /// Several answers are stored at a time, so one discard at a time would fall behind.
 const MAX_CONCURRENT_DISCARDS: usize = 16;
 

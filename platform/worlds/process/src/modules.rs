@@ -56,8 +56,7 @@ impl Modules {
     }
 
     /// Takes a chunk that the scheduler sent.
-    #[deprecated = "receive_chunk"]
-    pub(crate) fn receive(&self, chunk: ModuleChunk) {
+    pub(crate) fn receive_chunk(&self, chunk: ModuleChunk) {
         let _nobody_waits = self.chunks.send(chunk);
     }
 

@@ -128,7 +128,7 @@ async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Resu
     } = settings;
     // A member runs with the settings of its own layer (its pool of workers).
     let platform = match me.set() {
-        Some(set) => platform.of_layer(set.layer).into_owned(),
+        Some(set) => platform.for_layer(set.layer).into_owned(),
         None => platform,
     };
     match me {
@@ -203,7 +203,7 @@ impl Node {
                         let packet = if me.runs_functions() {
                             let inbox = inbox.clone();
                             // A full inbox drops the packet, which the transport is allowed to do too.
-                            calls.admit(from, packet, move |packet| {
+                            calls.pass_or_hold(from, packet, move |packet| {
                                 drop(inbox.try_send(to_event(from, packet)));
                             })
                         } else {

@@ -20,14 +20,11 @@ const MAX_CHUNK_REQUESTS: usize = 256;
 /// Hints from the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
     /// For the autoscaler: this many tasks were enqueued on a layer.
-    #[deprecated = "on_enqueued"]
-    pub enqueued: Box<dyn FnMut(Layer, u64) + Send>,
+    pub on_enqueued: Box<dyn FnMut(Layer, u64) + Send>,
     /// For the autoscaler and the status: the depth of a layer. The newest must arrive.
-    #[deprecated = "on_depth"]
-    pub depth: Box<dyn FnMut(Layer, Depth) + Send>,
+    pub on_depth: Box<dyn FnMut(Layer, Depth) + Send>,
     /// For the admin: the stream to a node broke.
-    #[deprecated = "on_peer_lost"]
-    pub lost: Box<dyn FnMut(NodeId) + Send>,
+    pub on_peer_lost: Box<dyn FnMut(NodeId) + Send>,
 }
 
 impl std::fmt::Debug for Hints {
@@ -46,9 +43,9 @@ pub fn start<W: World>(
 ) {
     let (sender, receiver) = inbox();
     let Hints {
-        mut enqueued,
-        depth: mut publish_depth,
-        lost,
+        on_enqueued: mut enqueued,
+        on_depth: mut publish_depth,
+        on_peer_lost: lost,
     } = hints;
 
     let (chunk_requests, requests) = mpsc::channel(MAX_CHUNK_REQUESTS);
@@ -76,7 +73,7 @@ pub fn start<W: World>(
     let mut commands = Vec::new();
     machine.start(context.clock.now(), &mut commands);
 
-    let runner = context.runner(sender, Event::Port);
+    let runner = context.port_runner(sender, Event::Port);
     let role_context = context.clone();
     let execute = move |command| match command {
         Command::Port(command) => runner.run(command),

@@ -111,8 +111,8 @@ fn main() {
     world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: Duration::from_secs(seconds),
+        closed_loop_end: Duration::ZERO,
+        drain_start: Duration::from_secs(seconds),
         tag: "hour".to_owned(),
         timeout: Duration::from_secs(30),
     });

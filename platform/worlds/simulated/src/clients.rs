@@ -20,8 +20,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// How often clients poll for outstanding answers once something was lost.
-#[deprecated = "ANSWER_POLL_INTERVAL"]
-pub(crate) const REREAD_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const ANSWER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl World {
     /// Begins a timeline now.
@@ -29,8 +28,8 @@ impl World {
         let Timeline {
             mut schedule,
             users,
-            closed_end,
-            drain,
+            closed_loop_end: closed_end,
+            drain_start: drain,
             tag,
             timeout,
         } = timeline;
@@ -41,21 +40,21 @@ impl World {
         }
         for (index, group) in users.iter().enumerate() {
             for _ in 0..group.users {
-                self.schedule_client_event(group.think, ClientEvent::Thought(index));
+                self.schedule_client_event(group.think_time, ClientEvent::Thought(index));
             }
         }
         self.schedule_client_event(drain, ClientEvent::Resolve);
         self.clients = Clients {
-            origin: now,
+            timeline_start: now,
             tag,
             timeout,
-            closed_end: now + closed_end,
+            closed_loop_end: now + closed_end,
             schedule,
-            next,
+            next_request: next,
             groups: users
                 .into_iter()
                 .map(|group| UserGroup {
-                    think: group.think,
+                    think_time: group.think_time,
                     requests: group.requests,
                 })
                 .collect(),
@@ -65,9 +64,9 @@ impl World {
 
     /// Stops starting new requests; those in flight continue.
     pub fn stop_requests(&mut self) {
-        self.clients.closed_end = self.clients.closed_end.min(self.now);
+        self.clients.closed_loop_end = self.clients.closed_loop_end.min(self.now);
         self.clients.schedule = Box::new(std::iter::empty());
-        self.clients.next = None;
+        self.clients.next_request = None;
     }
 
     pub(crate) fn schedule_client_event(&mut self, after: Duration, event: ClientEvent) {
@@ -87,12 +86,12 @@ impl World {
     }
 
     fn on_request_due(&mut self) {
-        let Some(scheduled) = self.clients.next.take() else {
+        let Some(scheduled) = self.clients.next_request.take() else {
             return;
         };
-        self.clients.next = self.clients.schedule.next();
-        if let Some(next) = &self.clients.next {
-            let at = self.clients.origin + next.due;
+        self.clients.next_request = self.clients.schedule.next();
+        if let Some(next) = &self.clients.next_request {
+            let at = self.clients.timeline_start + next.due;
             self.event_queue
                 .push(at.max(self.now), WorldEvent::Client(ClientEvent::Due));
         }
@@ -101,7 +100,7 @@ impl World {
 
     /// A closed-loop user of `group` sends its next request, unless the closed-loop phase has ended.
     pub(crate) fn on_think_time_elapsed(&mut self, group: usize) {
-        if self.now >= self.clients.closed_end {
+        if self.now >= self.clients.closed_loop_end {
             return;
         }
         match self.clients.groups[group].requests.next() {
@@ -114,10 +113,10 @@ impl World {
     pub(crate) fn start_request(&mut self, scheduled: TimelineRequest, group: Option<usize>) {
         let request = Request {
             n: scheduled.n,
-            intended: self.now,
+            due_at: self.now,
             sent: self.now,
             first_byte: None,
-            done: None,
+            answered_at: None,
             status: 0,
             missing: None,
             accepted: false,
@@ -132,7 +131,7 @@ impl World {
             request,
             work_key: scheduled.work_key,
             group,
-            reached: false,
+            reached_platform: false,
         };
         self.clients.open.insert(scheduled.n, open);
         self.send_attempt(scheduled.n);
@@ -140,7 +139,7 @@ impl World {
 
     /// Sends or retries a request. A retry is identical in every byte that the platform compares.
     pub(crate) fn send_attempt(&mut self, n: u64) {
-        let entropy = self.entropy();
+        let entropy = self.random_u128();
         let call = self.clients.register_call(n, CallPurpose::Submit);
         let Some(open) = self.clients.open.get_mut(&n) else {
             return;
@@ -181,10 +180,10 @@ impl World {
         if self.control.paused {
             // The client times out, but the gateway still gets the call if it resumes.
             self.schedule_client_event(ATTEMPT_TIMEOUT, ClientEvent::Reset(call, true));
-            self.control.held.push(WorldEvent::ClientCall(client_call));
+            self.control.held_events.push(WorldEvent::ClientCall(client_call));
             return;
         }
-        self.control.calls.insert(call, client_call.n);
+        self.control.request_by_call.insert(call, client_call.n);
         self.send_to_role(crate::world_event::RoleEvent::Gateway(client_call.event));
     }
 
@@ -196,14 +195,14 @@ impl World {
         } else {
             ATTEMPT_TIMEOUT
         };
-        let calls: Vec<CallId> = self.control.calls.keys().copied().collect();
+        let calls: Vec<CallId> = self.control.request_by_call.keys().copied().collect();
         for call in calls {
             self.schedule_client_event(after, ClientEvent::Reset(call, true));
         }
         // The stream of answers broke too, so clients poll from now on.
         if has_died && !self.clients.is_polling {
             self.clients.is_polling = true;
-            self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
+            self.schedule_client_event(ANSWER_POLL_INTERVAL, ClientEvent::Reread);
         }
     }
 
@@ -213,14 +212,14 @@ impl World {
         let Some((n, purpose)) = self.clients.calls.remove(&call) else {
             return;
         };
-        self.control.calls.remove(&call);
+        self.control.request_by_call.remove(&call);
         if purpose != CallPurpose::Submit {
             return;
         }
         let Some(open) = self.clients.open.get_mut(&n) else {
             return;
         };
-        open.reached |= reached;
+        open.reached_platform |= reached;
         let request = &mut open.request;
         let within_timeout = self.now.since(request.sent) < self.clients.timeout;
         if request.attempts < MAX_ATTEMPTS && within_timeout {
@@ -233,7 +232,7 @@ impl World {
             return;
         }
         // A request that may have been accepted stays open, and is sent again when the run drains.
-        if open.reached {
+        if open.reached_platform {
             request.missing = Some(Missing::Unknown);
         } else {
             request.missing = Some(Missing::Refused);

@@ -125,8 +125,7 @@ pub(crate) struct Route {
     /// Distinguishes this route from an earlier one to the same node.
     pub(crate) serial: u64,
     /// Consecutive failed dials.
-    #[deprecated = "failed_dials"]
-    pub(crate) failed: u32,
+    pub(crate) failed_dials: u32,
 }
 
 /// A running watch of the store.
@@ -152,22 +151,18 @@ pub(crate) struct Control {
     /// When it last read its clock.
     last_clock_read: Instant,
     /// Events that came while it was paused.
-    #[deprecated = "held_events"]
-    pub(crate) held: Vec<WorldEvent>,
+    pub(crate) held_events: Vec<WorldEvent>,
     /// The time of each role's scheduled wake-up. Wake-ups in the event queue for other times are stale.
-    #[deprecated = "wake_times"]
-    pub(crate) armed: [Option<Instant>; Role::ALL.len()],
+    pub(crate) wake_times: [Option<Instant>; Role::ALL.len()],
     pub(crate) watches: Vec<StoreWatch>,
     pub(crate) pods_watched: bool,
     /// Whether a notification about changed pods is already in the event queue.
     pub(crate) pods_notify_scheduled: bool,
     pub(crate) routes: BTreeMap<NodeId, Route>,
     /// The serial number of the newest route.
-    #[deprecated = "last_route_serial"]
-    pub(crate) serial: u64,
+    pub(crate) last_route_serial: u64,
     /// The request number of each client call in flight.
-    #[deprecated = "request_by_call"]
-    pub(crate) calls: BTreeMap<CallId, u64>,
+    pub(crate) request_by_call: BTreeMap<CallId, u64>,
     gateway: Gateway,
     pub(crate) scheduler: scheduler::Scheduler,
     fleet: fleet::Fleet,
@@ -198,14 +193,14 @@ impl Control {
             clock_offset: wall_offset,
             wall_offset,
             last_clock_read: Instant::ZERO,
-            held: Vec::new(),
-            armed: [None; Role::ALL.len()],
+            held_events: Vec::new(),
+            wake_times: [None; Role::ALL.len()],
             watches: Vec::new(),
             pods_watched: false,
             pods_notify_scheduled: false,
             routes: BTreeMap::new(),
-            serial: 0,
-            calls: BTreeMap::new(),
+            last_route_serial: 0,
+            request_by_call: BTreeMap::new(),
             gateway: Gateway::of_platform(config),
             scheduler: scheduler::Scheduler::new(config.clone(), cluster),
             // Simulated pods read no configuration, so theirs is empty JSON.
@@ -328,8 +323,7 @@ impl Control {
     }
 
     /// Accepted requests without an outcome, as the gateway counts them.
-    #[deprecated = "pending_requests"]
-    pub(crate) fn pending(&self) -> u64 {
+    pub(crate) fn pending_requests(&self) -> u64 {
         self.gateway.gauge().pending
     }
 }

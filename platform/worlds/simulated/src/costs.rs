@@ -14,8 +14,7 @@ pub struct Costs {
     /// One-way latency between a client and the gateway (HTTP over loopback).
     pub client_hop: Duration,
     /// A queue or store call that needs no disk I/O.
-    #[deprecated = "in_memory_call"]
-    pub local: Duration,
+    pub in_memory_call: Duration,
     /// One durable commit. Writes that wait while one runs share the next (group commit), so this is no bound on their rate.
     pub commit: Duration,
     /// How long a send without a waiting caller is delayed to share a commit (`tally_embedded`, `LINGER`).
@@ -42,17 +41,14 @@ pub struct Host {
     /// How many CPUs, at least one.
     pub cpus: u32,
     /// CPU time to handle one event, including its share of network, queue and store work.
-    #[deprecated = "cpu_per_event"]
-    pub event: Duration,
+    pub cpu_per_event: Duration,
     /// CPU time to start a pod, spent before the [startup delay](Costs::pod_start).
     pub pod_start: Duration,
     /// The threads that start all pods: those of kubelet, container runtime and API server. So one start slows the working
     /// pods down as much as many do, but not for as long.
-    #[deprecated = "pod_start_threads"]
-    pub starters: u32,
+    pub pod_start_threads: u32,
     /// Maximum concurrent pod starts; further pods wait.
-    #[deprecated = "max_concurrent_starts"]
-    pub starting: usize,
+    pub max_concurrent_starts: usize,
 }
 
 impl Host {
@@ -61,11 +57,11 @@ impl Host {
         Self {
             cpus,
             // These three are fitted to `burst` on two cores (docs/benchmarks/simulation.md).
-            event: Duration::from_micros(240),
+            cpu_per_event: Duration::from_micros(240),
             pod_start: Duration::from_millis(800),
-            starters: 9,
+            pod_start_threads: 9,
             // As in platform/io/kubernetes/src/cluster.rs.
-            starting: 6,
+            max_concurrent_starts: 6,
         }
     }
 }
@@ -75,7 +71,7 @@ impl Default for Costs {
         Self {
             hop: Duration::from_micros(150),
             client_hop: Duration::from_micros(200),
-            local: Duration::from_micros(30),
+            in_memory_call: Duration::from_micros(30),
             commit: Duration::from_micros(1_200),
             linger: Duration::from_millis(3),
             watch: Duration::from_micros(100),

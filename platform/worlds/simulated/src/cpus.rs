@@ -93,14 +93,13 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// The CPU time of all threads so far.
-    #[deprecated = "cpu_time_used"]
-    pub(crate) fn used(&self, now: Instant) -> Duration {
+    pub(crate) fn cpu_time_used(&self, now: Instant) -> Duration {
         let threads = self.ends[NORMAL].len() + self.ends[LIGHT].len() + self.spinning.len();
         self.used + now.since(self.updated_at) * self.count.min(threads as u32)
     }
 
     fn advance_to(&mut self, now: Instant) {
-        self.used = self.used(now);
+        self.used = self.cpu_time_used(now);
         let passed = u128::from(nanos(now.since(self.updated_at))) * u128::from(UNITS_PER_NANO);
         for (class, (numerator, denominator)) in self.shares().into_iter().enumerate() {
             self.virtual_time[class] += (passed * numerator / denominator) as u64;
@@ -109,8 +108,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// Appends a job that needs `cpu_time` to a thread's queue.
-    #[deprecated = "add_job"]
-    pub(crate) fn add(&mut self, now: Instant, thread: T, cpu_time: Duration, job: J) {
+    pub(crate) fn add_job(&mut self, now: Instant, thread: T, cpu_time: Duration, job: J) {
         self.advance_to(now);
         let cpu_time = nanos(cpu_time).saturating_mul(UNITS_PER_NANO);
         if let Some(queue) = self.queues.get_mut(&thread) {
@@ -126,7 +124,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     /// Puts a job at the front of a thread's queue.
     pub(crate) fn preempt(&mut self, now: Instant, thread: T, cpu_time: Duration, job: J) {
         let Some(mut queue) = self.remove_queue(now, thread) else {
-            self.add(now, thread, cpu_time, job);
+            self.add_job(now, thread, cpu_time, job);
             return;
         };
         // The interrupted job keeps its progress.
@@ -148,8 +146,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// Removes a thread and all its jobs.
-    #[deprecated = "remove_thread"]
-    pub(crate) fn end(&mut self, now: Instant, thread: T) {
+    pub(crate) fn remove_thread(&mut self, now: Instant, thread: T) {
         self.remove_queue(now, thread);
         self.spinning.remove(&thread);
     }
@@ -161,8 +158,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// When the next job ends, if no thread starts or stops before.
-    #[deprecated = "next_job_end"]
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub(crate) fn next_job_end(&self) -> Option<Instant> {
         let nanos_left_by_class =
             self.shares()
                 .into_iter()
@@ -176,8 +172,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
     }
 
     /// Takes a job that is done, and begins the next of its thread.
-    #[deprecated = "take_finished_job"]
-    pub(crate) fn take(&mut self, now: Instant) -> Option<J> {
+    pub(crate) fn take_finished_job(&mut self, now: Instant) -> Option<J> {
         self.advance_to(now);
         let (_, thread) = *[NORMAL, LIGHT].into_iter().find_map(|class| {
             let earliest = self.ends[class].first();
@@ -202,12 +197,12 @@ mod tests {
     fn the_time_used_is_that_of_the_jobs() {
         let mut cpus = Cpus::new(2);
         for thread in 0..4_u8 {
-            cpus.add(at(5), thread, Duration::from_millis(10), ());
+            cpus.add_job(at(5), thread, Duration::from_millis(10), ());
         }
-        while let Some(end) = cpus.next() {
-            cpus.take(end);
+        while let Some(end) = cpus.next_job_end() {
+            cpus.take_finished_job(end);
         }
-        assert_eq!(cpus.used(at(100)).as_millis(), 40);
+        assert_eq!(cpus.cpu_time_used(at(100)).as_millis(), 40);
     }
 
     const fn at(millis: u64) -> Instant {
@@ -220,15 +215,15 @@ mod tests {
         let mut ended = Vec::new();
         let mut arrivals = (0..).zip(jobs).peekable();
         loop {
-            let next = cpus.next();
+            let next = cpus.next_job_end();
             if let Some((job, (thread, begins, cpu_time))) =
                 arrivals.next_if(|(_, (_, begins, _))| next.is_none_or(|next| at(*begins) <= next))
             {
-                cpus.add(at(*begins), *thread, Duration::from_millis(*cpu_time), job);
+                cpus.add_job(at(*begins), *thread, Duration::from_millis(*cpu_time), job);
                 continue;
             }
             let Some(now) = next else { return ended };
-            while let Some(job) = cpus.take(now) {
+            while let Some(job) = cpus.take_finished_job(now) {
                 ended.push((job, now.as_nanos().div_ceil(1_000_000)));
             }
         }
@@ -251,8 +246,8 @@ mod tests {
         for (count, end) in [(1, 11), (2, 1)] {
             let mut cpus = Cpus::new(count).with_light(|thread| thread == 1);
             cpus.spin(at(0), 0);
-            cpus.add(at(0), 1, Duration::from_millis(1), ());
-            assert_eq!(cpus.next(), Some(at(end)));
+            cpus.add_job(at(0), 1, Duration::from_millis(1), ());
+            assert_eq!(cpus.next_job_end(), Some(at(end)));
         }
     }
 
@@ -269,24 +264,24 @@ mod tests {
     #[test]
     fn a_preempting_job_runs_first() {
         let mut cpus = Cpus::new(1);
-        cpus.add(at(0), 0, Duration::from_millis(10), "long");
+        cpus.add_job(at(0), 0, Duration::from_millis(10), "long");
         cpus.preempt(at(4), 0, Duration::from_millis(3), "urgent");
-        assert_eq!(cpus.next(), Some(at(7)));
-        assert_eq!(cpus.take(at(7)), Some("urgent"));
-        assert_eq!(cpus.take(at(12)), None);
-        assert_eq!(cpus.take(at(13)), Some("long"));
+        assert_eq!(cpus.next_job_end(), Some(at(7)));
+        assert_eq!(cpus.take_finished_job(at(7)), Some("urgent"));
+        assert_eq!(cpus.take_finished_job(at(12)), None);
+        assert_eq!(cpus.take_finished_job(at(13)), Some("long"));
     }
 
     /// A spinning thread takes its share from the others until it ends; an ended thread takes nothing.
     #[test]
     fn spinning_threads_consume_their_share() {
         let mut cpus = Cpus::new(1);
-        cpus.add(at(0), 0, Duration::from_millis(10), ());
-        cpus.add(at(0), 1, Duration::from_millis(10), ());
-        cpus.end(at(0), 1);
+        cpus.add_job(at(0), 0, Duration::from_millis(10), ());
+        cpus.add_job(at(0), 1, Duration::from_millis(10), ());
+        cpus.remove_thread(at(0), 1);
         cpus.spin(at(0), 2);
-        assert_eq!(cpus.next(), Some(at(20)));
-        cpus.end(at(10), 2);
-        assert_eq!(cpus.next(), Some(at(15)));
+        assert_eq!(cpus.next_job_end(), Some(at(20)));
+        cpus.remove_thread(at(10), 2);
+        assert_eq!(cpus.next_job_end(), Some(at(15)));
     }
 }

@@ -22,14 +22,14 @@ impl World {
     }
 
     /// The links between nodes, to change their conditions or cut them.
-    #[deprecated = "link_mut"]
-    pub const fn link(&mut self) -> &mut Link {
+    pub const fn link_mut(&mut self) -> &mut Link {
         &mut self.link
     }
 
-    #[deprecated = "find_pod"]
-    pub(crate) fn find(&self, pod: &str) -> Result<PodIndex, NoSuchPod> {
-        self.cluster.named(pod).ok_or_else(|| NoSuchPod(pod.to_owned()))
+    pub(crate) fn find_pod(&self, pod: &str) -> Result<PodIndex, NoSuchPod> {
+        self.cluster
+            .index_of(pod)
+            .ok_or_else(|| NoSuchPod(pod.to_owned()))
     }
 
     /// Ends a pod at once (SIGKILL).
@@ -37,8 +37,8 @@ impl World {
     /// # Errors
     /// [`NoSuchPod`] if there is no such pod.
     pub fn kill(&mut self, pod: &str) -> Result<(), NoSuchPod> {
-        let index = self.find(pod)?;
-        self.hit(Sometimes::Killed);
+        let index = self.find_pod(pod)?;
+        self.count_coverage(Sometimes::Killed);
         self.end_pod(index);
         Ok(())
     }
@@ -48,7 +48,7 @@ impl World {
     /// # Errors
     /// [`NoSuchPod`] if there is no such pod.
     pub fn pause(&mut self, pod: &str) -> Result<(), NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         self.pods[index.0 as usize].paused = true;
         Ok(())
     }
@@ -58,14 +58,14 @@ impl World {
     /// # Errors
     /// [`NoSuchPod`] if it is gone meanwhile.
     pub fn resume(&mut self, pod: &str) -> Result<(), NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         let state = &mut self.pods[index.0 as usize];
         state.paused = false;
-        for held in std::mem::take(&mut state.held) {
+        for held in std::mem::take(&mut state.held_events) {
             self.event_queue.push(self.now, held);
         }
         self.arm_pod(index);
-        self.hit(Sometimes::Resumed);
+        self.count_coverage(Sometimes::Resumed);
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl World {
     /// # Errors
     /// [`NoSuchPod`] if there is no such pod.
     pub fn answer_wrongly(&mut self, pod: &str, wrongly: bool) -> Result<(), NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         self.send_to_pod(index, PodEvent::Corrupt(wrongly));
         Ok(())
     }
@@ -90,7 +90,7 @@ impl World {
         self.control.paused = false;
         self.break_connections();
         // Of the events held during a pause, writes may have taken effect, and clients must see their calls fail.
-        let held = std::mem::take(&mut self.control.held);
+        let held = std::mem::take(&mut self.control.held_events);
         for event in held {
             match event {
                 WorldEvent::Port(_, _, command) => self.maybe_apply_orphaned(command),
@@ -120,14 +120,14 @@ impl World {
             return;
         }
         self.queues = self.queues.reopen();
-        self.hit(Sometimes::ControlRestart);
+        self.count_coverage(Sometimes::ControlRestart);
         let generation = previous + 1;
-        if self.now + self.wall < self.control.last_wall_time() {
-            self.hit(Sometimes::ControlSetBack);
+        if self.now + self.wall_offset < self.control.last_wall_time() {
+            self.count_coverage(Sometimes::ControlSetBack);
         }
         self.control = Control::new(
             generation,
-            self.wall,
+            self.wall_offset,
             &self.config,
             self.cluster_id,
             &self.shadows,
@@ -150,21 +150,19 @@ impl World {
             return;
         }
         self.control.paused = false;
-        for held in std::mem::take(&mut self.control.held) {
+        for held in std::mem::take(&mut self.control.held_events) {
             self.event_queue.push(self.now, held);
         }
         self.rearm_control();
     }
 
     /// Whether the control plane is up, and its restart count.
-    #[deprecated = "control_status"]
-    pub const fn control(&self) -> (bool, u32) {
+    pub const fn control_status(&self) -> (bool, u32) {
         (self.control.up, self.control.generation)
     }
 
     /// Cuts or heals one direction of the link between two nodes.
-    #[deprecated = "set_link_cut"]
-    pub fn cut(&mut self, from: NodeId, to: NodeId, cut: bool) {
+    pub fn set_link_cut(&mut self, from: NodeId, to: NodeId, cut: bool) {
         if cut {
             self.link.cut(from, to);
         } else {

@@ -100,15 +100,13 @@ pub struct FinalState<'a> {
     /// The cluster id, which is part of every signed message.
     pub cluster: [u8; 16],
     /// Every version of every set record.
-    #[deprecated = "set_history"]
-    pub history: &'a [SetRecord],
+    pub set_history: &'a [SetRecord],
     /// Messages in the queues, in the order of `QueueName::ALL`: visible and leased.
     pub queued: [u64; tally_model::QueueName::ALL.len()],
     /// The tasks and sets of each layer.
     pub layers: &'a [crate::layer_view::LayerView],
     /// Answers that are stored.
-    #[deprecated = "stored_answers"]
-    pub stored: u64,
+    pub stored_answers: u64,
 }
 
 /// Computes the correct outcome of an expression, with code that is independent of the platform.

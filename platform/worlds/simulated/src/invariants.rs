@@ -46,7 +46,7 @@ pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invari
         all.push(Box::new(lead::LeaderLock::default()));
     }
     if config.protocol == Protocol::Pbft {
-        let weak_quorum = usize::from(config.faulty()) + 1;
+        let weak_quorum = usize::from(config.max_faulty()) + 1;
         all.push(Box::new(agreement::Agreement::new(weak_quorum)));
         all.push(Box::new(locked::Locked::new(weak_quorum)));
         all.push(Box::new(committed::Committed::new(weak_quorum)));

@@ -38,13 +38,13 @@ impl World {
     /// # Errors
     /// [`crate::NoSuchPod`] if there is no such pod, or it does not run yet.
     pub fn corrupt(&mut self, pod: &str, lie: Lie) -> Result<PodIndex, crate::NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         let twin = match lie {
             Lie::Twin(_) => self.create_twin(index),
             _ => None,
         };
         let liar = Liar::new(lie);
-        self.pods[index.0 as usize].liar = Some(Box::new(ByzantineState { liar, twin }));
+        self.pods[index.0 as usize].byzantine = Some(Box::new(ByzantineState { liar, twin }));
         // A wrong result needs a valid signature, so the state machine itself has to produce it.
         if lie == Lie::Wrong {
             self.send_to_pod(index, PodEvent::Corrupt(true));
@@ -60,10 +60,9 @@ impl World {
     }
 
     /// The counts of a pod's lies, from their start until they ended or the pod was gone.
-    #[deprecated = "lie_count"]
-    pub fn lies_of(&self, pod: PodIndex) -> Count {
+    pub fn lie_count(&self, pod: PodIndex) -> Count {
         let state = &self.pods[pod.0 as usize];
-        let byzantine = state.liar.as_deref();
+        let byzantine = state.byzantine.as_deref();
         byzantine.map_or(state.last_lie_count, |byzantine| byzantine.liar.count())
     }
 
@@ -74,7 +73,7 @@ impl World {
         let (node, incarnation, keys) = (state.node, state.incarnation, state.keys.clone()?);
         let mut twin = PodMachine::new(&self.config, self.cluster_id, node, incarnation, keys).ok()?;
         let set = node.set()?;
-        if let Some(record) = self.records.get(&set).cloned() {
+        if let Some(record) = self.set_records.get(&set).cloned() {
             let event = PodEvent::Packet(NodeId::Control, Packet::Configure(record));
             let mut discarded_output = Vec::new();
             twin.step(now, event, &mut self.pod_buffers, &mut discarded_output);
@@ -84,19 +83,19 @@ impl World {
 
     /// Whether a pod follows the protocol.
     pub(crate) fn is_honest(&self, pod: PodIndex) -> bool {
-        self.pods[pod.0 as usize].liar.is_none()
+        self.pods[pod.0 as usize].byzantine.is_none()
     }
 
     /// Whether the messages of its machine are checked. Those of a tampering worker are correct; only its tasks are
     /// changed.
     pub(crate) fn is_checked(&self, pod: PodIndex) -> bool {
-        let byzantine = self.pods[pod.0 as usize].liar.as_deref();
+        let byzantine = self.pods[pod.0 as usize].byzantine.as_deref();
         byzantine.is_none_or(|byzantine| byzantine.liar.lie() == Lie::Tamper)
     }
 
     /// Whether the original machine and its twin receive a packet; both get the control plane's messages.
     pub(crate) fn twin_recipients(&self, pod: PodIndex, from: NodeId) -> (bool, bool) {
-        match self.pods[pod.0 as usize].liar.as_deref() {
+        match self.pods[pod.0 as usize].byzantine.as_deref() {
             Some(byzantine) if byzantine.twin.is_some() => byzantine.liar.recipients(from),
             _ => (true, false),
         }
@@ -115,13 +114,13 @@ impl World {
             return vec![original];
         }
         let random_bits = self.random_u64();
-        let set = self.pods[pod.0 as usize].set;
+        let set = self.pods[pod.0 as usize].set_index;
         let peers = Peers {
             replicas: self.set_pods[set].replicas.len() as u64,
             // One draw serves several choices; the shifts give each its own bits.
             non_member: self.member_of_other_set(set, random_bits >> 16),
         };
-        let Some(byzantine) = self.pods[pod.0 as usize].liar.as_deref_mut() else {
+        let Some(byzantine) = self.pods[pod.0 as usize].byzantine.as_deref_mut() else {
             return vec![original];
         };
         let (lie, count_before) = (byzantine.liar.lie(), byzantine.liar.count());
@@ -129,7 +128,7 @@ impl World {
             .liar
             .intercept(self.now, random_bits, original, from_twin, &peers);
         if byzantine.liar.count().changed > count_before.changed {
-            self.hit(coverage_point(lie));
+            self.count_coverage(coverage_point(lie));
         }
         packets
     }
@@ -147,7 +146,7 @@ impl World {
 
     /// Lets a lying worker alter the task that it is assigned.
     pub(crate) fn tamper(&mut self, pod: PodIndex, packet: &mut Packet) {
-        let byzantine = self.pods[pod.0 as usize].liar.as_deref();
+        let byzantine = self.pods[pod.0 as usize].byzantine.as_deref();
         let tampers = byzantine.is_some_and(|byzantine| byzantine.liar.lie() == Lie::Tamper);
         if tampers && let Packet::Assign(task) = packet {
             match task.job.operation {
@@ -155,7 +154,7 @@ impl World {
                 Operation::Call => task.job.right = r#"["666"]"#.to_owned(),
                 _ => task.job.left = "666".to_owned(),
             }
-            self.hit(Sometimes::LieTamper);
+            self.count_coverage(Sometimes::LieTamper);
         }
     }
 }

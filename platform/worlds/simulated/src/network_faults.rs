@@ -20,7 +20,7 @@ impl World {
         network_fault: NodeNetworkFault,
         length: Duration,
     ) -> Result<(), NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         let faults = self.network_faults.entry(index).or_default();
         faults.begin(name, network_fault, self.now, self.now + length);
         Ok(())
@@ -28,7 +28,7 @@ impl World {
 
     /// The effects of a fault on the messages of a pod so far; none if the pod is gone.
     pub fn fault_count(&self, pod: &str, name: &str) -> Option<Count> {
-        let faults = self.network_faults.get(&self.find(pod).ok()?)?;
+        let faults = self.network_faults.get(&self.find_pod(pod).ok()?)?;
         let mut counts = faults.counts(self.now);
         counts
             .find(|(fault_name, ..)| *fault_name == name)
@@ -54,7 +54,8 @@ impl World {
             };
             let mut delayed = Vec::new();
             for delay_so_far in copy_delays {
-                let added_delays = faults.pass(is_inbound, peer, departs_at + delay_so_far, &mut draw);
+                let added_delays =
+                    faults.delays_of_copies(is_inbound, peer, departs_at + delay_so_far, &mut draw);
                 delayed.extend(added_delays.into_iter().map(|added| delay_so_far + added));
             }
             copy_delays = delayed;

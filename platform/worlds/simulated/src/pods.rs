@@ -84,7 +84,7 @@ impl PodMachine {
         keys: Keys,
     ) -> Result<Self, Unsupported> {
         let config = match node.set() {
-            Some(set) => config.of_layer(set.layer).into_owned(),
+            Some(set) => config.for_layer(set.layer).into_owned(),
             None => config.clone(),
         };
         Ok(match node {
@@ -163,8 +163,7 @@ impl PodMachine {
     }
 
     /// Signatures made and checked so far.
-    #[deprecated = "signature_counts"]
-    pub(crate) fn effort(&self) -> SignatureCounts {
+    pub(crate) fn signature_counts(&self) -> SignatureCounts {
         match self {
             Self::Worker(worker) => worker.effort(),
             Self::Replica(replica) => replica.effort(),
@@ -186,30 +185,25 @@ pub(crate) struct PodState {
     /// Distinguishes it from earlier pods with the same node id.
     pub(crate) incarnation: u32,
     /// The index of its set among all sets that ever existed.
-    #[deprecated = "set_index"]
-    pub(crate) set: usize,
+    pub(crate) set_index: usize,
     /// None before it listens and after it is gone.
     pub(crate) machine: Option<PodMachine>,
     pub(crate) public_key: String,
     pub(crate) paused: bool,
     /// Events that came while it was paused.
-    #[deprecated = "held_events"]
-    pub(crate) held: Vec<WorldEvent>,
+    pub(crate) held_events: Vec<WorldEvent>,
     /// The time of its scheduled wake-up. Wake-ups in the event queue for other times are stale.
-    #[deprecated = "wake_at"]
-    pub(crate) armed: Option<Instant>,
+    pub(crate) wake_at: Option<Instant>,
     /// Until when its CPU is busy with signatures.
     pub(crate) busy_until: Instant,
     /// Its creation time, for counting replica-seconds.
-    #[deprecated = "created_at"]
-    pub(crate) created: Instant,
+    pub(crate) created_at: Instant,
     /// False once it has terminated.
     pub(crate) alive: bool,
     /// Its keys, kept so that a twin can share its identity.
     pub(crate) keys: Option<Keys>,
     /// Its Byzantine behaviour, if any.
-    #[deprecated = "byzantine"]
-    pub(crate) liar: Option<Box<ByzantineState>>,
+    pub(crate) byzantine: Option<Box<ByzantineState>>,
     /// The counts of its last lie, once that has ended.
     pub(crate) last_lie_count: Count,
     /// How far its clock is ahead.
@@ -229,14 +223,17 @@ impl PodState {
 
     /// The next deadline of its machines, by the world's clock.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let twin = self.liar.as_deref().and_then(|byzantine| byzantine.twin.as_ref());
+        let twin = self
+            .byzantine
+            .as_deref()
+            .and_then(|byzantine| byzantine.twin.as_ref());
         let deadlines = self.machine.iter().chain(twin).filter_map(PodMachine::deadline);
         deadlines.min().map(|at| at - self.clock_offset)
     }
 
     /// Ends its Byzantine behaviour, if any, and returns what it was.
     pub(crate) fn stop_lying(&mut self) -> Option<Lie> {
-        let byzantine = self.liar.take()?;
+        let byzantine = self.byzantine.take()?;
         self.last_lie_count = byzantine.liar.count();
         Some(byzantine.liar.lie())
     }
@@ -246,17 +243,17 @@ impl PodState {
         Self {
             node,
             incarnation,
-            set,
+            set_index: set,
             machine: None,
             public_key: String::new(),
             paused: false,
-            held: Vec::new(),
-            armed: None,
+            held_events: Vec::new(),
+            wake_at: None,
             busy_until: now,
-            created: now,
+            created_at: now,
             alive: true,
             keys: None,
-            liar: None,
+            byzantine: None,
             last_lie_count: Count {
                 attempted: 0,
                 changed: 0,

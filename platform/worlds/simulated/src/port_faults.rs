@@ -25,8 +25,7 @@ pub(crate) enum CallOutcome {
 
 impl World {
     /// Holds back all messages from and to a node, or releases them.
-    #[deprecated = "set_clogged"]
-    pub fn clog(&mut self, node: NodeId, clogged: bool) {
+    pub fn set_clogged(&mut self, node: NodeId, clogged: bool) {
         if clogged {
             self.held_links.nodes.insert(node);
             return;
@@ -35,7 +34,7 @@ impl World {
         let at = self.now + self.costs.hop;
         let held = self.held_links.held.remove(&node).unwrap_or_default();
         if !held.is_empty() {
-            self.hit(Sometimes::Clogged);
+            self.count_coverage(Sometimes::Clogged);
         }
         for event in held {
             self.event_queue.push(at, event);
@@ -52,12 +51,12 @@ impl World {
     /// # Errors
     /// [`crate::NoSuchPod`] if there is no such pod.
     pub fn step_clock(&mut self, pod: &str, by: Duration) -> Result<(), crate::NoSuchPod> {
-        let index = self.find(pod)?;
+        let index = self.find_pod(pod)?;
         let state = &mut self.pods[index.0 as usize];
         state.clock_offset += by;
-        state.armed = None;
+        state.wake_at = None;
         self.arm_pod(index);
-        self.hit(Sometimes::ClockStep);
+        self.count_coverage(Sometimes::ClockStep);
         Ok(())
     }
 
@@ -66,26 +65,23 @@ impl World {
         if self.control.up && !self.control.paused {
             self.control.clock_offset += by;
             self.rearm_control();
-            self.hit(Sometimes::ControlClockStep);
+            self.count_coverage(Sometimes::ControlClockStep);
         }
     }
 
     /// Sets the wall clock forward or back, but not before the start of the simulation. Running processes are
     /// unaffected.
-    #[deprecated = "set_wall_clock_offset"]
-    pub const fn set_wall_clock(&mut self, clock_offset: Duration) {
-        self.wall = clock_offset;
+    pub const fn set_wall_clock_offset(&mut self, clock_offset: Duration) {
+        self.wall_offset = clock_offset;
     }
 
     /// How far the wall clock is ahead of the world's own time.
-    #[deprecated = "wall_clock_offset"]
-    pub const fn wall_clock(&self) -> Duration {
-        self.wall
+    pub const fn wall_clock_offset(&self) -> Duration {
+        self.wall_offset
     }
 
     /// Counts an event towards coverage, if invariants are checked.
-    #[deprecated = "count_coverage"]
-    pub(crate) fn hit(&mut self, what: Sometimes) {
+    pub(crate) fn count_coverage(&mut self, what: Sometimes) {
         if let Some(checker) = &mut self.checker {
             checker.coverage.hit(what);
         }
@@ -101,7 +97,7 @@ impl World {
         if !self.chance(self.port_faults.late) {
             return Some(body);
         }
-        self.hit(Sometimes::QueueLate);
+        self.count_coverage(Sometimes::QueueLate);
         self.delayed_messages += 1;
         let at = self.now + self.port_faults.late_by;
         self.event_queue.push(at, WorldEvent::Late(queue, body));
@@ -120,7 +116,7 @@ impl World {
         if !self.chance(self.port_faults.failure) {
             return CallOutcome::Succeeds;
         }
-        self.hit(Sometimes::PortTrouble);
+        self.count_coverage(Sometimes::PortTrouble);
         CallOutcome::Fails {
             takes_effect: self.coin_flip(),
         }

@@ -2,24 +2,23 @@
 //! takes effect, applies it, and sends the response to the role that issued it.
 
 use tally_model::{PodPhase, Precondition, Put, QueueName, SetRecord};
-use tally_roles::gateway::GatewayEvent;
+use tally_roles::fleet;
 use tally_roles::port::{PortCommand, PortEvent};
-use tally_roles::{admin, autoscaler, fleet, scheduler};
 
 use crate::control::StoreWatch;
 use crate::coverage::Sometimes;
 use crate::pods::PodState;
 use crate::port_faults::CallOutcome;
 use crate::world::World;
-use crate::world_event::{Generation, Role, RoleEvent, WorldEvent, to_role_event};
+use crate::world_event::{Generation, Role, WorldEvent, to_role_event};
 
 impl World {
     /// Schedules a role's port command for the time at which it takes effect.
     pub(crate) fn schedule_port_command(&mut self, role: Role, command: PortCommand) {
         let at = match &command {
-            PortCommand::Put { .. } | PortCommand::DeleteKey { .. } => self.commit(),
+            PortCommand::Put { .. } | PortCommand::DeleteKey { .. } => self.schedule_commit(),
             PortCommand::CreatePod(_) | PortCommand::DeletePod(_) => self.now + self.costs.hop,
-            _ => self.now + self.costs.local,
+            _ => self.now + self.costs.in_memory_call,
         };
         if let PortCommand::Put { key, value, .. } = &command
             && key.starts_with(fleet::SETS_PREFIX)
@@ -27,7 +26,7 @@ impl World {
         {
             // Certificates are verified against the history, so it must have the record before any member can act on
             // it.
-            self.history.push(record);
+            self.set_history.push(record);
         }
         self.event_queue
             .push(at, WorldEvent::Port(self.control.generation, role, command));
@@ -51,7 +50,7 @@ impl World {
             PortCommand::Watch { prefix } => self.watch(role, prefix),
             PortCommand::WatchPods => {
                 self.control.pods_watched = true;
-                let pods = self.cluster.list();
+                let pods = self.cluster.begin_watch();
                 self.send_to_role(to_role_event(role, PortEvent::Pods(pods)));
             }
             PortCommand::Send { token, queue, bodies } => {
@@ -92,12 +91,12 @@ impl World {
             }
             PortCommand::Delete { queue, receipts } => {
                 if self.chance(self.port_faults.lost_delete) {
-                    self.hit(Sometimes::DeleteLost);
+                    self.count_coverage(Sometimes::DeleteLost);
                     return Some(PortEvent::Deleted(queue, Ok(0)));
                 }
                 let stale_receipts = self.queues.delete(now, queue, &receipts);
                 if stale_receipts > 0 {
-                    self.hit(Sometimes::StaleReceipt);
+                    self.count_coverage(Sometimes::StaleReceipt);
                 }
                 PortEvent::Deleted(queue, Ok(stale_receipts))
             }
@@ -107,7 +106,7 @@ impl World {
                 lease,
             } => {
                 self.queues.extend(now, queue, &receipts, lease);
-                self.arm_queue(queue);
+                self.schedule_queue_wake(queue);
                 return None;
             }
             // Tasks that bypass the queues are counted by the scheduler.
@@ -124,9 +123,9 @@ impl World {
                 key,
                 value,
                 when,
-            } => PortEvent::PutDone(token, Ok(self.put(&key, value, when))),
+            } => PortEvent::PutDone(token, Ok(self.put_key(&key, value, when))),
             PortCommand::PutAndSend { token, entry } => {
-                let put = self.put(&entry.key, entry.value, Precondition::Absent);
+                let put = self.put_key(&entry.key, entry.value, Precondition::Absent);
                 if matches!(put, Put::Written(_)) {
                     self.enqueue(entry.queue, vec![entry.body]);
                 }
@@ -142,7 +141,7 @@ impl World {
                 PortEvent::PodCreated(name, Ok(self.create_pod(&spec)))
             }
             PortCommand::DeletePod(name) => {
-                if let Some(index) = self.cluster.named(&name) {
+                if let Some(index) = self.cluster.index_of(&name) {
                     self.end_pod(index);
                 }
                 PortEvent::PodDeleted(name, Ok(()))
@@ -154,8 +153,7 @@ impl World {
         })
     }
 
-    #[deprecated = "put_key"]
-    pub(crate) fn put(&mut self, key: &str, value: String, when: Precondition) -> Put {
+    pub(crate) fn put_key(&mut self, key: &str, value: String, when: Precondition) -> Put {
         let put = self.store.put(key, value, when);
         self.on_key_changed(key);
         put
@@ -177,7 +175,7 @@ impl World {
         if let Some(name) = key.strip_prefix(fleet::SETS_PREFIX) {
             self.on_set_record_changed(name, key);
         }
-        if let (Some(set), Some(checker)) = (fleet::lock_of(key), &mut self.checker) {
+        if let (Some(set), Some(checker)) = (fleet::parse_lock_key(key), &mut self.checker) {
             let holder = self.store.get(key).map(|holder| holder.value.as_str());
             checker.on_lock_changed(set, holder);
         }
@@ -202,10 +200,10 @@ impl World {
                 if let Some(checker) = &mut self.checker {
                     checker.on_set_record(self.now, &record);
                 }
-                self.records.insert(id, record);
+                self.set_records.insert(id, record);
             }
             None => {
-                self.records.remove(&id);
+                self.set_records.remove(&id);
                 if let Some(checker) = &mut self.checker {
                     checker.on_set_deleted(id);
                 }
@@ -219,7 +217,7 @@ impl World {
             return;
         }
         if self.control.paused {
-            self.control.held.push(WorldEvent::Feed(generation, index));
+            self.control.held_events.push(WorldEvent::Feed(generation, index));
             return;
         }
         let Some(watch) = self.control.watches.get_mut(index) else {
@@ -227,7 +225,7 @@ impl World {
         };
         watch.notify_scheduled = false;
         let (role, prefix) = (watch.role, watch.prefix.clone());
-        if let Some(changes) = self.store.changes(watch.id) {
+        if let Some(changes) = self.store.take_changes(watch.id) {
             self.send_to_role(to_role_event(role, PortEvent::Changed(prefix, changes)));
         }
     }
@@ -249,13 +247,12 @@ impl World {
             if !runs_on_spare {
                 self.start_pod(index);
             }
-            self.pods_changed();
+            self.schedule_pod_notification();
         }
         pod
     }
 
-    #[deprecated = "schedule_pod_notification"]
-    pub(crate) fn pods_changed(&mut self) {
+    pub(crate) fn schedule_pod_notification(&mut self) {
         if self.control.pods_watched && !self.control.pods_notify_scheduled {
             self.control.pods_notify_scheduled = true;
             let at = self.now + self.costs.hop;
@@ -270,7 +267,7 @@ impl World {
             return;
         }
         if self.control.paused {
-            self.control.held.push(WorldEvent::PodFeed(generation));
+            self.control.held_events.push(WorldEvent::PodFeed(generation));
             return;
         }
         self.control.pods_notify_scheduled = false;

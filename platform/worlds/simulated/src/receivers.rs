@@ -24,20 +24,20 @@ impl World {
                 until: self.now + wait,
             };
             self.receivers.waiters[queue.index()].push(waiter);
-            self.arm_queue(queue);
+            self.schedule_queue_wake(queue);
             return;
         }
-        self.arm_queue(queue);
+        self.schedule_queue_wake(queue);
         // If this was a message's last allowed delivery, it moves to the dead-letter queue when its lease ends.
-        self.arm_queue(QueueName::Dead);
+        self.schedule_queue_wake(QueueName::Dead);
         if deliveries.iter().any(|delivery| delivery.received > 1) {
-            self.hit(Sometimes::Redelivery);
+            self.count_coverage(Sometimes::Redelivery);
         }
         if queue == QueueName::Dead && !deliveries.is_empty() {
-            self.hit(Sometimes::DeadLetter);
+            self.count_coverage(Sometimes::DeadLetter);
         }
         if self.chance(self.port_faults.lost_receive) {
-            self.hit(Sometimes::ReceiveLost);
+            self.count_coverage(Sometimes::ReceiveLost);
             self.send_to_role(to_role_event(role, PortEvent::Received(queue, Ok(Vec::new()))));
             return;
         }
@@ -49,7 +49,7 @@ impl World {
         if has_waiters && !self.receivers.notify_scheduled[queue.index()] {
             self.receivers.notify_scheduled[queue.index()] = true;
             self.event_queue
-                .push(self.now + self.costs.local, WorldEvent::Serve(queue));
+                .push(self.now + self.costs.in_memory_call, WorldEvent::Serve(queue));
         }
     }
 
@@ -85,12 +85,11 @@ impl World {
                     .push(now, WorldEvent::Role(waiter.generation, event));
             }
         }
-        self.arm_queue(queue);
+        self.schedule_queue_wake(queue);
     }
 
     /// If the queue has waiters, schedules a wake-up for the next end of a long poll or of a message's lease.
-    #[deprecated = "schedule_queue_wake"]
-    pub(crate) fn arm_queue(&mut self, queue: QueueName) {
+    pub(crate) fn schedule_queue_wake(&mut self, queue: QueueName) {
         // A paused process is served when it resumes. Until then, its expired long poll would be due again and again.
         if self.control.paused {
             return;
@@ -105,7 +104,7 @@ impl World {
             .map_or(until, |lease_end| lease_end.min(until));
         // Strictly in the future, so that a wake-up cannot repeat forever at one instant.
         let at = at.max(self.now + Duration::from_nanos(1));
-        let armed = &mut self.receivers.armed[queue.index()];
+        let armed = &mut self.receivers.wake_at[queue.index()];
         if armed.is_none_or(|armed| at < armed) {
             *armed = Some(at);
             self.event_queue

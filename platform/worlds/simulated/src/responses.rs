@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::{CallId, GatewayEvent, Response};
 
-use crate::clients::REREAD_INTERVAL;
+use crate::clients::ANSWER_POLL_INTERVAL;
 use crate::state::CallPurpose;
 use crate::timeline::{Missing, Sighting};
 use crate::world::World;
@@ -29,7 +29,7 @@ impl World {
             return;
         };
         let request = &mut open.request;
-        let reached_before = std::mem::replace(&mut open.reached, true);
+        let reached_before = std::mem::replace(&mut open.reached_platform, true);
         request.first_byte = Some(now);
         request.missing = None;
         request.status = status_of(&response);
@@ -61,18 +61,18 @@ impl World {
             Some(first) if first != id => open.request.other_ids.push(id),
             Some(_) => {}
         }
-        self.clients.by_id.insert(id, n);
+        self.clients.numbers_by_id.insert(id, n);
         // Answers that overtook this response can now be matched to their request.
-        for (_, answer) in self.clients.early.remove(&id).unwrap_or_default() {
+        for (_, answer) in self.clients.unmatched_answers.remove(&id).unwrap_or_default() {
             self.on_answer(answer, true);
         }
     }
 
     /// Handles an answer. `delivered` is false if the client polled for it.
     pub(crate) fn on_answer(&mut self, answer: Arc<AnswerMessage>, delivered: bool) {
-        let Some(&n) = self.clients.by_id.get(&answer.id) else {
+        let Some(&n) = self.clients.numbers_by_id.get(&answer.id) else {
             // The answer may have overtaken the response that tells the client its id.
-            let early = self.clients.early.entry(answer.id).or_default();
+            let early = self.clients.unmatched_answers.entry(answer.id).or_default();
             early.push((self.now, answer));
             return;
         };
@@ -88,7 +88,7 @@ impl World {
             });
             return;
         };
-        open.request.done = Some(now);
+        open.request.answered_at = Some(now);
         open.request.answer = Some(answer);
         self.finish_request(n);
     }
@@ -106,10 +106,10 @@ impl World {
             return;
         };
         if let Some(group) = open.group {
-            let think = self.clients.groups[group].think;
+            let think = self.clients.groups[group].think_time;
             self.schedule_client_event(think, ClientEvent::Thought(group));
         }
-        self.trace.outcome(&open.request);
+        self.trace.record_outcome(&open.request);
         if let Some(checker) = &mut self.checker {
             checker.on_request_finished(self.now, &open.request);
         }
@@ -125,13 +125,13 @@ impl World {
             .filter_map(|(&n, open)| Some((n, open.request.id?)))
             .collect();
         for (n, id) in unanswered {
-            let call = self.clients.register_call(n, CallPurpose::Reread);
+            let call = self.clients.register_call(n, CallPurpose::Poll);
             self.call_gateway(n, GatewayEvent::Lookup { call, id });
         }
         if self.clients.draining {
             self.resend_unconfirmed();
         }
-        self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
+        self.schedule_client_event(ANSWER_POLL_INTERVAL, ClientEvent::Reread);
     }
 
     /// Repeats requests whose acceptance is unknown, under their own keys. Accepted before or not, each counts once.
@@ -140,7 +140,7 @@ impl World {
         self.resend_unconfirmed();
         if !self.clients.is_polling {
             self.clients.is_polling = true;
-            self.schedule_client_event(REREAD_INTERVAL, ClientEvent::Reread);
+            self.schedule_client_event(ANSWER_POLL_INTERVAL, ClientEvent::Reread);
         }
     }
 
@@ -163,7 +163,7 @@ impl World {
     /// Reads some answers again; the results are recorded as [`Sighting`]s.
     pub fn read_again(&mut self, requests: impl IntoIterator<Item = (u64, RequestId)>) {
         for (n, id) in requests {
-            let call = self.clients.register_call(n, CallPurpose::Sample);
+            let call = self.clients.register_call(n, CallPurpose::Recheck);
             self.call_gateway(n, GatewayEvent::Lookup { call, id });
         }
     }
@@ -176,7 +176,7 @@ impl World {
         match response {
             Response::Answered { answer } => self.on_answer(answer, false),
             // An answer that was seen before is gone.
-            Response::Pending { .. } | Response::Unknown { .. } if purpose == CallPurpose::Sample => {
+            Response::Pending { .. } | Response::Unknown { .. } if purpose == CallPurpose::Recheck => {
                 self.record_sighting(Sighting {
                     n,
                     at: self.now,

@@ -17,14 +17,14 @@ const STEPS_PER_START: u32 = 8;
 impl World {
     /// The CPU time that the shared host has spent so far; none without one.
     pub fn cpu_time(&self) -> Option<Duration> {
-        self.host.as_ref().map(|host| host.cpus.used(self.now))
+        self.host.as_ref().map(|host| host.cpus.cpu_time_used(self.now))
     }
 
     /// Queues a job on a thread, at the CPU cost of one event.
     pub(crate) fn submit_job(&mut self, thread: Thread, job: Job) {
         let Some(host) = &mut self.host else { return };
-        let cpu_time = host.costs.event;
-        host.cpus.add(self.now, thread, cpu_time, job);
+        let cpu_time = host.costs.cpu_per_event;
+        host.cpus.add_job(self.now, thread, cpu_time, job);
         self.schedule_cpu_wake();
     }
 
@@ -53,7 +53,7 @@ impl World {
 
     fn start_waiting_pods(&mut self) {
         while let Some(host) = &mut self.host
-            && host.starting.len() < host.costs.starting.max(1)
+            && host.starting.len() < host.costs.max_concurrent_starts.max(1)
             && let Some(pod) = host.waiting.pop_front()
         {
             host.starting.insert(pod);
@@ -67,7 +67,7 @@ impl World {
         let Some(host) = self.host.as_mut().filter(|host| host.starting.contains(&pod)) else {
             return;
         };
-        let starters = host.costs.starters.max(1);
+        let starters = host.costs.pod_start_threads.max(1);
         let cpu_time = host.costs.pod_start / (starters * STEPS_PER_START);
         for number in 0..starters {
             // All threads have equal work and equal shares, so they finish together. Only the first reports the step
@@ -77,7 +77,8 @@ impl World {
             } else {
                 Job::StartShare
             };
-            host.cpus.add(self.now, Thread::Starter(number), cpu_time, job);
+            host.cpus
+                .add_job(self.now, Thread::Starter(number), cpu_time, job);
         }
     }
 
@@ -87,8 +88,7 @@ impl World {
     }
 
     /// A pod spends `cpu_time` on signing its messages before it does anything else.
-    #[deprecated = "submit_signing_job"]
-    pub(crate) fn sign(
+    pub(crate) fn submit_signing_job(
         &mut self,
         pod: PodIndex,
         cpu_time: Duration,
@@ -107,7 +107,7 @@ impl World {
         if spinning {
             host.cpus.spin(self.now, Thread::Spin(pod));
         } else {
-            host.cpus.end(self.now, Thread::Spin(pod));
+            host.cpus.remove_thread(self.now, Thread::Spin(pod));
         }
         self.schedule_cpu_wake();
     }
@@ -116,7 +116,7 @@ impl World {
     pub(crate) fn remove_threads(&mut self, threads: impl IntoIterator<Item = Thread>) {
         let Some(host) = &mut self.host else { return };
         for thread in threads {
-            host.cpus.end(self.now, thread);
+            host.cpus.remove_thread(self.now, thread);
         }
         self.schedule_cpu_wake();
     }
@@ -124,11 +124,11 @@ impl World {
     /// Schedules a wake-up for the end of the next job, unless one is due by then already.
     fn schedule_cpu_wake(&mut self) {
         let Some(host) = &mut self.host else { return };
-        let Some(at) = host.cpus.next() else {
+        let Some(at) = host.cpus.next_job_end() else {
             return;
         };
-        if host.armed.is_none_or(|armed| at < armed) {
-            host.armed = Some(at);
+        if host.wake_at.is_none_or(|armed| at < armed) {
+            host.wake_at = Some(at);
             self.event_queue.push(at, WorldEvent::Wake(WakeTarget::Cpus));
         }
     }
@@ -137,11 +137,15 @@ impl World {
     pub(crate) fn on_cpu_deadline(&mut self) {
         let now = self.now;
         // A wake-up for any other time than the scheduled one is stale.
-        let Some(host) = self.host.as_mut().filter(|host| host.armed == Some(now)) else {
+        let Some(host) = self.host.as_mut().filter(|host| host.wake_at == Some(now)) else {
             return;
         };
-        host.armed = None;
-        while let Some(job) = self.host.as_mut().and_then(|host| host.cpus.take(now)) {
+        host.wake_at = None;
+        while let Some(job) = self
+            .host
+            .as_mut()
+            .and_then(|host| host.cpus.take_finished_job(now))
+        {
             self.on_job_done(job);
         }
         self.schedule_cpu_wake();
@@ -151,7 +155,7 @@ impl World {
         match job {
             Job::RoleEvent(event) if self.control.paused => {
                 let generation = self.control.generation;
-                self.control.held.push(WorldEvent::Role(generation, event));
+                self.control.held_events.push(WorldEvent::Role(generation, event));
             }
             Job::RoleEvent(event) => self.on_role_event(event),
             Job::Wake(role) => self.wake_role(role),

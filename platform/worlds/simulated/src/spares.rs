@@ -14,7 +14,7 @@ use crate::world_event::WorldEvent;
 impl World {
     pub(crate) fn start_spares(&mut self) {
         if let Some(count @ 1..) = self.config.scaling.spares {
-            self.spares = vec![self.now + self.spare_startup_time(); count as usize];
+            self.spares_ready_at = vec![self.now + self.spare_startup_time(); count as usize];
             self.observe(Observation::new(self.now, Step::SparesKept).with_value(f64::from(count)));
         }
     }
@@ -22,7 +22,7 @@ impl World {
     /// Lets a spare run as `pod`; false if none is ready.
     pub(crate) fn claim_spare(&mut self, pod: PodIndex) -> bool {
         let next_spare_ready_at = self.now + Scaling::SPARE_REFILL_DELAY + self.spare_startup_time();
-        let Some(ready_at) = self.spares.iter_mut().find(|at| **at <= self.now) else {
+        let Some(ready_at) = self.spares_ready_at.iter_mut().find(|at| **at <= self.now) else {
             return false;
         };
         *ready_at = next_spare_ready_at;

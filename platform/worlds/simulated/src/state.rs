@@ -21,17 +21,14 @@ use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 pub(crate) enum CallPurpose {
     Submit,
     /// Polls for an answer that has not arrived.
-    #[deprecated = "Poll"]
-    Reread,
+    Poll,
     /// Reads a known answer again, to check that it is unchanged.
-    #[deprecated = "Recheck"]
-    Sample,
+    Recheck,
 }
 
 /// Closed-loop users with the same think time.
 pub(crate) struct UserGroup {
-    #[deprecated = "think_time"]
-    pub(crate) think: Duration,
+    pub(crate) think_time: Duration,
     pub(crate) requests: Schedule,
 }
 
@@ -42,37 +39,31 @@ pub(crate) struct OpenRequest {
     /// The group of users that it belongs to.
     pub(crate) group: Option<usize>,
     /// Whether any attempt reached the platform, which may then have accepted the request.
-    #[deprecated = "reached_platform"]
-    pub(crate) reached: bool,
+    pub(crate) reached_platform: bool,
 }
 
 /// All clients of a run.
 pub(crate) struct Clients {
     /// When the timeline began.
-    #[deprecated = "timeline_start"]
-    pub(crate) origin: Instant,
+    pub(crate) timeline_start: Instant,
     /// The prefix of all idempotency keys.
     pub(crate) tag: String,
     /// How long a request whose connection fails is retried.
     pub(crate) timeout: Duration,
     /// When closed-loop users stop sending.
-    #[deprecated = "closed_loop_end"]
-    pub(crate) closed_end: Instant,
+    pub(crate) closed_loop_end: Instant,
     pub(crate) schedule: Schedule,
     /// The request that is due next, already taken from `schedule`.
-    #[deprecated = "next_request"]
-    pub(crate) next: Option<TimelineRequest>,
+    pub(crate) next_request: Option<TimelineRequest>,
     /// A user had no further request to send.
     pub(crate) requests_exhausted: bool,
     pub(crate) groups: Vec<UserGroup>,
     /// The requests in flight, by number.
     pub(crate) open: BTreeMap<u64, OpenRequest>,
     /// The request number for each id that the platform gave out.
-    #[deprecated = "numbers_by_id"]
-    pub(crate) by_id: BTreeMap<RequestId, u64>,
+    pub(crate) numbers_by_id: BTreeMap<RequestId, u64>,
     /// Answers whose id belongs to no known request yet, with the time at which they came.
-    #[deprecated = "unmatched_answers"]
-    pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
+    pub(crate) unmatched_answers: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
     /// The request number and purpose of each gateway call in flight.
     pub(crate) calls: BTreeMap<CallId, (u64, CallPurpose)>,
     pub(crate) next_call: CallId,
@@ -95,17 +86,17 @@ impl std::fmt::Debug for Clients {
 impl Default for Clients {
     fn default() -> Self {
         Self {
-            origin: Instant::ZERO,
+            timeline_start: Instant::ZERO,
             tag: String::new(),
             timeout: Duration::ZERO,
-            closed_end: Instant::ZERO,
+            closed_loop_end: Instant::ZERO,
             schedule: Box::new(std::iter::empty()),
-            next: None,
+            next_request: None,
             requests_exhausted: false,
             groups: Vec::new(),
             open: BTreeMap::new(),
-            by_id: BTreeMap::new(),
-            early: BTreeMap::new(),
+            numbers_by_id: BTreeMap::new(),
+            unmatched_answers: BTreeMap::new(),
             calls: BTreeMap::new(),
             next_call: 1,
             is_polling: false,
@@ -118,15 +109,13 @@ impl Default for Clients {
 
 impl Clients {
     /// The number of requests in flight.
-    #[deprecated = "open_count"]
-    pub(crate) fn open(&self) -> usize {
+    pub(crate) fn open_count(&self) -> usize {
         self.open.len()
     }
 
     /// Whether requests with due times are still to come.
-    #[deprecated = "has_scheduled_requests"]
-    pub(crate) const fn has_more(&self) -> bool {
-        self.next.is_some()
+    pub(crate) const fn has_scheduled_requests(&self) -> bool {
+        self.next_request.is_some()
     }
 
     /// Takes all open requests in their current state.
@@ -218,8 +207,7 @@ pub(crate) struct SharedHost {
     pub(crate) costs: Host,
     pub(crate) cpus: Cpus<Thread, Job>,
     /// The time of the scheduled wake-up for the end of the next job.
-    #[deprecated = "wake_at"]
-    pub(crate) armed: Option<Instant>,
+    pub(crate) wake_at: Option<Instant>,
     /// Pods that hold one of the limited start slots.
     pub(crate) starting: BTreeSet<PodIndex>,
     /// Pods that wait for a start slot.
@@ -232,7 +220,7 @@ impl SharedHost {
             costs,
             cpus: Cpus::new(costs.cpus)
                 .with_light(|thread| matches!(thread, Thread::Pod(_) | Thread::Spin(_))),
-            armed: None,
+            wake_at: None,
             starting: BTreeSet::new(),
             waiting: VecDeque::new(),
         }
@@ -256,15 +244,13 @@ pub(crate) struct Receivers {
     /// Whether a delivery is scheduled already.
     pub(crate) notify_scheduled: [bool; QueueName::ALL.len()],
     /// The time of each queue's scheduled wake-up.
-    #[deprecated = "wake_at"]
-    pub(crate) armed: [Option<Instant>; QueueName::ALL.len()],
+    pub(crate) wake_at: [Option<Instant>; QueueName::ALL.len()],
 }
 
 impl Receivers {
     /// Consumes the queue's scheduled wake-up if it is for `now`. Returns false for a stale wake-up.
-    #[deprecated = "take_due_wake"]
-    pub(crate) fn disarm(&mut self, queue: QueueName, now: Instant) -> bool {
-        let armed = &mut self.armed[queue.index()];
+    pub(crate) fn take_due_wake(&mut self, queue: QueueName, now: Instant) -> bool {
+        let armed = &mut self.wake_at[queue.index()];
         let is_current = *armed == Some(now);
         if is_current {
             *armed = None;
@@ -305,16 +291,14 @@ pub(crate) struct PendingSend {
     pub(crate) sender: Option<(Role, Token)>,
     pub(crate) messages: Vec<MessageId>,
     /// The key and value that are written with it, if it comes from a `PutAndSend`.
-    #[deprecated = "key_and_value"]
-    pub(crate) key: Option<(String, String)>,
+    pub(crate) key_and_value: Option<(String, String)>,
 }
 
 /// All sends that are not durable yet.
 #[derive(Debug, Default)]
 pub(crate) struct PendingWrites {
     /// The serial number of the next send.
-    #[deprecated = "next_serial"]
-    pub(crate) next: u64,
+    pub(crate) next_serial: u64,
     pub(crate) sends: BTreeMap<u64, PendingSend>,
     /// Sends that wait to share a commit, in order.
     pub(crate) awaiting_commit: Vec<u64>,

@@ -26,8 +26,7 @@ pub struct Users {
     /// The number of users.
     pub users: u32,
     /// From an answer to the next request of the same user, and before the first.
-    #[deprecated = "think_time"]
-    pub think: Duration,
+    pub think_time: Duration,
     /// Their requests; each user takes the next one when it is ready.
     pub requests: Schedule,
 }
@@ -47,11 +46,9 @@ pub struct Timeline {
     /// Users, if any.
     pub users: Vec<Users>,
     /// When users stop sending new requests, relative to the start.
-    #[deprecated = "closed_loop_end"]
-    pub closed_end: Duration,
+    pub closed_loop_end: Duration,
     /// When clients stop sending and poll for outstanding answers, relative to the start.
-    #[deprecated = "drain_start"]
-    pub drain: Duration,
+    pub drain_start: Duration,
     /// Names the run on the platform; idempotency keys begin with it.
     pub tag: String,
     /// How long a request whose connection fails is tried again.
@@ -82,15 +79,13 @@ pub struct Request {
     /// See [`TimelineRequest::n`].
     pub n: u64,
     /// When it was due.
-    #[deprecated = "due_at"]
-    pub intended: Instant,
+    pub due_at: Instant,
     /// When it was first sent.
     pub sent: Instant,
     /// When the last response to it arrived.
     pub first_byte: Option<Instant>,
     /// When its answer arrived.
-    #[deprecated = "answered_at"]
-    pub done: Option<Instant>,
+    pub answered_at: Option<Instant>,
     /// The HTTP status of the last response; 0 if there was none.
     pub status: u16,
     /// Why there is no status.

@@ -43,8 +43,7 @@ impl Trace {
     }
 
     /// Records an event.
-    #[deprecated = "record_event"]
-    pub(crate) fn event(&mut self, now: Instant, event: &WorldEvent) {
+    pub(crate) fn record_event(&mut self, now: Instant, event: &WorldEvent) {
         self.mix(now.as_nanos());
         self.mix(event_code(event));
         if let Some(lines) = self.lines.as_mut().filter(|lines| lines.len() < LINES_MAX) {
@@ -53,8 +52,7 @@ impl Trace {
     }
 
     /// Records a finished request.
-    #[deprecated = "record_outcome"]
-    pub(crate) fn outcome(&mut self, request: &Request) {
+    pub(crate) fn record_outcome(&mut self, request: &Request) {
         self.mix(request.n);
         self.mix(u64::from(request.status));
         if let Some(answer) = &request.answer {
@@ -64,8 +62,7 @@ impl Trace {
     }
 
     /// Records an observation.
-    #[deprecated = "record_observation"]
-    pub(crate) fn observation(&mut self, observation: &Observation) {
+    pub(crate) fn record_observation(&mut self, observation: &Observation) {
         self.mix(observation.at.as_nanos());
         self.mix(observation.step as u64);
         if let Some(lines) = self.lines.as_mut().filter(|lines| lines.len() < LINES_MAX) {

@@ -44,18 +44,17 @@ impl World {
             checker.on_send(self.now, Some(pod), (from, to), &packet);
         }
         if self.is_honest(pod) {
-            self.send(pod, from, to, packet, departs_at);
+            self.send_from_pod(pod, from, to, packet, departs_at);
             return;
         }
         for outgoing in self.apply_lie(pod, to, packet, from_twin) {
             let departs_at = departs_at + Duration::from_millis(u64::from(outgoing.delay_millis));
-            self.send(pod, outgoing.from, outgoing.to, outgoing.packet, departs_at);
+            self.send_from_pod(pod, outgoing.from, outgoing.to, outgoing.packet, departs_at);
         }
     }
 
     /// Routes a pod's packet to its destination.
-    #[deprecated = "send_from_pod"]
-    pub(crate) fn send(
+    pub(crate) fn send_from_pod(
         &mut self,
         pod: PodIndex,
         from: NodeId,
@@ -73,7 +72,7 @@ impl World {
             );
             return;
         }
-        let sender_set = self.pods[pod.0 as usize].set;
+        let sender_set = self.pods[pod.0 as usize].set_index;
         let set = if from.set() == to.set() {
             Some(sender_set)
         } else {
@@ -154,17 +153,17 @@ impl World {
         let Self { link, rng, .. } = self;
         let transit = link.transit(from, to, &mut || rand::Rng::next_u64(rng));
         match transit {
-            Transit::Lost => self.hit(Sometimes::PacketLost),
+            Transit::Lost => self.count_coverage(Sometimes::PacketLost),
             Transit::Arrives(after) => {
                 let conditions = &self.link.conditions;
                 // The link does not say whether it held the packet back to reorder it, so the delay has to tell.
                 if conditions.reorder > 0 && after >= conditions.delay + conditions.hold {
-                    self.hit(Sometimes::PacketHeld);
+                    self.count_coverage(Sometimes::PacketHeld);
                 }
                 self.event_queue.push(departs_at + after, arrival_event(packet));
             }
             Transit::Twice(first, second) => {
-                self.hit(Sometimes::PacketTwice);
+                self.count_coverage(Sometimes::PacketTwice);
                 self.event_queue
                     .push(departs_at + first, arrival_event(packet.clone()));
                 self.event_queue.push(departs_at + second, arrival_event(packet));
@@ -178,19 +177,18 @@ impl World {
     }
 
     /// Notifies the transport where a node is, or that it is gone.
-    #[deprecated = "set_route"]
-    pub(crate) fn route(&mut self, node: NodeId, address: Option<&str>) {
-        let Some(pod) = address.and_then(PodIndex::at) else {
+    pub(crate) fn set_route(&mut self, node: NodeId, address: Option<&str>) {
+        let Some(pod) = address.and_then(PodIndex::from_address) else {
             self.control.routes.remove(&node);
             return;
         };
-        self.control.serial += 1;
-        let serial = self.control.serial;
+        self.control.last_route_serial += 1;
+        let serial = self.control.last_route_serial;
         let route = Route {
             pod,
             up: false,
             serial,
-            failed: 0,
+            failed_dials: 0,
         };
         self.control.routes.insert(node, route);
         let at = self.now + self.costs.dial;
@@ -222,14 +220,14 @@ impl World {
         };
         if responds {
             route.up = true;
-            route.failed = 0;
+            route.failed_dials = 0;
             self.notify_control(RoleEvent::Scheduler(scheduler::Event::PeerUp(node)));
             return;
         }
         let backoff = REDIAL_MIN
-            .saturating_mul(1 << route.failed.min(10))
+            .saturating_mul(1 << route.failed_dials.min(10))
             .min(REDIAL_MAX);
-        route.failed += 1;
+        route.failed_dials += 1;
         // A pod that does not listen refuses at once; a paused or unreachable one lets the dial time out.
         let wait = if is_listening {
             DIAL_TIMEOUT
@@ -269,7 +267,9 @@ impl World {
     fn close_streams(&mut self, pod: PodIndex) {
         let (generation, at) = (self.control.generation, self.now + self.costs.hop);
         let PodState {
-            node: gone_node, set, ..
+            node: gone_node,
+            set_index: set,
+            ..
         } = self.pods[pod.0 as usize];
         for to in self.set_pods[set].all() {
             if self.pods[to.0 as usize].machine.is_some() {
@@ -289,7 +289,7 @@ impl World {
         let probe = Probe {
             node,
             incarnation,
-            pod: PodIndex::at(address),
+            pod: PodIndex::from_address(address),
             until: self.now + timeout,
         };
         let at = self.now + self.costs.hop;
@@ -341,7 +341,7 @@ impl World {
 
     /// An identity query reaches its pod, or fails.
     pub(crate) fn on_describe(&mut self, generation: Generation, mut describe: Describe) {
-        let pod = PodIndex::at(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
+        let pod = PodIndex::from_address(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let responds = is_listening && pod.is_some_and(|pod| !pod.paused) && self.is_reachable(describe.node);
         let key = pod.map(|pod| pod.public_key.clone()).unwrap_or_default();
@@ -376,7 +376,7 @@ impl World {
             return;
         }
         if state.paused {
-            state.held.push(WorldEvent::PodRuns(index));
+            state.held_events.push(WorldEvent::PodRuns(index));
             return;
         }
 
@@ -395,19 +395,19 @@ impl World {
         match created {
             Ok((machine, public_key, keys)) => {
                 let state = &mut self.pods[index.0 as usize];
-                state.clock_offset = self.wall;
+                state.clock_offset = self.wall_offset;
                 state.machine = Some(machine);
                 state.keys = Some(keys);
                 state.public_key = public_key;
 
-                self.cluster.run(index);
+                self.cluster.mark_running(index);
                 self.release_start_slot(index);
-                if self.now + self.wall < self.control.last_wall_time() {
-                    self.hit(Sometimes::SetBack);
+                if self.now + self.wall_offset < self.control.last_wall_time() {
+                    self.count_coverage(Sometimes::SetBack);
                 }
 
                 self.observe(Observation::new(self.now, Step::RoleStarted).with_node(node));
-                self.pods_changed();
+                self.schedule_pod_notification();
                 self.arm_pod(index);
             }
             Err(problem) => {
@@ -419,7 +419,7 @@ impl World {
 
     /// Ends a pod, for whatever reason.
     pub(crate) fn end_pod(&mut self, index: PodIndex) {
-        let was_alive = self.cluster.end(index);
+        let was_alive = self.cluster.mark_gone(index);
         if !was_alive {
             return;
         }
@@ -430,9 +430,9 @@ impl World {
         state.machine = None;
         state.stop_lying();
         state.alive = false;
-        state.held.clear();
+        state.held_events.clear();
         state.paused = false;
-        let seconds = now.since(state.created).as_secs_f64();
+        let seconds = now.since(state.created_at).as_secs_f64();
         self.usage.pod_seconds += seconds;
         if let Some(set) = state.represented_set(&self.config) {
             self.usage.set_seconds[set.layer] += seconds;
@@ -441,6 +441,6 @@ impl World {
             checker.on_pod_gone(index);
         }
         self.close_streams(index);
-        self.pods_changed();
+        self.schedule_pod_notification();
     }
 }

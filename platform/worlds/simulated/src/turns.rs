@@ -25,18 +25,18 @@ impl World {
 
     pub(crate) fn on_role_event(&mut self, event: RoleEvent) {
         let role = event.role();
-        let mut commands = std::mem::take(&mut self.commands);
+        let mut commands = std::mem::take(&mut self.role_commands);
         self.work.turns += 1;
         self.control.handle(self.now, event, &mut commands);
         self.execute_role_commands(role, &mut commands);
-        self.commands = commands;
+        self.role_commands = commands;
     }
 
     pub(crate) fn on_wake(&mut self, target: WakeTarget) {
         let now = self.now;
         match target {
             WakeTarget::Role(role) => {
-                if self.control.armed[role as usize] != Some(now) {
+                if self.control.wake_times[role as usize] != Some(now) {
                     return;
                 }
                 if self.host.is_some() {
@@ -46,12 +46,12 @@ impl World {
                 }
             }
             WakeTarget::Queue(queue) => {
-                if self.receivers.disarm(queue, now) {
+                if self.receivers.take_due_wake(queue, now) {
                     self.on_queue_deadline(queue);
                 }
             }
             WakeTarget::Pod(pod) => {
-                if self.pods[pod.0 as usize].armed != Some(now) {
+                if self.pods[pod.0 as usize].wake_at != Some(now) {
                     return;
                 }
                 if self.host.is_some() {
@@ -67,16 +67,16 @@ impl World {
     /// Wakes a role if its deadline has not moved. Until then it counts as armed, so that it is woken once.
     pub(crate) fn wake_role(&mut self, role: Role) {
         let now = self.now;
-        self.control.armed[role as usize] = None;
+        self.control.wake_times[role as usize] = None;
         if !self.control.up || self.control.paused {
             return;
         }
         if self.control.deadline(role).is_some_and(|at| at <= now) {
             self.record_wake(WakeTarget::Role(role));
-            let mut commands = std::mem::take(&mut self.commands);
+            let mut commands = std::mem::take(&mut self.role_commands);
             self.control.wake(now, role, &mut commands);
             self.execute_role_commands(role, &mut commands);
-            self.commands = commands;
+            self.role_commands = commands;
         } else {
             self.arm_role(role);
         }
@@ -86,7 +86,7 @@ impl World {
     pub(crate) fn wake_pod(&mut self, pod: PodIndex) {
         let now = self.now;
         let state = &mut self.pods[pod.0 as usize];
-        state.armed = None;
+        state.wake_at = None;
         if state.paused {
             return;
         }
@@ -105,7 +105,7 @@ impl World {
         if matches!(target, WakeTarget::Role(_)) {
             self.work.turns += 1;
         }
-        self.trace.event(self.now, &WorldEvent::Wake(target));
+        self.trace.record_event(self.now, &WorldEvent::Wake(target));
     }
 
     /// Carries out a role's commands, and schedules its next wake-up.
@@ -116,7 +116,7 @@ impl World {
                 RoleCommand::Observe(observation) => self.observe(observation),
                 RoleCommand::Respond(call, response) => {
                     // A call whose connection has broken gets no response.
-                    if self.control.calls.remove(&call).is_some() {
+                    if self.control.request_by_call.remove(&call).is_some() {
                         let at = self.now + self.costs.client_hop;
                         self.event_queue.push(at, WorldEvent::Reply(call, response));
                     }
@@ -126,7 +126,7 @@ impl World {
                     self.event_queue
                         .push(self.now + self.costs.client_hop, WorldEvent::Client(event));
                 }
-                RoleCommand::Route(node, address) => self.route(node, address.as_deref()),
+                RoleCommand::Route(node, address) => self.set_route(node, address.as_deref()),
                 RoleCommand::Send(to, packet) => self.send_from_control(to, packet),
                 RoleCommand::Enqueued(layer, count) => {
                     let event = tally_roles::autoscaler::Event::Enqueued { layer, count };
@@ -166,7 +166,7 @@ impl World {
             return;
         };
         let at = at.max(self.now);
-        let armed = &mut self.control.armed[role as usize];
+        let armed = &mut self.control.wake_times[role as usize];
         if armed.is_none_or(|armed| at < armed) {
             *armed = Some(at);
             self.event_queue
@@ -176,7 +176,7 @@ impl World {
 
     /// Schedules all wake-ups of the control plane again, after a pause or a jump of its clock.
     pub(crate) fn rearm_control(&mut self) {
-        self.control.armed = Default::default();
+        self.control.wake_times = Default::default();
         for role in Role::ALL {
             self.arm_role(role);
         }
@@ -191,8 +191,8 @@ impl World {
             return;
         };
         let at = at.max(self.now);
-        if state.armed.is_none_or(|armed| at < armed) {
-            state.armed = Some(at);
+        if state.wake_at.is_none_or(|armed| at < armed) {
+            state.wake_at = Some(at);
             self.event_queue.push(at, WorldEvent::Wake(WakeTarget::Pod(pod)));
         }
     }
@@ -211,11 +211,11 @@ impl World {
         let state = &mut self.pods[pod.0 as usize];
         if state.paused {
             if let Some(held) = deferred_event(pod, event) {
-                state.held.push(held);
+                state.held_events.push(held);
             }
             return;
         }
-        if state.liar.is_some() {
+        if state.byzantine.is_some() {
             self.step_byzantine_pod(pod, event);
             return;
         }
@@ -239,7 +239,7 @@ impl World {
         let twin_event = twin_receives.then(|| event.duplicate());
         let state = &mut self.pods[pod.0 as usize];
         let machine = state.machine.take();
-        let mut twin = state.liar.as_mut().and_then(|liar| liar.twin.take());
+        let mut twin = state.byzantine.as_mut().and_then(|liar| liar.twin.take());
         let Some(mut machine) = machine else {
             return;
         };
@@ -254,7 +254,7 @@ impl World {
         }
         let state = &mut self.pods[pod.0 as usize];
         state.machine = Some(machine);
-        if let Some(liar) = &mut state.liar {
+        if let Some(liar) = &mut state.byzantine {
             liar.twin = twin;
         }
         self.arm_pod(pod);
@@ -271,7 +271,7 @@ impl World {
         let now = self.now;
         let state = &mut self.pods[pod.0 as usize];
         self.work.turns += 1;
-        let before = machine.effort();
+        let before = machine.signature_counts();
         let mut commands = std::mem::take(&mut self.pod_commands);
         machine.step(
             now + state.clock_offset,
@@ -279,12 +279,12 @@ impl World {
             &mut self.pod_buffers,
             &mut commands,
         );
-        let after = machine.effort();
+        let after = machine.signature_counts();
         let signature_time = self.costs.sign * (after.signed - before.signed) as u32
             + self.costs.verify * (after.verified - before.verified) as u32;
         // On a shared host the signatures compete for the CPUs. Otherwise each pod has a CPU of its own.
         if self.host.is_some() && !signature_time.is_zero() {
-            self.sign(pod, signature_time, commands, from_twin);
+            self.submit_signing_job(pod, signature_time, commands, from_twin);
             return;
         }
         state.busy_until = state.busy_until.max(now) + signature_time;
@@ -320,10 +320,10 @@ impl World {
     pub(crate) fn start_control(&mut self) {
         let started = Observation::new(self.now, Step::RoleStarted).with_node(NodeId::Control);
         self.observe(started);
-        let mut commands = std::mem::take(&mut self.commands);
-        self.control.start(self.now, self.joint, &mut commands);
+        let mut commands = std::mem::take(&mut self.role_commands);
+        self.control.start(self.now, self.shares_database, &mut commands);
         self.execute_role_commands(Role::Scheduler, &mut commands);
-        self.commands = commands;
+        self.role_commands = commands;
         for role in Role::ALL {
             self.arm_role(role);
         }

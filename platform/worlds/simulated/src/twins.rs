@@ -53,8 +53,7 @@ pub struct ScenarioResult {
 }
 
 /// How many scenarios of `rounds` rounds there are.
-#[deprecated = "scenario_count"]
-pub const fn scenarios(rounds: u32) -> u64 {
+pub const fn scenario_count(rounds: u32) -> u64 {
     ROUNDS.pow(rounds)
 }
 

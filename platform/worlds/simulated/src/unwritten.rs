@@ -29,10 +29,10 @@ impl World {
         let serial = self.add_pending_send(PendingSend {
             sender,
             messages,
-            key: None,
+            key_and_value: None,
         });
         if queue == QueueName::Inbound {
-            self.commit();
+            self.schedule_commit();
         } else if let Some(at) = self.disk.waiting(self.now) {
             self.join_commit(at);
         } else if self.pending_writes.awaiting_commit.len() == 1 {
@@ -44,8 +44,8 @@ impl World {
     }
 
     fn add_pending_send(&mut self, send: PendingSend) -> u64 {
-        let serial = self.pending_writes.next;
-        self.pending_writes.next += 1;
+        let serial = self.pending_writes.next_serial;
+        self.pending_writes.next_serial += 1;
         self.pending_writes.sends.insert(serial, send);
         self.pending_writes.awaiting_commit.push(serial);
         serial
@@ -55,7 +55,7 @@ impl World {
     /// second write of the key is refused, even if the first is not durable yet.
     pub(crate) fn put_and_send(&mut self, sender: Option<(Role, Token)>, entry: Entry) {
         let has_same_key = |send: &PendingSend| {
-            send.key
+            send.key_and_value
                 .as_ref()
                 .is_some_and(|(pending_key, _)| *pending_key == entry.key)
         };
@@ -69,9 +69,9 @@ impl World {
         self.add_pending_send(PendingSend {
             sender,
             messages,
-            key: Some((entry.key, entry.value)),
+            key_and_value: Some((entry.key, entry.value)),
         });
-        self.commit();
+        self.schedule_commit();
     }
 
     /// Makes messages visible; returns those that are not delayed.
@@ -79,7 +79,7 @@ impl World {
         let mut messages = Vec::new();
         for body in bodies {
             if self.chance(self.port_faults.duplicate) {
-                self.hit(Sometimes::QueueTwice);
+                self.count_coverage(Sometimes::QueueTwice);
                 messages.push(self.queues.send(queue, body.clone()));
             }
             if let Some(body) = self.maybe_delay(queue, body) {
@@ -91,8 +91,7 @@ impl World {
     }
 
     /// When a write that begins now is durable. All waiting sends are written with it.
-    #[deprecated = "schedule_commit"]
-    pub(crate) fn commit(&mut self) -> Instant {
+    pub(crate) fn schedule_commit(&mut self) -> Instant {
         let at = self.disk.write(self.now, self.costs.commit);
         self.join_commit(at);
         at
@@ -109,7 +108,7 @@ impl World {
     /// Starts a commit for a send that found none to share in time.
     pub(crate) fn flush(&mut self, serial: u64) {
         if self.pending_writes.awaiting_commit.first() == Some(&serial) {
-            self.commit();
+            self.schedule_commit();
         }
     }
 
@@ -119,8 +118,8 @@ impl World {
             return;
         };
         let put = send
-            .key
-            .map(|(key, value)| self.put(&key, value, Precondition::Absent));
+            .key_and_value
+            .map(|(key, value)| self.put_key(&key, value, Precondition::Absent));
         let Some((role, token)) = send.sender else {
             return;
         };
@@ -138,14 +137,14 @@ impl World {
         for send in sends.into_values() {
             let reached_disk = self.coin_flip();
             if reached_disk {
-                if let Some((key, value)) = send.key {
-                    self.put(&key, value, Precondition::Absent);
+                if let Some((key, value)) = send.key_and_value {
+                    self.put_key(&key, value, Precondition::Absent);
                 }
                 continue;
             }
             for message in send.messages {
                 if self.queues.withdraw(message) {
-                    self.hit(Sometimes::UnwrittenLost);
+                    self.count_coverage(Sometimes::UnwrittenLost);
                 }
             }
         }
@@ -174,9 +173,9 @@ mod tests {
             };
             world.fail_port_command(Role::Gateway, send, n % 2 == 0);
         }
-        assert_eq!(world.queues.peek(QueueName::Inbound).visible, 16);
+        assert_eq!(world.queues.last_known_depth(QueueName::Inbound).visible, 16);
         world.kill_control();
-        let left = world.queues.peek(QueueName::Inbound).visible;
+        let left = world.queues.last_known_depth(QueueName::Inbound).visible;
         assert!((1..16).contains(&left), "{left}");
     }
 }

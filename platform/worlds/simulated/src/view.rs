@@ -23,8 +23,7 @@ impl World {
     }
 
     /// The cluster id, which is part of every signed message.
-    #[deprecated = "cluster_id"]
-    pub const fn cluster(&self) -> [u8; 16] {
+    pub const fn cluster_id(&self) -> [u8; 16] {
         self.cluster_id
     }
 
@@ -32,11 +31,15 @@ impl World {
     pub fn layers(&self) -> Vec<LayerView> {
         let layers = self.config.layers().into_iter().map(|layer| {
             let depth = if self.config.queues_tasks() {
-                self.queues.peek(tally_model::QueueName::Layer(layer))
+                self.queues.last_known_depth(tally_model::QueueName::Layer(layer))
             } else {
                 self.layer_depths[layer]
             };
-            let sets = || self.records.range(SetId::all_of(layer)).map(|(_, record)| record);
+            let sets = || {
+                self.set_records
+                    .range(SetId::all_of(layer))
+                    .map(|(_, record)| record)
+            };
             let count =
                 |wanted: fn(SetState) -> bool| sets().filter(|record| wanted(record.state)).count() as u32;
             LayerView {
@@ -57,19 +60,18 @@ impl World {
 
     /// The set records as they are now.
     pub fn sets(&self) -> impl Iterator<Item = &SetRecord> {
-        self.records.values()
+        self.set_records.values()
     }
 
     /// Every version of every set record, in the order in which they were written.
     pub fn set_history(&self) -> &[SetRecord] {
-        &self.history
+        &self.set_history
     }
 
     /// Accepted requests without an outcome, as the gateway counts them; 0 while the control plane is down.
-    #[deprecated = "pending_requests"]
-    pub fn pending(&self) -> u64 {
+    pub fn pending_requests(&self) -> u64 {
         if self.control.up {
-            self.control.pending()
+            self.control.pending_requests()
         } else {
             0
         }
@@ -77,12 +79,12 @@ impl World {
 
     /// The number of requests in flight.
     pub fn open_requests(&self) -> usize {
-        self.clients.open()
+        self.clients.open_count()
     }
 
     /// Whether clients will send more by themselves.
     pub const fn has_more_requests(&self) -> bool {
-        self.clients.has_more()
+        self.clients.has_scheduled_requests()
     }
 
     /// Whether a user ran out of requests before its time was over.
@@ -103,7 +105,7 @@ impl World {
     /// Takes the answers that belong to no known request. Only meaningful at the end, because an answer may overtake the
     /// acceptance of its request.
     pub fn take_strays(&mut self) -> Vec<Stray> {
-        let early = std::mem::take(&mut self.clients.early).into_iter();
+        let early = std::mem::take(&mut self.clients.unmatched_answers).into_iter();
         let strays = early.flat_map(|(id, received)| {
             let outcomes = received
                 .into_iter()
@@ -137,12 +139,12 @@ impl World {
     pub fn is_quiescent(&self) -> bool {
         // Dead letters may stay in their queue for an operator.
         let is_drained = |queue| {
-            let depth = self.queues.peek(queue);
+            let depth = self.queues.last_known_depth(queue);
             queue == tally_model::QueueName::Dead || depth.visible + depth.in_flight == 0
         };
         self.control.up
-            && !self.clients.has_more()
-            && self.clients.open() == 0
+            && !self.clients.has_scheduled_requests()
+            && self.clients.open_count() == 0
             && self.delayed_messages == 0
             && tally_model::QueueName::ALL.into_iter().all(is_drained)
             && self.layers().iter().all(|view| {
@@ -193,16 +195,16 @@ impl World {
     pub fn check_final_state(&mut self) {
         let layers = self.layers();
         let depth = |queue| {
-            let depth = self.queues.peek(queue);
+            let depth = self.queues.last_known_depth(queue);
             depth.visible + depth.in_flight
         };
         let state = FinalState {
             config: &self.config,
             cluster: self.cluster_id,
-            history: &self.history,
+            set_history: &self.set_history,
             queued: tally_model::QueueName::ALL.map(depth),
             layers: &layers,
-            stored: self.store.list("answer/", usize::MAX).len() as u64,
+            stored_answers: self.store.list("answer/", usize::MAX).len() as u64,
         };
         if let Some(checker) = &mut self.checker {
             checker.on_run_end(self.now, &state);
@@ -214,7 +216,7 @@ impl World {
         let mut usage = self.usage.clone();
         for state in &self.pods {
             if state.alive {
-                let seconds = self.now.since(state.created).as_secs_f64();
+                let seconds = self.now.since(state.created_at).as_secs_f64();
                 usage.pod_seconds += seconds;
                 if let Some(set) = state.represented_set(&self.config) {
                     usage.set_seconds[set.layer] += seconds;

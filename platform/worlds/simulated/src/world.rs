@@ -38,14 +38,11 @@ pub struct Options {
     pub external_scalers: ExternalScalers,
     /// Whether store and queue share one database, as in the embedded store, so that accepting a request takes one
     /// write.
-    #[deprecated = "shares_database"]
-    pub joint: bool,
+    pub shares_database: bool,
     /// How far the wall clock is ahead of the world's time at the beginning, and so how far it can be set back.
-    #[deprecated = "wall_offset"]
-    pub wall: Duration,
+    pub wall_offset: Duration,
     /// Keep one line per event (see [`World::take_lines`]).
-    #[deprecated = "keep_trace_lines"]
-    pub lines: bool,
+    pub keep_trace_lines: bool,
     /// Check all messages and decisions against the invariants; this function computes the correct outcomes.
     pub oracle: Option<Oracle>,
 }
@@ -59,9 +56,9 @@ impl Options {
             seed,
             shadows: Vec::new(),
             external_scalers: ExternalScalers::default(),
-            joint: true,
-            wall: Duration::ZERO,
-            lines: false,
+            shares_database: true,
+            wall_offset: Duration::ZERO,
+            keep_trace_lines: false,
             oracle: None,
         }
     }
@@ -88,8 +85,7 @@ pub struct World {
     pub(crate) shadows: Vec<Scaler>,
     pub(crate) external_scalers: ExternalScalers,
     /// Whether store and queues share one database.
-    #[deprecated = "shares_database"]
-    pub(crate) joint: bool,
+    pub(crate) shares_database: bool,
     pub(crate) rng: ChaCha8Rng,
     /// A separate stream for keys, so that creating one does not shift the other draws.
     key_rng: ChaCha8Rng,
@@ -111,11 +107,9 @@ pub struct World {
     pub(crate) set_index: BTreeMap<SetId, usize>,
     pub(crate) set_pods: Vec<SetPods>,
     /// The current record of each set.
-    #[deprecated = "set_records"]
-    pub(crate) records: BTreeMap<SetId, SetRecord>,
+    pub(crate) set_records: BTreeMap<SetId, SetRecord>,
     /// Every version of every set record.
-    #[deprecated = "set_history"]
-    pub(crate) history: Vec<SetRecord>,
+    pub(crate) set_history: Vec<SetRecord>,
     pub(crate) clients: Clients,
     pub(crate) observations: Vec<Observation>,
     pub(crate) trace: Trace,
@@ -124,22 +118,19 @@ pub struct World {
     pub(crate) internal_error: Option<String>,
     pub(crate) checker: Option<Box<Checker>>,
     /// How far the wall clock is ahead. Processes read it when they start.
-    #[deprecated = "wall_offset"]
-    pub(crate) wall: Duration,
+    pub(crate) wall_offset: Duration,
     pub(crate) held_links: HeldLinks,
     pub(crate) port_faults: PortFaults,
     /// Messages that were sent and are not visible yet.
     pub(crate) delayed_messages: usize,
     /// This and the next two are buffers, kept to reuse their memory.
-    #[deprecated = "role_commands"]
-    pub(crate) commands: Vec<RoleCommand>,
+    pub(crate) role_commands: Vec<RoleCommand>,
     pub(crate) pod_commands: Vec<PodCommand>,
     pub(crate) pod_buffers: CommandBuffers,
     /// The host that all processes share, if they do.
     pub(crate) host: Option<SharedHost>,
     /// From when on each warm spare can be used.
-    #[deprecated = "spares_ready_at"]
-    pub(crate) spares: Vec<Instant>,
+    pub(crate) spares_ready_at: Vec<Instant>,
 }
 
 impl World {
@@ -154,9 +145,9 @@ impl World {
             seed,
             shadows,
             external_scalers,
-            joint,
-            wall,
-            lines,
+            shares_database: joint,
+            wall_offset: wall,
+            keep_trace_lines: lines,
             oracle,
         } = options;
 
@@ -183,7 +174,7 @@ impl World {
             cluster_id,
             shadows,
             external_scalers,
-            joint,
+            shares_database: joint,
             rng,
             key_rng,
             disk: Disk::default(),
@@ -196,8 +187,8 @@ impl World {
             pods: Vec::new(),
             set_index: BTreeMap::new(),
             set_pods: Vec::new(),
-            records: BTreeMap::new(),
-            history: Vec::new(),
+            set_records: BTreeMap::new(),
+            set_history: Vec::new(),
             clients: Clients::default(),
             observations: Vec::new(),
             trace: Trace::new(lines),
@@ -205,15 +196,15 @@ impl World {
             usage: Usage::default(),
             internal_error: None,
             checker: oracle.map(|oracle| Box::new(Checker::new(&checker_config, oracle))),
-            wall,
+            wall_offset: wall,
             held_links: HeldLinks::default(),
             port_faults: PortFaults::default(),
             delayed_messages: 0,
-            commands: Vec::new(),
+            role_commands: Vec::new(),
             pod_commands: Vec::new(),
             pod_buffers: CommandBuffers::default(),
             host: costs.host.map(SharedHost::new),
-            spares: Vec::new(),
+            spares_ready_at: Vec::new(),
         };
 
         world.start_spares();
@@ -237,7 +228,7 @@ impl World {
         while !is_settled(self) {
             if !self.step(until) {
                 let ready = self
-                    .records
+                    .set_records
                     .values()
                     .filter(|record| record.state == SetState::Ready)
                     .count();
@@ -260,7 +251,7 @@ impl World {
 
     /// Runs the next event if it is due by `until`.
     fn step(&mut self, until: Instant) -> bool {
-        let Some((at, event)) = self.event_queue.pop(until) else {
+        let Some((at, event)) = self.event_queue.pop_due(until) else {
             return false;
         };
         self.now = at;
@@ -275,7 +266,7 @@ impl World {
             return;
         }
 
-        self.trace.event(self.now, &event);
+        self.trace.record_event(self.now, &event);
         self.work.events += 1;
         match event {
             WorldEvent::Role(generation, _)
@@ -316,7 +307,7 @@ impl World {
             return;
         }
         if self.control.paused {
-            self.control.held.push(event);
+            self.control.held_events.push(event);
             return;
         }
         match event {
@@ -335,7 +326,7 @@ impl World {
     }
 
     pub(crate) fn observe(&mut self, observation: Observation) {
-        self.trace.observation(&observation);
+        self.trace.record_observation(&observation);
         if let Some(checker) = &mut self.checker {
             checker.on_observation(&observation);
         }
@@ -352,8 +343,7 @@ impl World {
         self.random_u64() & 1 == 0
     }
 
-    #[deprecated = "random_u128"]
-    pub(crate) fn entropy(&mut self) -> u128 {
+    pub(crate) fn random_u128(&mut self) -> u128 {
         self.rng.random()
     }
 

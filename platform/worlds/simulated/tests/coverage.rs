@@ -15,7 +15,7 @@ fn settled() -> World {
         ..PlatformConfig::default()
     };
     let options = Options {
-        wall: AHEAD,
+        wall_offset: AHEAD,
         oracle: Some(|_| Outcome::Value("0".to_owned())),
         ..Options::new(config, 1)
     };
@@ -44,11 +44,11 @@ fn a_clock_is_set_back_if_it_reads_less_than_before() {
     let mut world = settled();
     world.step_control_clock(Duration::from_secs(3));
     assert_eq!(restart_and_count_setbacks(&mut world), [0, 0]);
-    world.set_wall_clock(AHEAD + Duration::from_millis(50_001));
+    world.set_wall_clock_offset(AHEAD + Duration::from_millis(50_001));
     assert_eq!(restart_and_count_setbacks(&mut world), [0, 0]);
-    world.set_wall_clock(AHEAD + Duration::from_secs(50));
+    world.set_wall_clock_offset(AHEAD + Duration::from_secs(50));
     assert_eq!(restart_and_count_setbacks(&mut world), [0, 0]);
-    world.set_wall_clock(AHEAD);
+    world.set_wall_clock_offset(AHEAD);
     let [pods, control] = restart_and_count_setbacks(&mut world);
     assert!(pods > 0 && control == 1, "{pods} {control}");
 }

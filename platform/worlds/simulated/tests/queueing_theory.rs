@@ -52,7 +52,7 @@ fn world(servers: u32, slots: u32, distribution: WorkDistribution, seed: u64) ->
     let costs = Costs {
         hop: nothing,
         client_hop: nothing,
-        local: nothing,
+        in_memory_call: nothing,
         commit: nothing,
         linger: nothing,
         watch: nothing,
@@ -88,8 +88,8 @@ fn sojourn(servers: u32, slots: u32, load: f64, distribution: WorkDistribution, 
     world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: Duration::from_hours(10),
+        closed_loop_end: Duration::ZERO,
+        drain_start: Duration::from_hours(10),
         tag: "truth".to_owned(),
         timeout: Duration::from_secs(1),
     });
@@ -100,7 +100,7 @@ fn sojourn(servers: u32, slots: u32, load: f64, distribution: WorkDistribution, 
     requests.sort_by_key(|request| request.n);
     let times: Vec<f64> = requests[WARMUP..]
         .iter()
-        .map(|request| request.done.unwrap().since(request.intended).as_secs_f64())
+        .map(|request| request.answered_at.unwrap().since(request.due_at).as_secs_f64())
         .collect();
     let size = times.len() / BATCHES;
     let means: Vec<f64> = times

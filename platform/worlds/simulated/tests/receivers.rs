@@ -27,8 +27,8 @@ fn timeline() -> Timeline {
     Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: EVERY * REQUESTS as u32,
+        closed_loop_end: Duration::ZERO,
+        drain_start: EVERY * REQUESTS as u32,
         tag: "test".to_owned(),
         timeout: Duration::from_secs(30),
     }
@@ -65,7 +65,7 @@ fn requests_survive_repeated_receiver_crashes() {
             break;
         }
     }
-    assert!(world.control().1 > 4, "{:?}", world.control());
+    assert!(world.control_status().1 > 4, "{:?}", world.control_status());
     let requests = world.take_finished();
     assert_eq!(requests.len() as u64, REQUESTS);
     for request in requests {

@@ -45,8 +45,8 @@ fn world(config: PlatformConfig, due: Vec<Duration>) -> World {
     world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: last,
+        closed_loop_end: Duration::ZERO,
+        drain_start: last,
         tag: "scaling".to_owned(),
         timeout: Duration::from_mins(1),
     });

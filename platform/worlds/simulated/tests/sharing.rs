@@ -29,7 +29,7 @@ fn world(cpus: Option<u32>, protocol: Protocol) -> World {
     let costs = Costs {
         // Cheaper than on kind, where one CPU could not carry sixty members.
         host: cpus.map(|count| Host {
-            event: Duration::from_micros(100),
+            cpu_per_event: Duration::from_micros(100),
             ..Host::new(count)
         }),
         ..Costs::default()
@@ -59,8 +59,8 @@ fn requests_of(world: &mut World, expression: &'static str) -> Vec<Request> {
     world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: Duration::from_secs(2),
+        closed_loop_end: Duration::ZERO,
+        drain_start: Duration::from_secs(2),
         tag: "sharing".to_owned(),
         timeout: Duration::from_mins(5),
     });
@@ -111,7 +111,7 @@ fn a_saturated_host_is_slower_but_correct() {
             let requests = requests(&mut world(cpus, protocol));
             let times = requests
                 .iter()
-                .filter_map(|request| Some(request.done?.since(request.intended)));
+                .filter_map(|request| Some(request.answered_at?.since(request.due_at)));
             times.sum::<Duration>() / 400
         };
         let (alone, shared) = (mean(None), mean(Some(1)));
@@ -153,11 +153,10 @@ fn one_pod_start_halves_the_throughput_of_a_busy_host() {
             world.kill("mul-1-worker-0").unwrap();
         }
         let requests = requests_of(&mut world, "7+8");
-        let until =
-            requests.iter().map(|request| request.intended).min().unwrap() + Duration::from_millis(400);
+        let until = requests.iter().map(|request| request.due_at).min().unwrap() + Duration::from_millis(400);
         requests
             .iter()
-            .filter(|request| request.done.is_some_and(|done| done < until))
+            .filter(|request| request.answered_at.is_some_and(|done| done < until))
             .count()
     };
     let (calm, starting) = (answered_early(false), answered_early(true));

@@ -37,8 +37,8 @@ fn timeline(requests: u64, every: Duration) -> Timeline {
     Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: every * requests as u32,
+        closed_loop_end: Duration::ZERO,
+        drain_start: every * requests as u32,
         tag: "test".to_owned(),
         timeout: Duration::from_secs(30),
     }
@@ -112,7 +112,7 @@ fn every_protocol_answers_everything() {
         let (_, requests) = simulated(protocol, 1, |_, _| {});
         let slow = requests
             .iter()
-            .map(|request| request.done.unwrap().since(request.intended))
+            .map(|request| request.answered_at.unwrap().since(request.due_at))
             .max()
             .unwrap();
         assert!(slow < Duration::from_secs(1), "{protocol}: {slow:?}");
@@ -124,7 +124,7 @@ fn every_protocol_answers_everything() {
 #[test]
 fn equal_seeds_give_equal_traces() {
     for protocol in PROTOCOLS {
-        let add_jitter = |world: &mut World, _| world.link().conditions.jitter = Duration::from_millis(2);
+        let add_jitter = |world: &mut World, _| world.link_mut().conditions.jitter = Duration::from_millis(2);
         let hash = |seed| simulated(protocol, seed, add_jitter).0.trace_hash();
         assert_eq!(hash(7), hash(7), "{protocol}");
         assert_ne!(hash(7), hash(8), "{protocol}");
@@ -162,7 +162,7 @@ fn a_killed_control_plane_loses_nothing() {
                 world.kill_control();
             }
         });
-        assert_eq!(world.control(), (true, 2));
+        assert_eq!(world.control_status(), (true, 2));
         assert!(requests.iter().any(|request| request.attempts > 1), "{protocol}");
     }
 }
@@ -176,12 +176,12 @@ fn whole_expression_dispatch_survives_crashes() {
         ..config(Protocol::None)
     };
     let (mut world, requests) = simulated_on(whole, 12, |world, tick| match tick {
-        0 => world.link().conditions.jitter = Duration::from_millis(2),
+        0 => world.link_mut().conditions.jitter = Duration::from_millis(2),
         3 => world.kill("mul-1-worker-0").unwrap(),
         6 | 13 => world.kill_control(),
         _ => {}
     });
-    assert_eq!(world.control(), (true, 2));
+    assert_eq!(world.control_status(), (true, 2));
     assert!(
         world
             .take_observations()
@@ -314,7 +314,11 @@ fn longest_gap(config: PlatformConfig, after: u8, kill: bool) -> Duration {
     }
     world.advance(Duration::from_secs(30));
     assert_eq!(world.violation(), None);
-    let mut done: Vec<Instant> = world.take_finished().iter().filter_map(|r| r.done).collect();
+    let mut done: Vec<Instant> = world
+        .take_finished()
+        .iter()
+        .filter_map(|r| r.answered_at)
+        .collect();
     assert_eq!(done.len(), 400, "everything is answered");
     done.sort_unstable();
     let gaps = done.windows(2).map(|pair| pair[1].since(pair[0]));
@@ -394,12 +398,12 @@ fn users_without_requests_are_reported() {
         });
         let users = Users {
             users: 2,
-            think: Duration::from_millis(10),
+            think_time: Duration::from_millis(10),
             requests: Box::new(requested),
         };
         world.submit_timeline(Timeline {
             users: vec![users],
-            closed_end: Duration::from_secs(1),
+            closed_loop_end: Duration::from_secs(1),
             ..timeline(0, Duration::ZERO)
         });
         world.advance(Duration::from_secs(2));
@@ -431,7 +435,7 @@ fn direct_with(fault: impl Fn(&mut World)) -> (Duration, Vec<String>) {
 
     let waits = requests
         .iter()
-        .map(|request| request.done.unwrap().since(request.intended));
+        .map(|request| request.answered_at.unwrap().since(request.due_at));
     let raised = world
         .take_observations()
         .into_iter()

@@ -46,7 +46,7 @@ fn processes_of(id: &str) -> Vec<Process> {
         .filter_map(Process::read)
         .filter(Process::is_alive)
         .collect();
-    found.sort_by_key(|process| (process.started, process.id));
+    found.sort_by_key(|process| (process.start_ticks, process.id));
     found
 }
 

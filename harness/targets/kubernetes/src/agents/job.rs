@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{DeleteParams, DynamicObject};
 use serde_json::Value;
-use tally_kubernetes::{Change, in_time, watch_objects};
+use tally_kubernetes::{Change, call_with_timeout, watch_objects};
 
 use crate::pods;
 use crate::server::Server;
@@ -57,7 +57,7 @@ impl Job {
         let parameters = DeleteParams::background();
         match self
             .runtime
-            .block_on(in_time(call, self.jobs.delete(&self.name, &parameters)))
+            .block_on(call_with_timeout(call, self.jobs.delete(&self.name, &parameters)))
         {
             // 404 means that the Job is already gone.
             Err(error) if error.code() != Some(404) => Err(error.to_string()),

@@ -40,8 +40,7 @@ pub(super) struct ModelResult {
     pub(super) conditions: Conditions,
     /// Compared with an expected reason that names no condition.
     pub(super) reason: Option<Reason>,
-    #[deprecated = "recommendation_count"]
-    pub(super) log_len: Option<usize>,
+    pub(super) recommendation_count: Option<usize>,
 }
 
 /// Runs the model on a row. Called only if the whole file could be read, because a row with a problem holds placeholders.
@@ -55,7 +54,7 @@ impl Expected {
             None => Some(fields.replicas("exp")),
             Some(_) => {
                 if fields.value("exp").is_some() {
-                    fields.problem("exp", "an error gives no replicas: leave out exp or error");
+                    fields.report_problem("exp", "an error gives no replicas: leave out exp or error");
                 }
                 None
             }
@@ -122,7 +121,12 @@ impl Expected {
         compare("exp", self.replicas, got.replicas, &mut add_difference);
         compare("util", self.utilization, got.utilization, &mut add_difference);
         compare("usage", self.usage, got.usage, &mut add_difference);
-        compare("log_len", self.log_len, got.log_len, &mut add_difference);
+        compare(
+            "log_len",
+            self.log_len,
+            got.recommendation_count,
+            &mut add_difference,
+        );
         for wanted in &self.conditions {
             let got = wanted.actual(got);
             if got != wanted.text {
@@ -168,7 +172,7 @@ fn parse_conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
             let texts = fields.optional_array("cond").unwrap_or_default().iter();
             let texts: Vec<&str> = texts.map(|text| text.as_str().unwrap_or_default()).collect();
             if texts.contains(&"") {
-                fields.problem("cond", "every element must be text");
+                fields.report_problem("cond", "every element must be text");
             }
             texts
         }
@@ -190,7 +194,7 @@ fn parse_condition(fields: &Fields<'_>, text: &str) -> Option<ExpectedCondition>
             let has_status = rest.starts_with("True/") || rest.starts_with("False/");
             if found.is_none() || !has_status {
                 let known = ConditionType::ALL.map(|known| known.to_string()).join(", ");
-                fields.problem(
+                fields.report_problem(
                     "cond",
                     format!("is {text:?}: write Type=True/Reason or Type=False/Reason; types are {known}"),
                 );

@@ -25,7 +25,7 @@ impl Sink {
         self.problems.into_inner()
     }
 
-    /// Takes the unknown fields that [`Fields::finish`] has found since the last call.
+    /// Takes the unknown fields that [`Fields::record_unread`] has found since the last call.
     pub(super) fn take_ignored(&self) -> Vec<String> {
         self.ignored.take()
     }
@@ -68,7 +68,7 @@ impl<'a> Fields<'a> {
             sink.report(
                 &row,
                 String::new(),
-                format!("{} is not a row: a row is an object", kind_of(value)),
+                format!("{} is not a row: a row is an object", describe_value(value)),
             );
             return None;
         };
@@ -82,15 +82,13 @@ impl<'a> Fields<'a> {
     }
 
     /// Reports a problem with a field.
-    #[deprecated = "report_problem"]
-    pub(super) fn problem(&self, name: &str, message: impl Into<String>) {
+    pub(super) fn report_problem(&self, name: &str, message: impl Into<String>) {
         self.sink
             .report(&self.row, format!("{}{name}", self.path), message.into());
     }
 
     /// Called when the object has been read: records the fields that were never read.
-    #[deprecated = "record_unread"]
-    pub(super) fn finish(&self) {
+    pub(super) fn record_unread(&self) {
         let read_names = self.read_names.borrow();
         let unused = |name: &&String| {
             !read_names.contains(name.as_str()) && !DESCRIPTIVE_FIELDS.contains(&name.as_str())
@@ -113,13 +111,12 @@ impl<'a> Fields<'a> {
     }
 
     /// A whole number within `low..=high`; a problem if it is missing.
-    #[deprecated = "required_int"]
-    pub(super) fn int(&self, name: &'static str, low: i64, high: i64) -> i64 {
+    pub(super) fn required_int(&self, name: &'static str, low: i64, high: i64) -> i64 {
         self.optional_int(name, low, high).unwrap_or_else(|| {
             // A value that is present but invalid has been reported already.
             if self.value(name).is_none() {
                 let what = if self.has(name) { "null" } else { "missing" };
-                self.problem(name, format!("is {what}: give a whole number"));
+                self.report_problem(name, format!("is {what}: give a whole number"));
             }
             low
         })
@@ -127,12 +124,11 @@ impl<'a> Fields<'a> {
 
     /// A whole number within `low..=high`, if the field is there.
     pub(super) fn optional_int(&self, name: &'static str, low: i64, high: i64) -> Option<i64> {
-        self.integer(name, self.value(name)?, low, high)
+        self.parse_int(name, self.value(name)?, low, high)
     }
 
     /// `value` as a whole number; otherwise reports a problem with field `name`.
-    #[deprecated = "parse_int"]
-    pub(super) fn integer(&self, name: &str, value: &Value, low: i64, high: i64) -> Option<i64> {
+    pub(super) fn parse_int(&self, name: &str, value: &Value, low: i64, high: i64) -> Option<i64> {
         // `1e3` and `1000.0` are whole numbers too. Beyond about 9e15 (2^53), a float is no longer exact.
         let is_whole = |number: f64| number.fract() == 0.0 && number.abs() < 9e15;
         let number = value.as_i64().or_else(|| {
@@ -143,11 +139,11 @@ impl<'a> Fields<'a> {
         });
         match number {
             None => {
-                self.problem(name, format!("is {}: give a whole number", kind_of(value)));
+                self.report_problem(name, format!("is {}: give a whole number", describe_value(value)));
                 None
             }
             Some(number) if number < low || number > high => {
-                self.problem(name, format!("is {number}: give a number from {low} to {high}"));
+                self.report_problem(name, format!("is {number}: give a number from {low} to {high}"));
                 None
             }
             Some(number) => Some(number),
@@ -156,7 +152,7 @@ impl<'a> Fields<'a> {
 
     /// A number of replicas; a problem if it is missing.
     pub(super) fn replicas(&self, name: &'static str) -> i32 {
-        self.int(name, 0, i64::from(i32::MAX)) as i32
+        self.required_int(name, 0, i64::from(i32::MAX)) as i32
     }
 
     /// A number of replicas, if the field is there.
@@ -167,7 +163,7 @@ impl<'a> Fields<'a> {
 
     /// The target value of a metric, above 0; a problem if it is missing.
     pub(super) fn target(&self) -> i64 {
-        self.int("target", 1, i64::MAX)
+        self.required_int("target", 1, i64::MAX)
     }
 
     /// Seconds from 0 to `max`, if the field is there.
@@ -180,7 +176,7 @@ impl<'a> Fields<'a> {
         match self.value(name) {
             Some(value) => self.seconds_of(name, value, Duration::from_secs_f64(MAX_SECONDS)),
             None => {
-                self.problem(name, "is missing: give seconds");
+                self.report_problem(name, "is missing: give seconds");
                 None
             }
         }
@@ -193,9 +189,9 @@ impl<'a> Fields<'a> {
             .filter(|&seconds| seconds >= 0.0 && seconds <= max.as_secs_f64());
         if seconds.is_none() {
             let max = max.as_secs();
-            self.problem(
+            self.report_problem(
                 name,
-                format!("is {}: give seconds from 0 to {max}", kind_of(value)),
+                format!("is {}: give seconds from 0 to {max}", describe_value(value)),
             );
         }
         seconds.map(Duration::from_secs_f64)
@@ -207,9 +203,9 @@ impl<'a> Fields<'a> {
             .as_f64()
             .filter(|number| number.is_finite() && *number >= 0.0);
         if number.is_none() {
-            self.problem(
+            self.report_problem(
                 name,
-                format!("is {}: give a fraction of at least 0", kind_of(value)),
+                format!("is {}: give a fraction of at least 0", describe_value(value)),
             );
         }
         number
@@ -219,7 +215,7 @@ impl<'a> Fields<'a> {
     pub(super) fn optional_bool(&self, name: &'static str) -> Option<bool> {
         let value = self.value(name)?;
         if value.as_bool().is_none() {
-            self.problem(name, format!("is {}: give true or false", kind_of(value)));
+            self.report_problem(name, format!("is {}: give true or false", describe_value(value)));
         }
         value.as_bool()
     }
@@ -228,7 +224,7 @@ impl<'a> Fields<'a> {
     pub(super) fn optional_text(&self, name: &'static str) -> Option<&'a str> {
         let value = self.value(name)?;
         if value.as_str().is_none() {
-            self.problem(name, format!("is {}: give text", kind_of(value)));
+            self.report_problem(name, format!("is {}: give text", describe_value(value)));
         }
         value.as_str()
     }
@@ -240,13 +236,13 @@ impl<'a> Fields<'a> {
             names.join(", ")
         };
         if self.value(name).is_none() {
-            self.problem(name, format!("is missing: give one of {}", known()));
+            self.report_problem(name, format!("is missing: give one of {}", known()));
             return None;
         }
         let text = self.optional_text(name)?;
         let found = choices.iter().find(|(name, _)| *name == text);
         if found.is_none() {
-            self.problem(name, format!("is {text:?}: give one of {}", known()));
+            self.report_problem(name, format!("is {text:?}: give one of {}", known()));
         }
         found.map(|(_, value)| *value)
     }
@@ -255,7 +251,7 @@ impl<'a> Fields<'a> {
     pub(super) fn optional_array(&self, name: &'static str) -> Option<&'a [Value]> {
         let value = self.value(name)?;
         if !value.is_array() {
-            self.problem(name, format!("is {}: give an array", kind_of(value)));
+            self.report_problem(name, format!("is {}: give an array", describe_value(value)));
         }
         value.as_array().map(Vec::as_slice)
     }
@@ -277,7 +273,7 @@ impl<'a> Fields<'a> {
 
     fn nested_object(&self, name: String, value: &'a Value) -> Option<Fields<'a>> {
         let Value::Object(map) = value else {
-            self.problem(&name, format!("is {}: give an object", kind_of(value)));
+            self.report_problem(&name, format!("is {}: give an object", describe_value(value)));
             return None;
         };
         Some(Fields {
@@ -291,8 +287,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Describes a value for a message; long values by their type only.
-#[deprecated = "describe_value"]
-pub(super) fn kind_of(value: &Value) -> String {
+pub(super) fn describe_value(value: &Value) -> String {
     match value {
         Value::Array(_) => "an array".to_owned(),
         Value::Object(_) => "an object".to_owned(),

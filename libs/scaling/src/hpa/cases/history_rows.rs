@@ -9,7 +9,7 @@ use serde_json::Value;
 use tally_base::Instant;
 
 use super::compare::{Evaluation, ModelResult};
-use super::fields::{Fields, kind_of};
+use super::fields::{Fields, describe_value};
 use crate::hpa::{
     Behavior, Change, Compat, Event, History, Reason, Recommendation, ScalingPolicy, ScalingRules, Select,
     Spec, rate, stabilize,
@@ -100,7 +100,7 @@ fn stabilization_result(
     ModelResult {
         replicas: Some(stabilized),
         reason: Some(reason),
-        log_len: Some(history.recommended().len()),
+        recommendation_count: Some(history.recommended().len()),
         ..ModelResult::default()
     }
 }
@@ -112,7 +112,7 @@ pub(super) fn parse_bounds(fields: &Fields<'_>) -> (i32, i32) {
         fields.replicas("max"),
     );
     if fields.value("max").is_some() && max < min {
-        fields.problem("max", format!("is {max}, below min, which is {min}"));
+        fields.report_problem("max", format!("is {max}, below min, which is {min}"));
     }
     (min, max)
 }
@@ -121,8 +121,8 @@ pub(super) fn parse_bounds(fields: &Fields<'_>) -> (i32, i32) {
 pub(super) fn parse_history(fields: &Fields<'_>, recommendations: Option<Vec<Recommendation>>) -> History {
     History {
         recommendations,
-        ups: parse_events(fields, "up_events"),
-        downs: parse_events(fields, "down_events"),
+        scale_ups: parse_events(fields, "up_events"),
+        scale_downs: parse_events(fields, "down_events"),
     }
 }
 
@@ -135,7 +135,7 @@ fn parse_events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
             at: now() - event.age("age"),
             outdated: event.optional_bool("outdated").unwrap_or(false),
         };
-        event.finish();
+        event.record_unread();
         parsed
     };
     events.iter().map(read).collect()
@@ -150,7 +150,7 @@ pub(super) fn parse_recommendations(fields: &Fields<'_>) -> Option<Vec<Recommend
             replicas: entry.replicas("n"),
             at: now() - entry.age("age"),
         };
-        entry.finish();
+        entry.record_unread();
         parsed
     };
     Some(entries.iter().map(read).collect())
@@ -158,7 +158,7 @@ pub(super) fn parse_recommendations(fields: &Fields<'_>) -> Option<Vec<Recommend
 
 /// Parses `pre`: the replicas that the metrics asked for, before stabilisation and limits.
 fn parse_proposal(fields: &Fields<'_>) -> i32 {
-    fields.int("pre", i64::from(i32::MIN), i64::from(i32::MAX)) as i32
+    fields.required_int("pre", i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }
 
 /// `up` and `down`, each with the defaults for what it leaves out.
@@ -168,8 +168,8 @@ pub(super) fn parse_behavior(fields: &Fields<'_>, window: Duration) -> Behavior 
         Some(inner) => parse_scaling_rules(&inner, defaults),
     };
     Behavior {
-        up: direction("up", ScalingRules::up()),
-        down: direction("down", ScalingRules::down(window)),
+        up: direction("up", ScalingRules::default_up()),
+        down: direction("down", ScalingRules::default_down(window)),
     }
 }
 
@@ -194,7 +194,7 @@ fn parse_scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingR
     rules.tolerance = fields
         .value("tolerance")
         .and_then(|value| fields.fraction("tolerance", value));
-    fields.finish();
+    fields.record_unread();
     rules
 }
 
@@ -202,25 +202,25 @@ fn parse_scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingR
 fn parse_policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPolicy> {
     let at = format!("policies[{index}]");
     let Some([kind, amount, period]) = value.as_array().map(Vec::as_slice) else {
-        fields.problem(
+        fields.report_problem(
             &at,
             format!(
                 "is {}: write [\"Pods\", 4, 15], type, value, seconds",
-                kind_of(value)
+                describe_value(value)
             ),
         );
         return None;
     };
-    let amount = fields.integer(&format!("{at}[1]"), amount, 1, i64::from(i32::MAX));
+    let amount = fields.parse_int(&format!("{at}[1]"), amount, 1, i64::from(i32::MAX));
     let max_period = ScalingRules::MAX_PERIOD.as_secs() as i64;
-    let period = fields.integer(&format!("{at}[2]"), period, 1, max_period);
+    let period = fields.parse_int(&format!("{at}[2]"), period, 1, max_period);
     let change_of = match kind.as_str() {
         Some("Pods") => Change::Pods,
         Some("Percent") => Change::Percent,
         _ => {
-            fields.problem(
+            fields.report_problem(
                 &format!("{at}[0]"),
-                format!("is {}: give Pods or Percent", kind_of(kind)),
+                format!("is {}: give Pods or Percent", describe_value(kind)),
             );
             return None;
         }

@@ -62,7 +62,7 @@ pub(super) fn parse_metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Co
 pub(super) fn parse_scale(fields: &Fields<'_>, current: i32) -> Scale {
     let status = fields.optional_replicas("status").unwrap_or(current);
     Scale {
-        status,
+        existing: status,
         ready: fields.optional_replicas("ready").unwrap_or(status),
         ..Scale::settled(current)
     }
@@ -77,7 +77,7 @@ pub(super) fn parse_tolerance(fields: &Fields<'_>) -> Tolerance {
             up: fields.fraction("tol[1]", up).unwrap_or_default(),
         },
         Some(other) => {
-            fields.problem(
+            fields.report_problem(
                 "tol",
                 format!("has {} elements: give two, down and up", other.len()),
             );
@@ -90,16 +90,16 @@ pub(super) fn parse_tolerance(fields: &Fields<'_>) -> Tolerance {
 pub(super) fn parse_metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Metric> {
     let kind = fields.choice("kind", KINDS)?;
     let metric = parse_metric_of_kind(fields, kind);
-    scale.status = fields.optional_replicas("status").unwrap_or(scale.status);
+    scale.existing = fields.optional_replicas("status").unwrap_or(scale.existing);
     scale.ready = fields.optional_replicas("ready").unwrap_or(scale.ready);
-    fields.finish();
+    fields.record_unread();
     Some(metric)
 }
 
 fn parse_metric_of_kind(fields: &Fields<'_>, kind: MetricKind) -> Metric {
     let target = match kind {
         // These targets are percentages, which have 32 bits.
-        MetricKind::Resource | MetricKind::Container => fields.int("target", 1, i64::from(i32::MAX)),
+        MetricKind::Resource | MetricKind::Container => fields.required_int("target", 1, i64::from(i32::MAX)),
         _ => fields.target(),
     };
     let percent = PodTarget::Utilization(target as i32);
@@ -149,7 +149,7 @@ fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
         // The field is present, but null.
         None if fields.has("total") => Err("no metrics returned".to_owned()),
         None => {
-            fields.problem(
+            fields.report_problem(
                 "total",
                 "is missing: give a number, or null if nothing could be read",
             );
@@ -157,11 +157,12 @@ fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
         }
         Some(Value::Array(series)) => {
             let series = series.iter().enumerate();
-            let read = |(index, value)| fields.integer(&format!("total[{index}]"), value, i64::MIN, i64::MAX);
+            let read =
+                |(index, value)| fields.parse_int(&format!("total[{index}]"), value, i64::MIN, i64::MAX);
             Ok(series.filter_map(read).collect())
         }
         Some(value) => Ok(fields
-            .integer("total", value, i64::MIN, i64::MAX)
+            .parse_int("total", value, i64::MIN, i64::MAX)
             .into_iter()
             .collect()),
     }
@@ -171,7 +172,7 @@ fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
 fn parse_pods(fields: &Fields<'_>) -> PodReading {
     let pods = fields.optional_objects("pods").unwrap_or_else(|| {
         if fields.value("pods").is_none() {
-            fields.problem("pods", "is missing: give an array of pods");
+            fields.report_problem("pods", "is missing: give an array of pods");
         }
         Vec::new()
     });
@@ -181,10 +182,10 @@ fn parse_pods(fields: &Fields<'_>) -> PodReading {
         .iter()
         .enumerate();
     let parse_sample =
-        |(index, value)| fields.integer(&format!("extra_metrics[{index}]"), value, i64::MIN, i64::MAX);
+        |(index, value)| fields.parse_int(&format!("extra_metrics[{index}]"), value, i64::MIN, i64::MAX);
     PodReading {
         pods: pods.iter().map(parse_pod).collect(),
-        superfluous: extra.filter_map(parse_sample).collect(),
+        unmatched_samples: extra.filter_map(parse_sample).collect(),
     }
 }
 
@@ -199,13 +200,13 @@ fn parse_pod(fields: &Fields<'_>) -> PodSample {
     let state = fields.choice("st", STATES);
     let usage = fields.optional_int("v", i64::MIN, i64::MAX);
     if state == Some(PodState::Counted) && fields.value("v").is_none() {
-        fields.problem("v", "a pod that is ok has a value; without one it is missing");
+        fields.report_problem("v", "a pod that is ok has a value; without one it is missing");
     }
     let pod = PodSample {
         state: state.unwrap_or(PodState::Ignored),
         usage,
         request: fields.optional_int("req", 0, i64::MAX),
     };
-    fields.finish();
+    fields.record_unread();
     pod
 }

@@ -9,7 +9,7 @@ use super::compare::{Evaluation, ModelResult};
 use super::fields::Fields;
 use super::history_rows::{now, parse_behavior, parse_bounds, parse_history, parse_recommendations};
 use super::metric_rows::{parse_metric, parse_scale, parse_tolerance};
-use crate::hpa::{Compat, ConditionType, Metric, Reason, Scale, Spec, State, reconcile, written};
+use crate::hpa::{Compat, ConditionType, Metric, Reason, Scale, Spec, State, reconcile, record_scale_write};
 
 /// `kind = "reconcile"`.
 pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
@@ -24,11 +24,11 @@ pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evalua
 
     spec.behavior = fields.optional_object("behavior").map(|behavior_fields| {
         let behavior = parse_behavior(&behavior_fields, spec.downscale_stabilization);
-        behavior_fields.finish();
+        behavior_fields.record_unread();
         behavior
     });
     for problem in spec.behavior.iter().flat_map(|behavior| behavior.problems()) {
-        fields.problem("behavior", problem);
+        fields.report_problem("behavior", problem);
     }
 
     let mut state = State {
@@ -48,7 +48,7 @@ pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evalua
             return ModelResult::default();
         };
         let write_succeeded = true;
-        written(&spec, &mut state, now(), &outcome, write_succeeded);
+        record_scale_write(&spec, &mut state, now(), &outcome, write_succeeded);
         let limited = state.conditions.get(ConditionType::ScalingLimited);
         ModelResult {
             replicas: Some(outcome.desired),

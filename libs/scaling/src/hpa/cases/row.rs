@@ -72,7 +72,7 @@ fn parse_compat(fields: &Fields<'_>) -> Compat {
         return Compat::default();
     };
     Compat::parse(text).unwrap_or_else(|| {
-        fields.problem("compat", format!("is {text:?}: known are {}", Compat::NAMES));
+        fields.report_problem("compat", format!("is {text:?}: known are {}", Compat::NAMES));
         Compat::default()
     })
 }

@@ -43,7 +43,7 @@ pub(super) fn propose(
         })
         .collect();
     let counted_pods = samples.len();
-    for &usage in &reading.superfluous {
+    for &usage in &reading.unmatched_samples {
         samples.push(Sample { usage, request: None });
     }
     if samples.is_empty() {
@@ -55,7 +55,10 @@ pub(super) fn propose(
     // Pods without a usable sample could change the result. If there are any, cautious values are assumed for them.
     let scales_up_with_unready_pods = count(PodState::Unready) > 0 && measured.ratio > 1.0;
     let replicas = if !scales_up_with_unready_pods && count(PodState::Missing) == 0 {
-        if calculation.tolerance.within(measured.ratio, calculation.compat) {
+        if calculation
+            .tolerance
+            .tolerates(measured.ratio, calculation.compat)
+        {
             current
         } else {
             scale_by(measured.ratio, counted_pods)
@@ -75,7 +78,7 @@ pub(super) fn propose(
 /// Rejects an unusable reading before anything is computed.
 fn check_reading(target: PodTarget, reading: &PodReading) -> Result<(), String> {
     let has_samples = reading.pods.iter().any(|pod| pod.sample().is_some());
-    if !has_samples && reading.superfluous.is_empty() {
+    if !has_samples && reading.unmatched_samples.is_empty() {
         return Err("unable to get metrics: no metrics returned from the metrics API".to_owned());
     }
     if reading.pods.is_empty() {
@@ -98,13 +101,13 @@ fn conservative_replicas(
 ) -> Result<i32, String> {
     let ratio = target.measure(samples)?.ratio;
     let reversed = (measured_ratio < 1.0 && ratio > 1.0) || (measured_ratio > 1.0 && ratio < 1.0);
-    if reversed || calculation.tolerance.within(ratio, calculation.compat) {
+    if reversed || calculation.tolerance.tolerates(ratio, calculation.compat) {
         return Ok(current);
     }
     let replicas = scale_by(ratio, samples.len());
     // This can happen when the number of samples differs from `current`, as in a rolling update.
     let contradicts_ratio = (ratio < 1.0 && replicas > current) || (ratio > 1.0 && replicas < current);
-    if contradicts_ratio && calculation.compat.guards_direction() {
+    if contradicts_ratio && calculation.compat.prevents_direction_reversal() {
         return Ok(current);
     }
     Ok(replicas)

@@ -28,12 +28,12 @@ pub(super) fn propose(
 /// there is nothing to multiply: that is an error, which leaves the size as it is.
 fn by_value(target: i64, usage: i64, scale: &Scale, calculation: &Calculation) -> Result<Proposal, String> {
     let ratio = usage as f64 / target as f64;
-    let replicas = if scale.spec == 0 {
+    let replicas = if scale.requested == 0 {
         // When scaling from zero, there are no replicas to multiply by.
         ratio.ceil() as i32
-    } else if calculation.tolerance.within(ratio, calculation.compat) {
-        scale.spec
-    } else if scale.status == 0 {
+    } else if calculation.tolerance.tolerates(ratio, calculation.compat) {
+        scale.requested
+    } else if scale.existing == 0 {
         let reason = "no pods returned by selector while calculating replica count";
         return Err(format!("unable to calculate ready pods: {reason}"));
     } else {
@@ -48,10 +48,10 @@ fn by_value(target: i64, usage: i64, scale: &Scale, calculation: &Calculation) -
 
 /// Enough replicas that each has at most the target. Without replicas the ratio is infinite, or NaN if the usage is zero.
 fn by_average(target: i64, usage: i64, scale: &Scale, calculation: &Calculation) -> Proposal {
-    let existing = f64::from(scale.status);
+    let existing = f64::from(scale.existing);
     let ratio = usage as f64 / (target as f64 * existing);
-    let replicas = if calculation.tolerance.within(ratio, calculation.compat) {
-        scale.status
+    let replicas = if calculation.tolerance.tolerates(ratio, calculation.compat) {
+        scale.existing
     } else {
         (usage as f64 / target as f64).ceil() as i32
     };

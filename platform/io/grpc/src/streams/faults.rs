@@ -56,8 +56,7 @@ impl FaultInjector {
     }
 
     /// Returns the message if it passes now. Otherwise it is dropped or delayed.
-    #[deprecated = "apply_faults"]
-    pub(crate) fn pass(&self, message: Message) -> Option<Message> {
+    pub(crate) fn apply_faults(&self, message: Message) -> Option<Message> {
         let now = self.now();
         self.with_state(|state| {
             let copy_delays = state.copy_delays(message.inbound, message.peer, now);
@@ -82,7 +81,7 @@ impl FaultInjector {
         let mut event_queue = EventQueue::new();
         loop {
             let due = event_queue
-                .next()
+                .next_due()
                 .map(|at| injector.started + at.since(Instant::ZERO));
             let next_due = async {
                 match due {
@@ -96,7 +95,7 @@ impl FaultInjector {
                 () = next_due => {}
             }
 
-            while let Some((_, message)) = event_queue.pop(injector.now()) {
+            while let Some((_, message)) = event_queue.pop_due(injector.now()) {
                 if !message.inbound {
                     shared.send_to_peer(message);
                 } else if !shared.forward(message).await {
@@ -113,7 +112,7 @@ impl State {
     /// The delay of each copy of a message that arrives: no copy if it is lost, several if it is duplicated.
     fn copy_delays(&mut self, inbound: bool, peer: NodeId, now: Instant) -> Vec<Duration> {
         let Self { faults, random, .. } = self;
-        faults.pass(inbound, peer, now, &mut || random.next_u64())
+        faults.delays_of_copies(inbound, peer, now, &mut || random.next_u64())
     }
 }
 

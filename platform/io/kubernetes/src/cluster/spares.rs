@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod as KubePod;
 use kube::ResourceExt;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::json;
-use tally_kubernetes::{Error, in_time, watch_objects};
+use tally_kubernetes::{Error, call_with_timeout, watch_objects};
 use tally_model::{Pod, PodPhase, PodSpec, Scaling};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -71,7 +71,7 @@ impl Kubernetes {
             }
         }
         for _ in 0..missing {
-            let spare = self.settings.template.spare(self.owner().await?);
+            let spare = self.settings.template.spare_pod(self.owner().await?);
             self.create("pod", SPARE, &spare).await?;
         }
         Ok(())
@@ -79,13 +79,15 @@ impl Kubernetes {
 
     async fn list_matching(&self, labels: &str) -> Result<Vec<KubePod>, Error> {
         let (api, params) = (self.api::<KubePod>(), ListParams::default().labels(labels));
-        Ok(in_time("list spares".into(), api.list(&params)).await?.items)
+        Ok(call_with_timeout("list spares".into(), api.list(&params))
+            .await?
+            .items)
     }
 
     /// Finds the pod of the member `name`: the pod of that name, or else the former spare that became this member.
     pub(super) async fn find_member(&self, name: &str) -> Result<MemberLookup, Error> {
         let api = self.api::<KubePod>();
-        let get = in_time(format!("get pod {name}"), api.get_opt(name));
+        let get = call_with_timeout(format!("get pod {name}"), api.get_opt(name));
         let (named, spares) = futures::future::try_join(get, self.list_matching(STARTED_AS_SPARE)).await?;
         let is_member =
             |pod: &&KubePod| read_pod(pod, self.settings.port).is_some_and(|pod| pod.name == name);
@@ -124,7 +126,7 @@ impl Kubernetes {
                 "labels": labels_of(spec),
                 "annotations": { NODE: spec.node.to_string() },
             }}));
-            match in_time(format!("claim spare {name}"), api.patch(&name, &params, &patch)).await {
+            match call_with_timeout(format!("claim spare {name}"), api.patch(&name, &params, &patch)).await {
                 Ok(pod) => return Ok(read_pod(&pod, self.settings.port)),
                 // Patching is forbidden, the spare is gone, or it has changed, e.g. because another repair took it.
                 Err(error) if matches!(error.code(), Some(403 | 404 | 409)) => {
@@ -138,8 +140,7 @@ impl Kubernetes {
 
     /// Deletes the pod of a member: after a delay if its process has exited, and otherwise at once, because a hung or Byzantine
     /// process could still disturb its set.
-    #[deprecated = "delete_member_pod"]
-    pub(super) async fn retire(&self, name: &str) -> Result<(), Error> {
+    pub(super) async fn delete_member_pod(&self, name: &str) -> Result<(), Error> {
         let Some(pod) = self.find_member(name).await?.pod else {
             return Ok(());
         };

@@ -29,8 +29,8 @@ impl Service {
         Self {
             coalescer: Coalescer::new(Pacing {
                 interval: INTERVAL,
-                full: 10,
-                is_awaited,
+                full_batch: 10,
+                delays_a_client: is_awaited,
             }),
             calls: Arc::default(),
         }

@@ -91,7 +91,7 @@ fn schedule(store: &Embedded, stop: CancellationToken) -> oneshot::Receiver<()> 
     let ports = Ports {
         queue: Arc::new(store.clone()),
         metadata: Arc::new(store.clone()),
-        joint: None,
+        atomic_put_send: None,
         cluster: Arc::new(NoCluster),
     };
     let runner = PortRunner::new(

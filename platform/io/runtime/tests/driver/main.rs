@@ -113,7 +113,7 @@ impl Fixture {
         let ports = Ports {
             queue: Arc::clone(&memory),
             metadata: Arc::clone(&memory),
-            joint: None,
+            atomic_put_send: None,
             cluster: Arc::new(NoCluster),
         };
         let (sender, events) = inbox();

@@ -9,10 +9,10 @@ use tally_model::{Delivery, Receipt};
 use tokio::time::Instant;
 
 use super::sending::{Draft, Validated};
-use crate::attributes::unknown;
+use crate::attributes::unknown_attribute;
 use crate::batch::{Batch, Results};
 use crate::digest;
-use crate::envelope::{Attribute, Envelope, now};
+use crate::envelope::{Attribute, Envelope, unix_millis};
 use crate::fault::{ErrorKind, SqsError};
 use crate::input::{LenientInt, check_range};
 use crate::registry::{ACCOUNT, Entry};
@@ -56,7 +56,7 @@ pub(crate) struct Sent {
 }
 
 pub(crate) async fn send_one(call: Call<'_>, input: SendOne) -> Result<Sent, SqsError> {
-    let (_, entry) = call.queue(input.queue_url.as_deref())?;
+    let (_, entry) = call.find_queue(input.queue_url.as_deref())?;
     let validated = input.draft.check(entry.id(), max_bytes(call, &entry))?;
     let mut sent = store(call, &entry, vec![validated]).await?;
     sent.pop()
@@ -64,12 +64,12 @@ pub(crate) async fn send_one(call: Call<'_>, input: SendOne) -> Result<Sent, Sqs
 }
 
 pub(crate) async fn send_batch(call: Call<'_>, input: Batch<Draft>) -> Result<Results<Sent>, SqsError> {
-    let (_, entry) = call.queue(input.queue_url.as_deref())?;
+    let (_, entry) = call.find_queue(input.queue_url.as_deref())?;
     let limit = max_bytes(call, &entry);
     let mut valid_ids = Vec::new();
     let mut validated = Vec::new();
     let mut results = Vec::new();
-    for (id, draft) in input.entries()? {
+    for (id, draft) in input.into_checked_entries()? {
         match draft.check(entry.id(), limit) {
             Ok(draft) => {
                 valid_ids.push(id);
@@ -111,7 +111,7 @@ async fn store(call: Call<'_>, entry: &Entry, validated: Vec<Validated>) -> Resu
     let mut sent = Vec::with_capacity(validated.len());
     for item in validated {
         by_delay
-            .entry(item.delay.unwrap_or(default_delay))
+            .entry(item.delay_seconds.unwrap_or(default_delay))
             .or_default()
             .push(item.stored);
         sent.push(Sent {
@@ -126,7 +126,7 @@ async fn store(call: Call<'_>, entry: &Entry, validated: Vec<Validated>) -> Resu
             .send_to(entry.id(), stored, Duration::from_secs(delay))
             .await?;
     }
-    service.metrics.sent(sent.len());
+    service.metrics.count_sent(sent.len());
     Ok(sent)
 }
 
@@ -172,7 +172,7 @@ pub(crate) struct Message {
 }
 
 pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, SqsError> {
-    let (_, entry) = call.queue(input.queue_url.as_deref())?;
+    let (_, entry) = call.find_queue(input.queue_url.as_deref())?;
     let max_messages = input.max_number_of_messages.map_or(1, |int| int.0);
     let max_messages = check_range("MaxNumberOfMessages", max_messages, 1..=10)? as usize;
     let wait_seconds = match input.wait_time_seconds {
@@ -189,12 +189,12 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         .iter()
         .chain(&input.message_system_attribute_names);
     if let Some(name) = requested.find(|name| !SYSTEM_ATTRIBUTES.contains(&name.as_str())) {
-        return Err(unknown(name));
+        return Err(unknown_attribute(name));
     }
 
     let store = &call.service.store;
     let wait = Duration::from_secs(wait_seconds);
-    let _poll_guard = call.service.metrics.poll();
+    let _poll_guard = call.service.metrics.track_poll();
     let limit = call.service.config.in_flight;
     if store.message_counts(entry.id())?.in_flight >= limit {
         if wait.is_zero() {
@@ -221,7 +221,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         let messages = drop_expired(call, &entry, deliveries, &input)?;
         // If all received messages had expired and were deleted, a long poll goes on waiting.
         if is_wait_over || !messages.is_empty() {
-            call.service.metrics.received(messages.len());
+            call.service.metrics.count_received(messages.len());
             return Ok(Received { messages });
         }
     }
@@ -235,7 +235,7 @@ fn drop_expired(
     input: &Receive,
 ) -> Result<Vec<Message>, SqsError> {
     let oldest_retained_millis =
-        now().saturating_sub(entry.attributes.number("MessageRetentionPeriod", 0) * 1000);
+        unix_millis().saturating_sub(entry.attributes.number("MessageRetentionPeriod", 0) * 1000);
     let mut messages = Vec::with_capacity(deliveries.len());
     let mut expired = Vec::new();
     for delivery in deliveries {
@@ -270,7 +270,10 @@ fn response_message(
     delivery: &Delivery,
     input: &Receive,
 ) -> Message {
-    let first_receive_millis = call.service.first_receives.record(&delivery.receipt, now());
+    let first_receive_millis = call
+        .service
+        .first_receives
+        .record(&delivery.receipt, unix_millis());
     // A message that was sent to another queue is a dead letter, and its receives there count too.
     let sent_to = envelope.queue.map(QueueId).filter(|queue| *queue != entry.id());
     let redrive_source = sent_to.and_then(|queue| call.service.registry.redrive_source(queue, entry.id()));

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::attributes::{Attributes, unknown};
+use crate::attributes::{Attributes, unknown_attribute};
 use crate::batch::EmptyResponse;
 use crate::fault::{ErrorKind, SqsError};
 use crate::input::{LenientInt, check_range, required};
@@ -62,7 +62,7 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<QueueUrlResp
     }
     let service = call.service;
     let max_bytes = service.config.message_bytes;
-    let attributes_to_set = Attributes::read(input.attributes.unwrap_or_default(), max_bytes)?;
+    let attributes_to_set = Attributes::parse(input.attributes.unwrap_or_default(), max_bytes)?;
     service
         .registry
         .create(&service.store, &name, attributes_to_set, max_bytes)
@@ -80,13 +80,13 @@ pub(crate) struct OfQueue {
 }
 
 pub(crate) async fn delete(call: Call<'_>, input: OfQueue) -> Result<EmptyResponse, SqsError> {
-    let (name, _) = call.queue(input.queue_url.as_deref())?;
+    let (name, _) = call.find_queue(input.queue_url.as_deref())?;
     call.service.registry.delete(&call.service.store, &name).await?;
     Ok(EmptyResponse {})
 }
 
 pub(crate) fn purge(call: Call<'_>, input: OfQueue) -> Result<EmptyResponse, SqsError> {
-    let (_, entry) = call.queue(input.queue_url.as_deref())?;
+    let (_, entry) = call.find_queue(input.queue_url.as_deref())?;
     call.service.store.purge(entry.id());
     Ok(EmptyResponse {})
 }
@@ -98,8 +98,7 @@ pub(crate) struct Named {
     queue_name: Option<String>,
 }
 
-#[deprecated = "get_url"]
-pub(crate) fn url(call: Call<'_>, input: Named) -> Result<QueueUrlResponse, SqsError> {
+pub(crate) fn get_url(call: Call<'_>, input: Named) -> Result<QueueUrlResponse, SqsError> {
     let name = required("QueueName", input.queue_name)?;
     // Fails if the queue does not exist.
     call.service.registry.get(&name)?;
@@ -149,10 +148,12 @@ pub(crate) struct DeadLetterSourcesResponse {
     queue_urls: Vec<String>,
 }
 
-#[deprecated = "list_dead_letter_sources"]
-pub(crate) fn sources(call: Call<'_>, input: OfQueue) -> Result<DeadLetterSourcesResponse, SqsError> {
-    let (name, _) = call.queue(input.queue_url.as_deref())?;
-    let names = call.service.registry.sources(&call.arn_of(&name));
+pub(crate) fn list_dead_letter_sources(
+    call: Call<'_>,
+    input: OfQueue,
+) -> Result<DeadLetterSourcesResponse, SqsError> {
+    let (name, _) = call.find_queue(input.queue_url.as_deref())?;
+    let names = call.service.registry.dead_letter_sources(&call.arn_of(&name));
     Ok(DeadLetterSourcesResponse {
         queue_urls: names.iter().map(|name| call.url_of(name)).collect(),
     })
@@ -166,14 +167,13 @@ pub(crate) struct Set {
     attributes: Option<StringMap>,
 }
 
-#[deprecated = "set_attributes"]
-pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<EmptyResponse, SqsError> {
-    let (name, _) = call.queue(input.queue_url.as_deref())?;
+pub(crate) async fn set_attributes(call: Call<'_>, input: Set) -> Result<EmptyResponse, SqsError> {
+    let (name, _) = call.find_queue(input.queue_url.as_deref())?;
     let attributes_to_set = required("Attributes", input.attributes)?;
-    let attributes_to_set = Attributes::read(attributes_to_set, call.service.config.message_bytes)?;
+    let attributes_to_set = Attributes::parse(attributes_to_set, call.service.config.message_bytes)?;
     call.service
         .registry
-        .set(&call.service.store, &name, attributes_to_set)
+        .set_attributes(&call.service.store, &name, attributes_to_set)
         .await?;
     Ok(EmptyResponse {})
 }
@@ -193,9 +193,8 @@ pub(crate) struct GetAttributesResponse {
     attributes: StringMap,
 }
 
-#[deprecated = "get_attributes"]
-pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<GetAttributesResponse, SqsError> {
-    let (name, entry) = call.queue(input.queue_url.as_deref())?;
+pub(crate) fn get_attributes(call: Call<'_>, input: Describe) -> Result<GetAttributesResponse, SqsError> {
+    let (name, entry) = call.find_queue(input.queue_url.as_deref())?;
     let requested = input.attribute_names.unwrap_or_default();
     let names: Vec<&str> = if requested.iter().any(|attribute| attribute == "All") {
         DERIVED_ATTRIBUTES
@@ -231,10 +230,10 @@ fn attribute_value(
         "LastModifiedTimestamp" => entry.modified.to_string(),
         "QueueArn" => call.arn_of(name),
         // The only attribute without a default. The size limit (0 here) does not affect it.
-        "RedrivePolicy" => return Ok(entry.attributes.text(requested, 0)),
+        "RedrivePolicy" => return Ok(entry.attributes.value_or_default(requested, 0)),
         other => entry
             .attributes
-            .text(other, call.service.config.message_bytes)
-            .ok_or_else(|| unknown(other))?,
+            .value_or_default(other, call.service.config.message_bytes)
+            .ok_or_else(|| unknown_attribute(other))?,
     }))
 }

@@ -39,26 +39,26 @@ pub(crate) struct One<E> {
 }
 
 pub(crate) fn delete_one(call: Call<'_>, input: One<Held>) -> Result<EmptyResponse, SqsError> {
-    let (_, queue) = call.queue(input.queue_url.as_deref())?;
+    let (_, queue) = call.find_queue(input.queue_url.as_deref())?;
     delete(call, queue.id(), input.input)
 }
 
 pub(crate) fn delete_batch(call: Call<'_>, input: Batch<Held>) -> Result<Results<EmptyResponse>, SqsError> {
-    let (_, queue) = call.queue(input.queue_url.as_deref())?;
-    let entries = input.entries()?.into_iter();
+    let (_, queue) = call.find_queue(input.queue_url.as_deref())?;
+    let entries = input.into_checked_entries()?.into_iter();
     Ok(entries
         .map(|(id, held)| (id, delete(call, queue.id(), held)))
         .collect())
 }
 
 pub(crate) fn change_one(call: Call<'_>, input: One<Lease>) -> Result<EmptyResponse, SqsError> {
-    let (_, queue) = call.queue(input.queue_url.as_deref())?;
+    let (_, queue) = call.find_queue(input.queue_url.as_deref())?;
     change_visibility(call, queue.id(), input.input)
 }
 
 pub(crate) fn change_batch(call: Call<'_>, input: Batch<Lease>) -> Result<Results<EmptyResponse>, SqsError> {
-    let (_, queue) = call.queue(input.queue_url.as_deref())?;
-    let entries = input.entries()?.into_iter();
+    let (_, queue) = call.find_queue(input.queue_url.as_deref())?;
+    let entries = input.into_checked_entries()?.into_iter();
     Ok(entries
         .map(|(id, lease)| (id, change_visibility(call, queue.id(), lease)))
         .collect())
@@ -73,7 +73,7 @@ fn delete(call: Call<'_>, queue: QueueId, held: Held) -> Result<EmptyResponse, S
     if stale_count == 0 {
         call.service.first_receives.forget(&receipts[0]);
     }
-    call.service.metrics.deleted(receipts.len() - stale_count);
+    call.service.metrics.count_deleted(receipts.len() - stale_count);
     Ok(EmptyResponse {})
 }
 

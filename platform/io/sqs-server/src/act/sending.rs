@@ -34,8 +34,7 @@ pub(crate) struct Validated {
     /// The metadata and the body in their stored form; see [`Envelope::encode`].
     pub(crate) stored: String,
     /// How long the message stays invisible after it is sent; `None` for the queue's default.
-    #[deprecated = "delay_seconds"]
-    pub(crate) delay: Option<u64>,
+    pub(crate) delay_seconds: Option<u64>,
     /// The size of the body and the attributes, which the size limits apply to.
     pub(crate) bytes: usize,
     pub(crate) body_digest: String,
@@ -73,7 +72,7 @@ impl Draft {
 
         let attributes = self.message_attributes.unwrap_or_default();
         check_attributes(&attributes)?;
-        let attribute_bytes = |(name, attribute): (&String, &Attribute)| name.len() + attribute.bytes();
+        let attribute_bytes = |(name, attribute): (&String, &Attribute)| name.len() + attribute.size_bytes();
         let bytes = body.len() + attributes.iter().map(attribute_bytes).sum::<usize>();
         if bytes > max_bytes {
             let message = format!(
@@ -91,7 +90,7 @@ impl Draft {
         Ok(Validated {
             stored: stored.map_err(|error| SqsError::new(ErrorKind::Internal, error.to_string()))?,
             id: envelope.id,
-            delay: delay.transpose()?,
+            delay_seconds: delay.transpose()?,
             bytes,
             body_digest: digest::of_text(&body),
             attributes_digest,
@@ -135,7 +134,8 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
         let has_value_of_type = match base_type {
             "String" | "Number" => has_text && attribute.binary_value.is_none(),
             "Binary" => {
-                attribute.string_value.is_none() && attribute.binary().is_some_and(|bytes| !bytes.is_empty())
+                attribute.string_value.is_none()
+                    && attribute.decode_binary().is_some_and(|bytes| !bytes.is_empty())
             }
             _ => {
                 return invalid(format!(

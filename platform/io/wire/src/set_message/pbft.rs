@@ -16,7 +16,7 @@ use super::{
 use crate::error::Error;
 use crate::proto;
 use crate::proto::set_message::Body as WireBody;
-use crate::types::u8_of;
+use crate::types::narrow_to_u8;
 
 pub(super) fn body(body: &Body) -> WireBody {
     match body {
@@ -143,27 +143,27 @@ pub(super) fn to_body(body: WireBody) -> Result<Body, Error> {
         }),
         WireBody::Prepare(it) => Body::Prepare(Prepare {
             sequence: it.sequence,
-            member: u8_of(it.member, "prepare.member")?,
+            member: narrow_to_u8(it.member, "prepare.member")?,
             digest: to_digest(it.digest)?,
             signature: to_signature(it.signature)?,
         }),
         WireBody::PreparedVote(it) => Body::Commit(Commit {
             sequence: it.sequence,
-            member: u8_of(it.member, "prepared_vote.member")?,
+            member: narrow_to_u8(it.member, "prepared_vote.member")?,
             digest: to_digest(it.digest)?,
             tag: to_signature(it.tag)?,
         }),
         WireBody::Executed(it) => Body::Reply(Reply {
-            slot: u8_of(it.slot, "executed.slot")?,
+            slot: narrow_to_u8(it.slot, "executed.slot")?,
             timestamp: it.timestamp,
             sequence: it.sequence,
-            member: u8_of(it.member, "executed.member")?,
+            member: narrow_to_u8(it.member, "executed.member")?,
             outcomes: to_outcomes(it.outcomes)?.into(),
             signature: to_signature(it.signature)?,
         }),
         WireBody::Checkpoint(it) => Body::Checkpoint(Checkpoint {
             sequence: it.sequence,
-            member: u8_of(it.member, "checkpoint.member")?,
+            member: narrow_to_u8(it.member, "checkpoint.member")?,
             digest: to_digest(it.digest)?,
             signature: to_signature(it.signature)?,
         }),
@@ -194,7 +194,7 @@ pub(super) fn to_body(body: WireBody) -> Result<Body, Error> {
 fn to_request(request: proto::Request) -> Result<Request, Error> {
     Ok(Request {
         incarnation: request.incarnation,
-        slot: u8_of(request.slot, "request.slot")?,
+        slot: narrow_to_u8(request.slot, "request.slot")?,
         timestamp: request.timestamp,
         items: to_items(request.items, "request.items")?.into(),
         signature: to_signature(request.signature)?,
@@ -247,7 +247,7 @@ fn to_prepared_proof(proof: proto::PreparedProof) -> Result<PreparedProof, Error
 fn to_view_change(change: proto::ViewChange) -> Result<ViewChange, Error> {
     Ok(ViewChange {
         view: change.view,
-        member: u8_of(change.member, "view_change.member")?,
+        member: narrow_to_u8(change.member, "view_change.member")?,
         stable: change.stable.map(to_checkpoint_proof).transpose()?,
         prepared: decode_list(
             change.prepared,
@@ -262,7 +262,7 @@ fn to_view_change(change: proto::ViewChange) -> Result<ViewChange, Error> {
 
 fn to_status(status: proto::Status) -> Result<Status, Error> {
     Ok(Status {
-        member: u8_of(status.member, "status.member")?,
+        member: narrow_to_u8(status.member, "status.member")?,
         executed: status.executed,
         stable: status.stable,
         changing: status.changing,

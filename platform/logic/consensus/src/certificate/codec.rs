@@ -18,8 +18,7 @@ pub const MAX_OUTCOME: usize = 2600;
 pub const MAX_SIGNATURE: usize = 256;
 
 /// The most bytes that an outcome of this kind may have as text.
-#[deprecated = "max_outcome_bytes"]
-pub const fn max_outcome(outcome: &Outcome) -> usize {
+pub const fn max_outcome_bytes(outcome: &Outcome) -> usize {
     match outcome {
         Outcome::Value(_) | Outcome::Error(_) => MAX_OUTCOME,
         Outcome::Text(_) | Outcome::FailedCall(..) => "text:".len() + MAX_OUTPUT_BYTES,
@@ -122,7 +121,7 @@ impl Reader<'_> {
         let text = String::from_utf8(self.take(length)?.to_vec()).ok()?;
         Outcome::try_from(text)
             .ok()
-            .filter(|outcome| length <= max_outcome(outcome))
+            .filter(|outcome| length <= max_outcome_bytes(outcome))
     }
 
     fn path(&mut self) -> Option<Path> {

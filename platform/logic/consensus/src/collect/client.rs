@@ -12,7 +12,7 @@ use tally_model::{Deadline, FaultType, Instant, MissedMessage, NodeId, SetRecord
 use super::early::EarlyMessages;
 use super::flight::InFlightBatch;
 use super::quorum_timeout::QuorumTimeout;
-use super::{SLOTS, Signer, is_newer_membership, resend_after, wrap};
+use super::{SLOTS, Signer, is_newer_membership, message_in_epoch, resend_interval};
 use crate::Signature;
 use crate::client::{Client, ClientEvent};
 use crate::membership::{Membership, MembershipError};
@@ -90,9 +90,9 @@ impl CollectClient {
             out.push(to_leader(&membership, &propose));
             let batch = InFlightBatch {
                 propose,
-                digests,
-                proposed: now,
-                resend_at: now + resend_after(self.quorum_timer.timeout()),
+                job_digests: digests,
+                proposed_at: now,
+                resend_at: now + resend_interval(self.quorum_timer.timeout()),
                 suspect_at: Some(now + self.quorum_timer.timeout()),
             };
             self.in_flight.insert(slot, batch);
@@ -144,7 +144,7 @@ impl CollectClient {
             .filter(|batch| batch.propose.timestamp == reply.timestamp)
             .ok_or(Refusal::Stale)?;
 
-        let effort = &mut self.signer.effort;
+        let effort = &mut self.signer.signature_counts;
         // The votes carry their own signatures. The leader's signature is needed only to prove that it sent an invalid
         // certificate.
         let certified = batch.certify(reply.clone(), membership, |statement, vote, key| {
@@ -167,14 +167,14 @@ impl CollectClient {
         let Some(batch) = self.in_flight.remove(&slot) else {
             return Ok(());
         };
-        self.quorum_timer.on_certified(now.since(batch.proposed));
+        self.quorum_timer.on_certified(now.since(batch.proposed_at));
         let results = certified.outcomes.into_iter().zip(certified.certificates);
         for (item, (outcome, certificate)) in batch.propose.items.into_iter().zip(results) {
             out.push(ClientEvent::Certified {
                 job: item.job,
                 outcome,
                 certificate,
-                votes: certified.votes,
+                votes: certified.vote_count,
                 members: membership.size(),
             });
         }
@@ -202,7 +202,7 @@ impl CollectClient {
             .verify_replica(membership, leader, &statement, &report.signature)?;
 
         // A report that comes before the followers' time to vote has run out is no evidence against them.
-        if !self.quorum_timer.has_waited_for_votes(batch.proposed, now) {
+        if !self.quorum_timer.has_waited_for_votes(batch.proposed_at, now) {
             return Ok(());
         }
         // The leader is alive, so it gets more time while the missing members are replaced.
@@ -215,9 +215,10 @@ impl CollectClient {
         }
         // A faulty leader could blame its followers for ever, so repeated failures make it a suspect too.
         let leader_identity = membership.replica(leader).map(|peer| (leader, peer.incarnation));
-        if leader_identity
-            .is_some_and(|leader_identity| self.quorum_timer.no_quorum(leader_identity, membership.epoch()))
-        {
+        if leader_identity.is_some_and(|leader_identity| {
+            self.quorum_timer
+                .record_no_quorum(leader_identity, membership.epoch())
+        }) {
             let reason = MissedMessage::Quorum.reason();
             self.suspect(membership, now, leader, reason, out);
         }
@@ -259,7 +260,7 @@ impl CollectClient {
         for member in &health.silent {
             let since = *self.silent_since.entry(*member).or_insert(now);
             // The leader has waited for the base timeout only, so the worker's backoff is added here.
-            if now.since(since) >= self.quorum_timer.grace() {
+            if now.since(since) >= self.quorum_timer.extra_time() {
                 self.quorum_timer.on_timeout();
                 let reason = MissedMessage::VoteWhileOthersVote.reason();
                 self.suspect(membership, now, *member, reason, out);
@@ -376,7 +377,7 @@ impl Client for CollectClient {
                 out.push(to_leader(&membership, &batch.propose));
                 // Once the leader is suspected (`suspect_at` is `None`), the batch is resent less often.
                 let delay = match batch.suspect_at {
-                    Some(_) => resend_after(timeout),
+                    Some(_) => resend_interval(timeout),
                     None => timeout,
                 };
                 batch.resend_at = now + delay;
@@ -410,7 +411,7 @@ impl Client for CollectClient {
     }
 
     fn effort(&self) -> SignatureCounts {
-        self.signer.effort
+        self.signer.signature_counts
     }
 
     fn refused(&self) -> &Refusals {
@@ -421,7 +422,7 @@ impl Client for CollectClient {
 fn to_leader(membership: &Membership, propose: &Propose) -> ClientEvent {
     ClientEvent::Send(Outgoing {
         to: NodeId::Replica(membership.set(), membership.leader()),
-        message: wrap(membership, Body::Propose(propose.clone())),
+        message: message_in_epoch(membership, Body::Propose(propose.clone())),
     })
 }
 

@@ -14,10 +14,8 @@ use super::leaves;
 #[derive(Debug)]
 pub(super) struct InFlightBatch {
     pub(super) propose: Propose,
-    #[deprecated = "job_digests"]
-    pub(super) digests: Vec<Digest>,
-    #[deprecated = "proposed_at"]
-    pub(super) proposed: Instant,
+    pub(super) job_digests: Vec<Digest>,
+    pub(super) proposed_at: Instant,
     /// When to send it again.
     pub(super) resend_at: Instant,
     /// When to report the leader as faulty if it has not answered. `None` once it has been reported.
@@ -30,8 +28,7 @@ pub(super) struct CertifiedBatch {
     pub(super) outcomes: Vec<Outcome>,
     /// One encoded certificate per job.
     pub(super) certificates: Vec<Vec<u8>>,
-    #[deprecated = "vote_count"]
-    pub(super) votes: u8,
+    pub(super) vote_count: u8,
 }
 
 impl InFlightBatch {
@@ -42,15 +39,15 @@ impl InFlightBatch {
         membership: &Membership,
         is_signature_valid: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
     ) -> Result<CertifiedBatch, CertificateError> {
-        if reply.outcomes.len() != self.digests.len() {
+        if reply.outcomes.len() != self.job_digests.len() {
             return Err(CertificateError::Malformed);
         }
 
         let suite = membership.suite();
-        let tree = Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes));
+        let tree = Tree::over(suite, leaves(suite, &self.job_digests, &reply.outcomes));
         let ballot = Ballot {
             sequence: reply.sequence,
-            leaves: self.digests.len() as u16,
+            leaves: self.job_digests.len() as u16,
             root: tree.root(),
         };
         let votes = ballot.verify(&reply.votes, membership, is_signature_valid)?;
@@ -58,7 +55,7 @@ impl InFlightBatch {
         let certificates = tree
             .paths()
             .into_iter()
-            .zip(self.digests.iter().zip(&reply.outcomes))
+            .zip(self.job_digests.iter().zip(&reply.outcomes))
             .map(|(path, (job, outcome))| {
                 Certificate {
                     set: membership.set(),
@@ -78,7 +75,7 @@ impl InFlightBatch {
         Ok(CertifiedBatch {
             outcomes: reply.outcomes,
             certificates,
-            votes,
+            vote_count: votes,
         })
     }
 }

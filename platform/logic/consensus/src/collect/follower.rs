@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_model::NodeId;
 
-use super::{Signer, check_bounds, execute, leaves, verify_propose, wrap};
+use super::{Signer, check_bounds, execute, leaves, message_in_epoch, verify_propose};
 use crate::Signature;
 use crate::certificate::Ballot;
 use crate::membership::Membership;
@@ -50,8 +50,7 @@ impl Follower {
     }
 
     /// Votes on a new batch, or repeats the earlier vote if the batch is a retransmission.
-    #[deprecated = "on_pre_prepare"]
-    pub(super) fn pre_prepare(
+    pub(super) fn on_pre_prepare(
         &mut self,
         signer: &mut Signer,
         membership: &Membership,
@@ -111,7 +110,7 @@ impl Follower {
             }
         };
         let leader = membership.leader();
-        let statement = leader_ballot.statement(&membership.scope, leader);
+        let statement = leader_ballot.collect_statement(&membership.scope, leader);
         signer.verify_replica(membership, leader, &statement, &pre_prepare.signature)?;
 
         Ok(Commit {
@@ -119,7 +118,7 @@ impl Follower {
             member: self.index,
             root: own_ballot.root,
             outcomes: if agrees_with_leader { Vec::new() } else { outcomes },
-            signature: signer.sign(&own_ballot.statement(&membership.scope, self.index)),
+            signature: signer.sign(&own_ballot.collect_statement(&membership.scope, self.index)),
         })
     }
 
@@ -169,6 +168,6 @@ impl LastVote {
 fn to_leader(membership: &Membership, commit: Commit) -> Outgoing {
     Outgoing {
         to: NodeId::Replica(membership.set(), membership.leader()),
-        message: wrap(membership, Body::Commit(commit)),
+        message: message_in_epoch(membership, Body::Commit(commit)),
     }
 }

@@ -12,8 +12,8 @@ use tally_model::{Deadline, Instant, NodeId};
 use super::round::{Phase, Round, VoteStatus};
 use super::vote_monitor::VoteMonitor;
 use super::{
-    RESENDS_PER_TIMEOUT, Signer, check_bounds, execute, leaves, resend_after, verify_propose, vote_timeout,
-    wrap,
+    RESENDS_PER_TIMEOUT, Signer, check_bounds, execute, leaves, message_in_epoch, resend_interval,
+    verify_propose, vote_timeout,
 };
 use crate::Signature;
 use crate::certificate::Ballot;
@@ -65,8 +65,7 @@ impl Leader {
     }
 
     /// Handles the worker's proposal: starts a round for a new batch, or answers a retransmission.
-    #[deprecated = "on_propose"]
-    pub(super) fn propose(
+    pub(super) fn on_propose(
         &mut self,
         signer: &mut Signer,
         membership: &Membership,
@@ -121,7 +120,7 @@ impl Leader {
             leaves: digests.len() as u16,
             root: merkle::root(suite, leaves(suite, &digests, &outcomes)),
         };
-        let signature = signer.sign(&ballot.statement(&membership.scope, self.index));
+        let signature = signer.sign(&ballot.collect_statement(&membership.scope, self.index));
 
         let pre_prepare = PrePrepare {
             sequence: self.last_sequence,
@@ -129,20 +128,20 @@ impl Leader {
             outcomes,
             signature: signature.clone(),
         };
-        for (member, to) in membership.others(self.index) {
+        for (member, to) in membership.other_replicas(self.index) {
             self.vote_monitor.on_request(now, member);
             out.push(Outgoing {
                 to,
-                message: wrap(membership, Body::PrePrepare(pre_prepare.clone())),
+                message: message_in_epoch(membership, Body::PrePrepare(pre_prepare.clone())),
             });
         }
 
         let mut round = Round::new(ballot, pre_prepare, digests);
-        round.record(self.index, ballot.root, signature, Vec::new());
+        round.record_vote(self.index, ballot.root, signature, Vec::new());
         round.phase = Phase::Collecting {
             until: now + self.vote_timeout(),
         };
-        round.resend_at = Some(now + resend_after(self.quorum_timeout));
+        round.resend_at = Some(now + resend_interval(self.quorum_timeout));
         round
     }
 
@@ -175,8 +174,7 @@ impl Leader {
     }
 
     /// Verifies and records a follower's vote, and answers the worker if it completes a quorum.
-    #[deprecated = "on_commit"]
-    pub(super) fn commit(
+    pub(super) fn on_commit(
         &mut self,
         signer: &mut Signer,
         membership: &Membership,
@@ -201,21 +199,24 @@ impl Leader {
             VoteStatus::Different => return Err(Refusal::DoubleVote),
         }
 
-        let ballot = Ballot { root, ..round.ballot };
-        let statement = ballot.statement(&membership.scope, member);
+        let ballot = Ballot {
+            root,
+            ..round.leader_ballot
+        };
+        let statement = ballot.collect_statement(&membership.scope, member);
         signer.verify_replica(membership, member, &statement, &commit.signature)?;
         // A vote that differs from the leader's carries its own outcomes, which must match the root that it signed.
         // A compacted round has dropped its jobs along with its `pre_prepare`, so it cannot check that.
-        if root != round.ballot.root && round.pre_prepare.is_some() {
+        if root != round.leader_ballot.root && round.pre_prepare.is_some() {
             let suite = membership.suite();
-            if merkle::root(suite, leaves(suite, &round.digests, &commit.outcomes)) != root
-                || commit.outcomes.len() != round.digests.len()
+            if merkle::root(suite, leaves(suite, &round.job_digests, &commit.outcomes)) != root
+                || commit.outcomes.len() != round.job_digests.len()
             {
                 return Err(Refusal::Outcomes);
             }
         }
 
-        round.record(member, root, commit.signature, commit.outcomes);
+        round.record_vote(member, root, commit.signature, commit.outcomes);
         let unanimous = round.is_unanimous(membership);
         self.vote_monitor.on_vote(now, member, has_later_batches);
         self.reply_if_certified(signer, membership, sequence, out);
@@ -251,7 +252,8 @@ impl Leader {
         if matches!(round.phase, Phase::Certified(_)) {
             return;
         }
-        let (Some((outcomes, votes)), Some(pre_prepare)) = (round.quorum(membership), &round.pre_prepare)
+        let (Some((outcomes, votes)), Some(pre_prepare)) =
+            (round.certified_result(membership), &round.pre_prepare)
         else {
             return;
         };
@@ -293,7 +295,7 @@ impl Leader {
                 slot: pre_prepare.propose.slot,
                 timestamp: pre_prepare.propose.timestamp,
                 sequence: pre_prepare.sequence,
-                missing: round.missing(membership),
+                missing: round.members_without_matching_vote(membership),
                 signature: Signature::new(),
             };
             report.signature = signer.sign(&report.statement(&membership.scope, self.index));
@@ -301,16 +303,16 @@ impl Leader {
             out.push(to_worker(membership, Body::NoQuorum(report)));
         }
 
-        if self.vote_monitor.check(now) {
+        if self.vote_monitor.detect_silence(now) {
             self.report_health(signer, membership, out);
         }
     }
 
     fn report_health(&mut self, signer: &mut Signer, membership: &Membership, out: &mut Vec<Outgoing>) {
-        self.vote_monitor.number += 1;
+        self.vote_monitor.reports_sent += 1;
         let mut health = Health {
-            number: self.vote_monitor.number,
-            silent: self.vote_monitor.silent(),
+            number: self.vote_monitor.reports_sent,
+            silent: self.vote_monitor.silent_members(),
             signature: Signature::new(),
         };
         health.signature = signer.sign(&health.statement(&membership.scope, self.index));
@@ -371,12 +373,12 @@ fn resend(
 
     let mut is_vote_missing = false;
     if let Some(pre_prepare) = &round.pre_prepare {
-        for (member, to) in membership.others(leader) {
+        for (member, to) in membership.other_replicas(leader) {
             if !round.has_vote(member) {
                 is_vote_missing = true;
                 out.push(Outgoing {
                     to,
-                    message: wrap(membership, Body::PrePrepare((**pre_prepare).clone())),
+                    message: message_in_epoch(membership, Body::PrePrepare((**pre_prepare).clone())),
                 });
             }
         }
@@ -384,12 +386,12 @@ fn resend(
 
     round.resend_count += 1;
     round.resend_at = (is_vote_missing && round.resend_count < RESENDS_PER_TIMEOUT)
-        .then(|| now + resend_after(quorum_timeout));
+        .then(|| now + resend_interval(quorum_timeout));
 }
 
 fn to_worker(membership: &Membership, body: Body) -> Outgoing {
     Outgoing {
         to: NodeId::Worker(membership.set()),
-        message: wrap(membership, body),
+        message: message_in_epoch(membership, body),
     }
 }

@@ -42,8 +42,7 @@ impl QuorumTimeout {
     }
 
     /// By how much the timeout exceeds its base.
-    #[deprecated = "extra_time"]
-    pub(super) fn grace(&self) -> Duration {
+    pub(super) fn extra_time(&self) -> Duration {
         self.timeout().saturating_sub(self.base)
     }
 
@@ -70,8 +69,7 @@ impl QuorumTimeout {
     }
 
     /// Records that `leader` found no quorum. True if it found none in an earlier epoch either, although members were replaced since.
-    #[deprecated = "record_no_quorum"]
-    pub(super) fn no_quorum(&mut self, leader: LeaderId, epoch: Epoch) -> bool {
+    pub(super) fn record_no_quorum(&mut self, leader: LeaderId, epoch: Epoch) -> bool {
         match self.leader_without_quorum {
             Some((earlier_leader, since)) if earlier_leader == leader => since < epoch,
             _ => {
@@ -108,7 +106,7 @@ mod tests {
             quorum_timer.on_new_epoch(true);
         }
         assert_eq!(quorum_timer.timeout(), BASE * 64);
-        assert_eq!(quorum_timer.grace(), BASE * 63);
+        assert_eq!(quorum_timer.extra_time(), BASE * 63);
         quorum_timer.on_certified(BASE * 16);
         assert_eq!(quorum_timer.timeout(), BASE * 64, "it needed them");
         for _ in 0..20 {
@@ -121,11 +119,17 @@ mod tests {
     #[test]
     fn a_leader_without_a_quorum_is_trusted_for_one_epoch() {
         let mut quorum_timer = QuorumTimeout::new(BASE);
-        assert!(!quorum_timer.no_quorum((2, 0), Epoch(5)));
-        assert!(!quorum_timer.no_quorum((2, 0), Epoch(5)), "the same report again");
-        assert!(quorum_timer.no_quorum((2, 0), Epoch(6)));
-        assert!(!quorum_timer.no_quorum((2, 1), Epoch(7)), "another incarnation");
+        assert!(!quorum_timer.record_no_quorum((2, 0), Epoch(5)));
+        assert!(
+            !quorum_timer.record_no_quorum((2, 0), Epoch(5)),
+            "the same report again"
+        );
+        assert!(quorum_timer.record_no_quorum((2, 0), Epoch(6)));
+        assert!(
+            !quorum_timer.record_no_quorum((2, 1), Epoch(7)),
+            "another incarnation"
+        );
         quorum_timer.on_certified(BASE);
-        assert!(!quorum_timer.no_quorum((2, 1), Epoch(8)));
+        assert!(!quorum_timer.record_no_quorum((2, 1), Epoch(8)));
     }
 }

@@ -31,13 +31,11 @@ pub(super) enum Phase {
 #[derive(Debug)]
 pub(super) struct Round {
     /// What the leader itself voted for.
-    #[deprecated = "leader_ballot"]
-    pub(super) ballot: Ballot,
+    pub(super) leader_ballot: Ballot,
     pub(super) phase: Phase,
     /// The batch as it was sent to the followers. `None` once the round is compacted.
     pub(super) pre_prepare: Option<Box<PrePrepare>>,
-    #[deprecated = "job_digests"]
-    pub(super) digests: Vec<Digest>,
+    pub(super) job_digests: Vec<Digest>,
     pub(super) resend_at: Option<Instant>,
     pub(super) resend_count: u32,
     /// By member: the Merkle root that it voted for, and its signature.
@@ -61,10 +59,10 @@ impl Round {
     /// A round that collects no votes yet, like a failed one. The caller starts it by setting `phase` and `resend_at`.
     pub(super) fn new(ballot: Ballot, pre_prepare: PrePrepare, digests: Vec<Digest>) -> Self {
         Self {
-            ballot,
+            leader_ballot: ballot,
             phase: Phase::Failed,
             pre_prepare: Some(Box::new(pre_prepare)),
-            digests,
+            job_digests: digests,
             resend_at: None,
             resend_count: 0,
             votes: BTreeMap::new(),
@@ -75,7 +73,7 @@ impl Round {
     /// Drops what is needed only to send the batch or its answer again.
     pub(super) fn compact(&mut self) {
         self.pre_prepare = None;
-        self.digests = Vec::new();
+        self.job_digests = Vec::new();
         self.dissenting_outcomes.clear();
         self.resend_at = None;
         if let Phase::Certified(reply) = &mut self.phase {
@@ -92,10 +90,15 @@ impl Round {
     }
 
     /// Records a verified vote, the first one of its member.
-    #[deprecated = "record_vote"]
-    pub(super) fn record(&mut self, member: u8, root: Digest, signature: Signature, outcomes: Vec<Outcome>) {
+    pub(super) fn record_vote(
+        &mut self,
+        member: u8,
+        root: Digest,
+        signature: Signature,
+        outcomes: Vec<Outcome>,
+    ) {
         self.votes.entry(member).or_insert((root, signature));
-        if root != self.ballot.root && self.pre_prepare.is_some() {
+        if root != self.leader_ballot.root && self.pre_prepare.is_some() {
             self.dissenting_outcomes.entry(root).or_insert(outcomes);
         }
     }
@@ -107,17 +110,19 @@ impl Round {
     /// Whether every replica, up or not, voted for the same result.
     pub(super) fn is_unanimous(&self, membership: &Membership) -> bool {
         self.votes.len() == usize::from(membership.size())
-            && self.votes.values().all(|(root, _)| *root == self.ballot.root)
+            && self
+                .votes
+                .values()
+                .all(|(root, _)| *root == self.leader_ballot.root)
     }
 
     /// Outcomes and votes of the result that has 2f+1 votes that count, if there is one.
-    #[deprecated = "certified_result"]
-    pub(super) fn quorum(&self, membership: &Membership) -> Option<(Vec<Outcome>, Vec<Vote>)> {
+    pub(super) fn certified_result(&self, membership: &Membership) -> Option<(Vec<Outcome>, Vec<Vote>)> {
         let root = self.leading_root(membership);
         let votes: Vec<Vote> = self
             .votes
             .iter()
-            .filter(|(member, (voted_root, _))| *voted_root == root && membership.counts(**member))
+            .filter(|(member, (voted_root, _))| *voted_root == root && membership.counts_vote_of(**member))
             .map(|(member, (_, signature))| Vote {
                 member: *member,
                 signature: signature.clone(),
@@ -128,7 +133,7 @@ impl Round {
             return None;
         }
 
-        let outcomes = if root == self.ballot.root {
+        let outcomes = if root == self.leader_ballot.root {
             self.pre_prepare.as_ref()?.outcomes.clone()
         } else {
             self.dissenting_outcomes.get(&root)?.clone()
@@ -137,8 +142,7 @@ impl Round {
     }
 
     /// Members whose vote is not among those for the leading result.
-    #[deprecated = "members_without_matching_vote"]
-    pub(super) fn missing(&self, membership: &Membership) -> Vec<u8> {
+    pub(super) fn members_without_matching_vote(&self, membership: &Membership) -> Vec<u8> {
         let root = self.leading_root(membership);
         (0..membership.size())
             .filter(|member| {
@@ -153,11 +157,11 @@ impl Round {
     fn leading_root(&self, membership: &Membership) -> Digest {
         let mut counts: BTreeMap<Digest, usize> = BTreeMap::new();
         for (member, (root, _)) in &self.votes {
-            *counts.entry(*root).or_default() += usize::from(membership.counts(*member));
+            *counts.entry(*root).or_default() += usize::from(membership.counts_vote_of(*member));
         }
         counts
             .into_iter()
-            .max_by_key(|(root, count)| (*count, *root == self.ballot.root))
-            .map_or(self.ballot.root, |(root, _)| root)
+            .max_by_key(|(root, count)| (*count, *root == self.leader_ballot.root))
+            .map_or(self.leader_ballot.root, |(root, _)| root)
     }
 }

@@ -18,8 +18,7 @@ pub(super) struct VoteMonitor {
     /// All members have voted on one batch since a member was last silent.
     all_voted: bool,
     /// How many reports were sent.
-    #[deprecated = "reports_sent"]
-    pub(super) number: u64,
+    pub(super) reports_sent: u64,
 }
 
 impl VoteMonitor {
@@ -30,7 +29,7 @@ impl VoteMonitor {
             silent: BTreeSet::new(),
             next_report: None,
             all_voted: false,
-            number: 0,
+            reports_sent: 0,
         }
     }
 
@@ -57,8 +56,7 @@ impl VoteMonitor {
     }
 
     /// Finds followers that fell silent. True if they have to be reported, for the first time or again.
-    #[deprecated = "detect_silence"]
-    pub(super) fn check(&mut self, now: Instant) -> bool {
+    pub(super) fn detect_silence(&mut self, now: Instant) -> bool {
         let newly_silent: Vec<u8> = self
             .pending_since
             .iter()
@@ -80,8 +78,7 @@ impl VoteMonitor {
         should_report
     }
 
-    #[deprecated = "silent_members"]
-    pub(super) fn silent(&self) -> Vec<u8> {
+    pub(super) fn silent_members(&self) -> Vec<u8> {
         self.silent.iter().copied().collect()
     }
 

@@ -20,8 +20,7 @@ use crate::statement::Scope;
 
 impl Batch {
     /// The digests of its requests, in order.
-    #[deprecated = "request_digests"]
-    pub(super) fn contents(&self, suite: Suite) -> Vec<RequestDigests> {
+    pub(super) fn request_digests(&self, suite: Suite) -> Vec<RequestDigests> {
         let requests = self.requests.iter();
         requests
             .map(|request| RequestDigests::of(suite, request))
@@ -113,8 +112,7 @@ impl Request {
 #[derive(Debug)]
 pub(super) struct StoredBatch {
     pub(super) batch: Batch,
-    #[deprecated = "request_digests"]
-    pub(super) contents: Vec<RequestDigests>,
+    pub(super) request_digests: Vec<RequestDigests>,
 }
 
 /// Batches by digest. [`Batches::retain`] drops those that are not needed any more.
@@ -126,7 +124,7 @@ impl Batches {
         let stored = || {
             Arc::new(StoredBatch {
                 batch,
-                contents: request_digests,
+                request_digests,
             })
         };
         self.0.entry(digest).or_insert_with(stored);
@@ -180,8 +178,7 @@ impl Pending {
     }
 
     /// The digests of a batch's requests. Those of pending requests are reused.
-    #[deprecated = "request_digests"]
-    pub(super) fn contents(&self, batch: &Batch, suite: Suite) -> Vec<RequestDigests> {
+    pub(super) fn request_digests(&self, batch: &Batch, suite: Suite) -> Vec<RequestDigests> {
         let digests_of = |request: &Request| match self.find(request.client()) {
             Some(known) if known.request == *request => known.digests.clone(),
             _ => RequestDigests::of(suite, request),

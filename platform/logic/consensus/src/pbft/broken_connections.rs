@@ -43,8 +43,7 @@ impl BrokenConnections {
     }
 
     /// Takes a message as a sign that its sender is alive, unless it may have been sent before the connection broke.
-    #[deprecated = "on_message"]
-    pub(super) fn received(&mut self, now: Instant, from: NodeId) {
+    pub(super) fn on_message(&mut self, now: Instant, from: NodeId) {
         if let NodeId::Replica(_, member) = from
             && let Some(disconnect) = self.0.get(&member)
             && disconnect.ignore_until.is_some_and(|until| until <= now)
@@ -58,14 +57,12 @@ impl BrokenConnections {
     }
 
     /// When `member` is presumed dead.
-    #[deprecated = "presumed_dead_at"]
-    pub(super) fn at(&self, member: u8) -> Option<Instant> {
+    pub(super) fn presumed_dead_at(&self, member: u8) -> Option<Instant> {
         self.0.get(&member).map(|disconnect| disconnect.dead_at)
     }
 
-    #[deprecated = "is_presumed_dead"]
-    pub(super) fn expired(&self, now: Instant, member: u8) -> bool {
-        self.at(member).is_some_and(|at| at <= now)
+    pub(super) fn is_presumed_dead(&self, now: Instant, member: u8) -> bool {
+        self.presumed_dead_at(member).is_some_and(|at| at <= now)
     }
 
     /// Forgets members that were replaced.
@@ -95,12 +92,12 @@ mod tests {
                 !broken.on_disconnect(at(101), 2, Duration::from_millis(16)),
                 "recorded before"
             );
-            broken.received(at(received), NodeId::Replica(set, 1));
-            broken.received(at(received), NodeId::Replica(set, 2));
+            broken.on_message(at(received), NodeId::Replica(set, 1));
+            broken.on_message(at(received), NodeId::Replica(set, 2));
             (
                 broken.contains(2),
-                broken.expired(at(115), 2),
-                broken.expired(at(116), 2),
+                broken.is_presumed_dead(at(115), 2),
+                broken.is_presumed_dead(at(116), 2),
             )
         };
         assert_eq!(result(101), (true, false, true));

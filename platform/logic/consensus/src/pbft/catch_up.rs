@@ -21,23 +21,28 @@ impl Replica {
     pub(super) fn is_missing_something(&self) -> bool {
         let stable = self.stable_sequence();
         let has_pending =
-            !self.pending.is_empty() || self.log.ordered_after(self.executed()).next().is_some();
+            !self.pending.is_empty() || self.log.ordered_after(self.last_executed()).next().is_some();
         let has_unexecuted_commits = || {
             self.log
-                .after(self.executed())
+                .after(self.last_executed())
                 .any(|(_, entry)| !entry.commits.is_empty())
         };
 
-        let has_unstable_checkpoint = || !self.checkpoints.own_after(self.me, stable).is_empty();
+        let has_unstable_checkpoint = || {
+            !self
+                .checkpoints
+                .own_votes_after(self.own_index, stable)
+                .is_empty()
+        };
 
         match self.replica_status() {
             ReplicaStatus::Outsider => false,
             ReplicaStatus::Learner => true,
             ReplicaStatus::Voter => {
-                self.is_changing()
+                self.is_changing_view()
                     || self.epochs.newest_announced().is_some()
                     || has_pending
-                    || self.checkpoints.ahead.is_some()
+                    || self.checkpoints.unreached_proof.is_some()
                     || !self.future_votes.is_empty()
                     || has_unexecuted_commits()
                     || has_unstable_checkpoint()
@@ -50,8 +55,8 @@ impl Replica {
     pub(super) fn missing_batches(&self) -> Vec<Digest> {
         self.log
             .iter()
-            .filter(|(sequence, _)| *sequence > self.executed() || !self.is_changing())
-            .flat_map(|(_, entry)| [entry.digest(), entry.committed])
+            .filter(|(sequence, _)| *sequence > self.last_executed() || !self.is_changing_view())
+            .flat_map(|(_, entry)| [entry.digest(), entry.committed_digest])
             .flatten()
             .filter(|digest| self.batches.get(*digest).is_none())
             .take(MAX_MISSING_BATCHES)
@@ -61,22 +66,22 @@ impl Replica {
     /// This member's STATUS for the replica `to`. If `wants_answer` is true, the receiver answers with its own STATUS.
     fn own_status(&mut self, membership: &Membership, to: u8, wants_answer: bool) -> Body {
         let mut status = Status {
-            member: self.me,
-            executed: self.executed(),
+            member: self.own_index,
+            executed: self.last_executed(),
             stable: self.stable_sequence(),
-            changing: self.is_changing(),
+            changing: self.is_changing_view(),
             asks: wants_answer,
             missing: self.missing_batches(),
             tag: Signature::new(),
         };
         let statement = statement::status(&scope(membership, self.view()), &status);
-        status.tag = self.signer.tag(to, &statement);
+        status.tag = self.signer.authenticate_for(to, &statement);
         Body::Status(status)
     }
 
     /// Sends the STATUS to all, and repeats the messages of this member that others may have missed.
     pub(super) fn send_status(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        for (member, to) in membership.others(self.me) {
+        for (member, to) in membership.other_replicas(self.own_index) {
             let status = self.own_status(membership, member, true);
             out.push(self.message_to(membership, to, status));
         }
@@ -84,8 +89,8 @@ impl Replica {
             return;
         }
 
-        if self.is_changing() {
-            if let Some(change) = self.changes.get(self.me) {
+        if self.is_changing_view() {
+            if let Some(change) = self.view_changes.get(self.own_index) {
                 self.broadcast(membership, Body::ViewChange(change.clone()), out);
             }
         } else if !self.is_primary(membership) {
@@ -96,13 +101,13 @@ impl Replica {
         }
 
         let stable = self.stable_sequence();
-        for vote in self.checkpoints.own_after(self.me, stable) {
+        for vote in self.checkpoints.own_votes_after(self.own_index, stable) {
             self.broadcast(membership, Body::Checkpoint(vote), out);
         }
 
         // Members that are in the next epoch already accept only messages of that epoch.
         if let Some(next) = self.epochs.newest_announced() {
-            for (member, to) in next.others(self.me) {
+            for (member, to) in next.other_replicas(self.own_index) {
                 let status = self.own_status(&next, member, true);
                 out.push(self.message_to(&next, to, status));
             }
@@ -111,7 +116,7 @@ impl Replica {
 
     /// Sends `member` the PRE-PREPAREs of the next batches after `executed`, and this member's votes on them.
     fn resend_votes(&mut self, membership: &Membership, member: u8, executed: u64, out: &mut Vec<Outgoing>) {
-        if self.is_changing() {
+        if self.is_changing_view() {
             return;
         }
 
@@ -140,10 +145,10 @@ impl Replica {
                     signature: pre_prepare.signature.clone(),
                 }));
             }
-            if let Some((digest, signature)) = entry.prepares.get(self.me) {
+            if let Some((digest, signature)) = entry.prepares.get(self.own_index) {
                 bodies.push(Body::Prepare(Prepare {
                     sequence,
-                    member: self.me,
+                    member: self.own_index,
                     digest: *digest,
                     signature: signature.clone(),
                 }));
@@ -166,7 +171,7 @@ impl Replica {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         let member = status.member;
-        if member == self.me || status.missing.len() > MAX_MISSING_BATCHES {
+        if member == self.own_index || status.missing.len() > MAX_MISSING_BATCHES {
             return Err(Refusal::OutOfBounds);
         }
         let statement = statement::status(&scope(membership, view), status);
@@ -207,15 +212,15 @@ impl Replica {
         status: &Status,
         out: &mut Vec<Outgoing>,
     ) {
-        if self.is_changing() {
+        if self.is_changing_view() {
             if status.asks
                 && view <= self.view()
-                && let Some(change) = self.changes.get(self.me)
+                && let Some(change) = self.view_changes.get(self.own_index)
             {
                 out.push(self.message_to(membership, to, Body::ViewChange(change.clone())));
             }
         } else if (view < self.view() || (view == self.view() && status.changing))
-            && let Some(new_view) = &self.changes.entered
+            && let Some(new_view) = &self.view_changes.current_new_view
         {
             out.push(self.message_to(membership, to, Body::NewView(new_view.clone())));
         }
@@ -224,7 +229,7 @@ impl Replica {
     /// Sends the stable checkpoint, with its state if `to` has not executed that far.
     fn send_state(&self, membership: &Membership, to: NodeId, status: &Status, out: &mut Vec<Outgoing>) {
         let stable = self.stable_sequence();
-        if let Some(proof) = &self.checkpoints.stable {
+        if let Some(proof) = &self.checkpoints.stable_proof {
             let needs_state = status.executed < stable;
             let snapshot = match self.checkpoints.snapshots.get(&stable) {
                 Some((_, snapshot)) if needs_state => snapshot.clone(),
@@ -238,7 +243,7 @@ impl Replica {
                 out.push(self.message_to(membership, to, Body::State(state)));
             }
         }
-        for vote in self.checkpoints.own_after(self.me, stable) {
+        for vote in self.checkpoints.own_votes_after(self.own_index, stable) {
             out.push(self.message_to(membership, to, Body::Checkpoint(vote)));
         }
     }
@@ -257,7 +262,7 @@ impl Replica {
         let wanted = self.missing_batches();
         for batch in batches {
             let suite = membership.suite();
-            let contents = batch.contents(suite);
+            let contents = batch.request_digests(suite);
             let digest = batch.digest(suite, &contents);
             if !wanted.contains(&digest) {
                 return Err(Refusal::UnknownSequence);
@@ -266,18 +271,18 @@ impl Replica {
         }
 
         // A member votes only on batches that it has, so votes may have been waiting for these.
-        if !self.is_changing() {
+        if !self.is_changing_view() {
             let sequences: Vec<u64> = self
                 .log
-                .ordered_after(self.log.low())
+                .ordered_after(self.log.low_watermark())
                 .map(|(sequence, _)| sequence)
                 .collect();
             for sequence in sequences {
                 self.send_prepare(membership, sequence, out);
-                self.advance(membership, sequence, out);
+                self.advance_phase(membership, sequence, out);
             }
         }
-        self.execute(membership, out);
+        self.execute_committed(membership, out);
         Ok(())
     }
 }

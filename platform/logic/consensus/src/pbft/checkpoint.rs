@@ -19,13 +19,11 @@ const MAX_VOTES_PER_MEMBER: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
     /// The proof of the last stable checkpoint; none before the first of the epoch.
-    #[deprecated = "stable_proof"]
-    pub(super) stable: Option<CheckpointProof>,
+    pub(super) stable_proof: Option<CheckpointProof>,
     /// This member's snapshots with their digests, by sequence number, from the last stable checkpoint on.
     pub(super) snapshots: BTreeMap<u64, (Digest, Vec<u8>)>,
     /// The proof of a later state, which this member has not reached yet.
-    #[deprecated = "unreached_proof"]
-    pub(super) ahead: Option<CheckpointProof>,
+    pub(super) unreached_proof: Option<CheckpointProof>,
     /// By member, then by sequence number: the digest of the state that the member signed, and its signature.
     votes: BTreeMap<u8, BTreeMap<u64, (Digest, Signature)>>,
 }
@@ -34,14 +32,13 @@ impl Checkpoints {
     /// Begins an epoch: drops everything that was signed with the old keys.
     pub(super) fn enter_epoch(&mut self) {
         self.votes.clear();
-        self.ahead = None;
-        self.stable = None;
+        self.unreached_proof = None;
+        self.stable_proof = None;
     }
 
     /// Whether a vote is above the stable checkpoint and not a duplicate.
-    #[deprecated = "is_new_vote"]
-    pub(super) fn is_new(&self, vote: &Checkpoint) -> bool {
-        let stable = self.stable.as_ref();
+    pub(super) fn is_new_vote(&self, vote: &Checkpoint) -> bool {
+        let stable = self.stable_proof.as_ref();
         let is_obsolete = stable.is_some_and(|stable| vote.sequence <= stable.sequence);
         let is_duplicate = self
             .votes
@@ -51,8 +48,12 @@ impl Checkpoints {
     }
 
     /// Records a vote whose signature was checked. Returns the proof if `quorum` votes match.
-    #[deprecated = "record_vote"]
-    pub(super) fn record(&mut self, vote: Checkpoint, epoch: Epoch, quorum: u8) -> Option<CheckpointProof> {
+    pub(super) fn record_vote(
+        &mut self,
+        vote: Checkpoint,
+        epoch: Epoch,
+        quorum: u8,
+    ) -> Option<CheckpointProof> {
         let Checkpoint {
             sequence,
             member,
@@ -88,8 +89,7 @@ impl Checkpoints {
     }
 
     /// The votes of member `me` for sequence numbers above `after`.
-    #[deprecated = "own_votes_after"]
-    pub(super) fn own_after(&self, me: u8, after: u64) -> Vec<Checkpoint> {
+    pub(super) fn own_votes_after(&self, me: u8, after: u64) -> Vec<Checkpoint> {
         self.votes
             .get(&me)
             .into_iter()
@@ -105,9 +105,8 @@ impl Checkpoints {
     }
 
     /// Whether `proof` is later than the stable checkpoint.
-    #[deprecated = "is_newer_than_stable"]
-    pub(super) fn is_newer(&self, proof: &CheckpointProof) -> bool {
-        let stable = self.stable.as_ref();
+    pub(super) fn is_newer_than_stable(&self, proof: &CheckpointProof) -> bool {
+        let stable = self.stable_proof.as_ref();
         stable.is_none_or(|stable| proof.sequence > stable.sequence)
     }
 
@@ -119,12 +118,12 @@ impl Checkpoints {
             *votes = votes.split_off(&sequence.saturating_add(1));
         }
         if self
-            .ahead
+            .unreached_proof
             .as_ref()
             .is_some_and(|ahead| ahead.sequence <= sequence)
         {
-            self.ahead = None;
+            self.unreached_proof = None;
         }
-        self.stable = Some(proof);
+        self.stable_proof = Some(proof);
     }
 }

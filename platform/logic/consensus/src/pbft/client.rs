@@ -86,7 +86,7 @@ impl Client {
         let mut reported_views: Vec<u32> = self.reported_views.values().copied().collect();
         reported_views.sort_unstable_by(|a, b| b.cmp(a));
         reported_views
-            .get(usize::from(membership.faulty()))
+            .get(usize::from(membership.max_faulty()))
             .copied()
             .unwrap_or(self.assumed_view)
     }
@@ -197,7 +197,7 @@ impl Client {
         else {
             // A late reply shows that the replica is alive. Its signature is not checked: by forging one, a replica would only delay
             // being reported as silent.
-            if self.reply_monitor.received(member) {
+            if self.reply_monitor.record_reply(member) {
                 self.report_all_replying(membership, out);
             }
             return Err(Refusal::Stale);
@@ -211,7 +211,7 @@ impl Client {
         })?;
         self.reported_views.insert(member, view);
         self.broken_connections
-            .received(now, NodeId::Replica(membership.set(), member));
+            .on_message(now, NodeId::Replica(membership.set(), member));
         if quorum == ReplyQuorum::Waiting {
             return Ok(());
         }
@@ -228,7 +228,7 @@ impl Client {
                 job: item.job.clone(),
                 outcome,
                 certificate,
-                votes: completed.members.len() as u8,
+                votes: completed.signers.len() as u8,
                 members,
             });
         }
@@ -236,7 +236,8 @@ impl Client {
         for dissenter in completed.dissenters {
             self.suspect(membership, dissenter, "answered otherwise than f+1 others", out);
         }
-        self.reply_monitor.answered(now, members, &completed.members);
+        self.reply_monitor
+            .on_request_answered(now, members, &completed.signers);
         self.report_leader(membership, out);
         self.send_waiting(now, out);
         Ok(())
@@ -255,7 +256,7 @@ impl Client {
     }
 
     fn report_all_replying(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
-        if self.reply_monitor.set_full(true) {
+        if self.reply_monitor.set_all_reply(true) {
             out.push(ClientEvent::Full {
                 members: membership.size(),
             });
@@ -293,12 +294,12 @@ impl crate::Client for Client {
         let next = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
         let current = self.membership.as_deref();
         // A set that has never been complete cannot serve requests yet.
-        if next.founded().is_none() || !is_newer_membership(current, record.epoch, &next) {
+        if next.founding_epoch().is_none() || !is_newer_membership(current, record.epoch, &next) {
             return Ok(());
         }
 
         let leader = current.map_or(0, |current| primary(current, self.view(current)));
-        let is_leader_replaced = current.is_some_and(|current| !current.keeps(&next, leader));
+        let is_leader_replaced = current.is_some_and(|current| !current.keeps_replica(&next, leader));
         let epoch = next.epoch();
         let next = Arc::new(next);
         let same_epoch = current.is_some_and(|current| current.epoch() == epoch);
@@ -364,7 +365,7 @@ impl crate::Client for Client {
             }
         }
 
-        let silent = self.reply_monitor.check(now);
+        let silent = self.reply_monitor.take_due_reports(now);
         if silent.is_empty() {
             return;
         }
@@ -372,10 +373,10 @@ impl crate::Client for Client {
             let reason = MissedMessage::ReplyWhileOthersReply.reason();
             self.suspect(&membership, *member, reason, out);
         }
-        if self.reply_monitor.set_full(false) {
+        if self.reply_monitor.set_all_reply(false) {
             let members = membership.size();
             out.push(ClientEvent::Degraded {
-                voting: members.saturating_sub(self.reply_monitor.silent()),
+                voting: members.saturating_sub(self.reply_monitor.silent_count()),
                 members,
             });
         }
@@ -385,7 +386,7 @@ impl crate::Client for Client {
         let (Some(membership), NodeId::Replica(_, index)) = (self.membership.clone(), peer) else {
             return;
         };
-        let grace = Settings::of(&self.identity.config).grace;
+        let grace = Settings::of(&self.identity.config).disconnect_grace;
         let newly_broken = self.broken_connections.on_disconnect(now, index, grace);
         // The backups need the requests, so that the next primary can order them.
         if newly_broken && self.has_primary && index == primary(&membership, self.view(&membership)) {
@@ -406,7 +407,7 @@ impl crate::Client for Client {
                 at,
                 reason: "fewer than f+1 replicas have answered",
             });
-        let overdue = self.reply_monitor.at().map(|at| Deadline {
+        let overdue = self.reply_monitor.deadline().map(|at| Deadline {
             at,
             reason: "a replica owes a reply",
         });

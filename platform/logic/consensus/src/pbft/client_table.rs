@@ -91,8 +91,7 @@ impl ClientTable {
         }
     }
 
-    #[deprecated = "last_reply"]
-    pub(super) fn last(&self, client: ClientId) -> Option<&LastReply> {
+    pub(super) fn last_reply(&self, client: ClientId) -> Option<&LastReply> {
         self.0.get(&client)
     }
 
@@ -112,7 +111,7 @@ impl ClientTable {
             writer.digest(reply.root);
             writer.u32(reply.outcomes.len() as u32);
             for outcome in reply.outcomes.iter() {
-                writer.bytes(outcome.text().as_bytes());
+                writer.length_prefixed(outcome.text().as_bytes());
             }
         }
     }
@@ -131,7 +130,7 @@ impl ClientTable {
             let outcome_count = reader.u32()?;
             let mut outcomes = Vec::new();
             for _ in 0..outcome_count {
-                let text = String::from_utf8(reader.bytes()?.to_vec()).ok()?;
+                let text = String::from_utf8(reader.length_prefixed()?.to_vec()).ok()?;
                 outcomes.push(Outcome::try_from(text).ok()?);
             }
             let reply = LastReply {

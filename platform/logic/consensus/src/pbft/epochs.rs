@@ -46,19 +46,16 @@ pub(super) struct Epochs {
 }
 
 impl Epochs {
-    #[deprecated = "previous_epoch_end"]
-    pub(super) const fn ended(&self) -> Option<&EpochEnd> {
+    pub(super) const fn previous_epoch_end(&self) -> Option<&EpochEnd> {
         self.ended.as_ref()
     }
 
     /// The members of the current epoch; none until the control plane announced one.
-    #[deprecated = "current_membership"]
-    pub(super) fn current(&self) -> Option<Arc<Membership>> {
+    pub(super) fn current_membership(&self) -> Option<Arc<Membership>> {
         self.current.clone()
     }
 
-    #[deprecated = "current_epoch"]
-    pub(super) fn number(&self) -> Option<Epoch> {
+    pub(super) fn current_epoch(&self) -> Option<Epoch> {
         self.current.as_ref().map(|members| members.epoch())
     }
 
@@ -67,8 +64,7 @@ impl Epochs {
     }
 
     /// The sequence number at which the epoch began; nothing at or below it is voted on.
-    #[deprecated = "start_sequence"]
-    pub(super) const fn base(&self) -> u64 {
+    pub(super) const fn start_sequence(&self) -> u64 {
         self.start_sequence
     }
 
@@ -91,7 +87,7 @@ impl Epochs {
 
     /// Keeps the state with which the current epoch ends.
     pub(super) fn end(&mut self, state: State) {
-        if let Some(membership) = self.current() {
+        if let Some(membership) = self.current_membership() {
             self.ended = Some(EpochEnd { membership, state });
         }
     }
@@ -110,19 +106,17 @@ impl Epochs {
     }
 
     /// A learner has copied a certified state of an epoch that began at `start_sequence`, and votes from now on.
-    #[deprecated = "promote_to_voter"]
-    pub(super) const fn promote(&mut self, start_sequence: u64) {
+    pub(super) const fn promote_to_voter(&mut self, start_sequence: u64) {
         self.replica_status = ReplicaStatus::Voter;
         self.start_sequence = start_sequence;
     }
 
     /// The change of members that the primary of `view` should order, if any: to the newest membership that replaces at most f replicas.
-    #[deprecated = "reconfig_to_propose"]
-    pub(super) fn proposal(&self, membership: &Membership, view: u32) -> Option<Reconfig> {
+    pub(super) fn reconfig_to_propose(&self, membership: &Membership, view: u32) -> Option<Reconfig> {
         let mut newest_first = self.announced.values().rev();
         let next = newest_first.find(|next| replaces_at_most_f(membership, next))?;
         // The primary keeps its role if it stays a member. Otherwise the lowest index that stays takes over.
-        let stays = |index: &u8| membership.keeps(next, *index);
+        let stays = |index: &u8| membership.keeps_replica(next, *index);
         let first_primary = std::iter::once(primary(membership, view))
             .chain(0..membership.size())
             .find(stays)?;
@@ -136,18 +130,17 @@ impl Epochs {
 
     /// Whether the same change of members was announced here, it replaces at most f of them, and its first primary
     /// stays a member.
-    #[deprecated = "accepts_reconfig"]
-    pub(super) fn agrees(&self, membership: &Membership, reconfig: &Reconfig) -> bool {
+    pub(super) fn accepts_reconfig(&self, membership: &Membership, reconfig: &Reconfig) -> bool {
         self.announced.get(&reconfig.epoch).is_some_and(|next| {
             next.digest() == reconfig.membership
                 && replaces_at_most_f(membership, next)
                 && reconfig.view < u32::from(membership.size())
-                && membership.keeps(next, primary(membership, reconfig.view))
+                && membership.keeps_replica(next, primary(membership, reconfig.view))
         })
     }
 }
 
 /// Whether `next` replaces at most f of the replicas of `membership`.
 fn replaces_at_most_f(membership: &Membership, next: &Membership) -> bool {
-    membership.replaced_in(next) <= usize::from(membership.faulty())
+    membership.count_replaced_in(next) <= usize::from(membership.max_faulty())
 }

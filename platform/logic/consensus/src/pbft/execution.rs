@@ -33,29 +33,26 @@ pub struct Executed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Execution {
     /// The sequence number of the last executed batch.
-    #[deprecated = "last_executed"]
-    pub(super) executed: u64,
+    pub(super) last_executed: u64,
     history: Digest,
     /// The epoch (version of the membership) that execution has reached.
     pub(super) epoch: Epoch,
     /// The sequence number at which that epoch began.
-    #[deprecated = "epoch_start"]
-    pub(super) base: u64,
+    pub(super) epoch_start: u64,
     /// The view with which that epoch began.
     pub(super) first_view: u32,
-    #[deprecated = "client_table"]
-    pub(super) table: ClientTable,
+    pub(super) client_table: ClientTable,
 }
 
 impl Default for Execution {
     fn default() -> Self {
         Self {
-            executed: 0,
+            last_executed: 0,
             history: Digest([0; 32]),
             epoch: Epoch(0),
-            base: 0,
+            epoch_start: 0,
             first_view: 0,
-            table: ClientTable::default(),
+            client_table: ClientTable::default(),
         }
     }
 }
@@ -63,10 +60,10 @@ impl Default for Execution {
 impl Execution {
     /// Executes the next batch. A request that was executed before is skipped (OSDI'99, section 4.1).
     pub(super) fn apply(&mut self, suite: Suite, batch_digest: Digest, stored: &StoredBatch) -> Executed {
-        self.executed += 1;
+        self.last_executed += 1;
         self.history = digest(suite, Domain::History, &[&self.history.0, &batch_digest.0]);
         let mut executed_batch = Executed {
-            sequence: self.executed,
+            sequence: self.last_executed,
             digest: batch_digest,
             requests: Vec::new(),
             outcomes: Vec::new(),
@@ -74,24 +71,24 @@ impl Execution {
         };
         if let Some(reconfig) = stored.batch.reconfig {
             self.epoch = reconfig.epoch;
-            self.base = self.executed;
+            self.epoch_start = self.last_executed;
             self.first_view = reconfig.view;
         }
 
-        for (request, digests) in stored.batch.requests.iter().zip(&stored.contents) {
+        for (request, digests) in stored.batch.requests.iter().zip(&stored.request_digests) {
             let client = request.client();
-            if self.table.freshness(client, request.timestamp) != Freshness::New {
+            if self.client_table.freshness(client, request.timestamp) != Freshness::New {
                 continue;
             }
 
             let outcomes: Arc<[Outcome]> = execute(&request.items).into();
             let reply = LastReply {
                 timestamp: request.timestamp,
-                sequence: self.executed,
+                sequence: self.last_executed,
                 root: merkle::root(suite, leaves(suite, &digests.jobs, &outcomes)),
                 outcomes: outcomes.clone(),
             };
-            self.table.record(client, reply);
+            self.client_table.record(client, reply);
             executed_batch.requests.push((client, request.timestamp));
             executed_batch.outcomes.push(outcomes);
         }
@@ -101,12 +98,12 @@ impl Execution {
     /// Serialises the state.
     pub(super) fn snapshot(&self) -> Vec<u8> {
         let mut writer = Writer::default();
-        writer.u64(self.executed);
+        writer.u64(self.last_executed);
         writer.digest(self.history);
         writer.u32(self.epoch.0);
-        writer.u64(self.base);
+        writer.u64(self.epoch_start);
         writer.u32(self.first_view);
-        self.table.write(&mut writer);
+        self.client_table.write(&mut writer);
         writer.0
     }
 
@@ -114,12 +111,12 @@ impl Execution {
     pub(super) fn restore(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader(bytes);
         let state = Self {
-            executed: reader.u64()?,
+            last_executed: reader.u64()?,
             history: reader.digest()?,
             epoch: Epoch(reader.u32()?),
-            base: reader.u64()?,
+            epoch_start: reader.u64()?,
             first_view: reader.u32()?,
-            table: ClientTable::read(&mut reader)?,
+            client_table: ClientTable::read(&mut reader)?,
         };
         reader.0.is_empty().then_some(state)
     }

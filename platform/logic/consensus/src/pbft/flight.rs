@@ -64,8 +64,7 @@ pub(super) struct Completed {
     /// The outcome and certificate of each job.
     pub(super) results: Vec<(Outcome, Vec<u8>)>,
     /// Whose replies are in the certificate.
-    #[deprecated = "signers"]
-    pub(super) members: Vec<u8>,
+    pub(super) signers: Vec<u8>,
     /// Members that sent another answer.
     pub(super) dissenters: Vec<u8>,
 }
@@ -194,7 +193,7 @@ impl InFlightRequest {
             .collect();
         Some(Completed {
             results,
-            members,
+            signers: members,
             dissenters,
         })
     }

@@ -40,7 +40,7 @@ impl FutureVotes {
 
         let buffered = self.0.entry(member).or_default();
         let buffered_bytes: usize = buffered.iter().map(|(_, body)| operand_bytes(body)).sum();
-        let max_bytes = BATCH_BYTES * settings.pipeline as usize;
+        let max_bytes = BATCH_BYTES * settings.max_batches_in_flight as usize;
         if buffered.len() >= MAX_MESSAGES_PER_SENDER || buffered_bytes + operand_bytes(&body) > max_bytes {
             return Err(Refusal::OtherView);
         }

@@ -25,15 +25,12 @@ pub(super) struct Entry {
     /// COMMITs of this view, the member's own included.
     pub(super) commits: ByMember<Digest>,
     /// Whether it is prepared in this view.
-    #[deprecated = "is_prepared"]
-    pub(super) prepared: bool,
+    pub(super) is_prepared: bool,
     /// What was committed here, in this view or an earlier one.
-    #[deprecated = "committed_digest"]
-    pub(super) committed: Option<Digest>,
+    pub(super) committed_digest: Option<Digest>,
     /// The prepared certificate of the highest view. It outlives its view: without it a later view could replace what was
     /// committed.
-    #[deprecated = "prepared_proof"]
-    pub(super) proof: Option<PreparedProof>,
+    pub(super) prepared_proof: Option<PreparedProof>,
 }
 
 impl Entry {
@@ -82,18 +79,17 @@ impl Entry {
         self.pre_prepare = None;
         self.prepares.clear();
         self.commits.clear();
-        self.prepared = false;
+        self.is_prepared = false;
     }
 
     fn clear(&mut self) {
         self.leave_view();
-        self.committed = None;
-        self.proof = None;
+        self.committed_digest = None;
+        self.prepared_proof = None;
     }
 
     /// How many members sent a COMMIT for the accepted PRE-PREPARE.
-    #[deprecated = "matching_commits"]
-    pub(super) fn committers(&self) -> usize {
+    pub(super) fn matching_commits(&self) -> usize {
         let digest = self.digest();
         self.commits
             .iter()
@@ -124,20 +120,18 @@ impl Log {
     }
 
     /// The low watermark (h in OSDI'99).
-    #[deprecated = "low_watermark"]
-    pub(super) const fn low(&self) -> u64 {
+    pub(super) const fn low_watermark(&self) -> u64 {
         self.low
     }
 
     /// The high watermark (H in OSDI'99).
-    #[deprecated = "high_watermark"]
-    pub(super) const fn high(&self) -> u64 {
+    pub(super) const fn high_watermark(&self) -> u64 {
         self.low.saturating_add(self.window)
     }
 
     /// Whether `sequence` is between the watermarks.
     pub(super) const fn accepts(&self, sequence: u64) -> bool {
-        self.low < sequence && sequence <= self.high()
+        self.low < sequence && sequence <= self.high_watermark()
     }
 
     /// Index of a sequence number in `entries`; none at and below the low watermark.
@@ -200,7 +194,9 @@ impl Log {
     /// Whether this member has its own certificate for the same sequence number, view and digest. Then the signatures in `proof`
     /// need no check.
     pub(super) fn has_certificate(&self, proof: &PreparedProof) -> bool {
-        let own = self.get(proof.sequence).and_then(|entry| entry.proof.as_ref());
+        let own = self
+            .get(proof.sequence)
+            .and_then(|entry| entry.prepared_proof.as_ref());
         own.is_some_and(|own| (own.view, own.digest) == (proof.view, proof.digest))
     }
 
@@ -211,8 +207,7 @@ impl Log {
     }
 
     /// Moves the low watermark up and drops everything at and below it.
-    #[deprecated = "raise_low_watermark"]
-    pub(super) fn advance(&mut self, stable: u64) {
+    pub(super) fn raise_low_watermark(&mut self, stable: u64) {
         while self.low < stable && !self.entries.is_empty() {
             self.low += 1;
             if let Some(mut entry) = self.entries.pop_front().flatten() {
@@ -228,7 +223,7 @@ impl Log {
         for slot in &mut self.entries {
             if let Some(entry) = slot {
                 entry.leave_view();
-                if entry.proof.is_none() && entry.committed.is_none() {
+                if entry.prepared_proof.is_none() && entry.committed_digest.is_none() {
                     *slot = None;
                 }
             }
@@ -236,9 +231,10 @@ impl Log {
     }
 
     /// The prepared certificates above the low watermark (P in OSDI'99).
-    #[deprecated = "prepared_proofs"]
-    pub(super) fn prepared(&self) -> Arc<[PreparedProof]> {
-        self.iter().filter_map(|(_, entry)| entry.proof.clone()).collect()
+    pub(super) fn prepared_proofs(&self) -> Arc<[PreparedProof]> {
+        self.iter()
+            .filter_map(|(_, entry)| entry.prepared_proof.clone())
+            .collect()
     }
 
     /// All digests in the log, some of them more than once.
@@ -247,8 +243,8 @@ impl Log {
             .flat_map(|(_, entry)| {
                 [
                     entry.digest(),
-                    entry.committed,
-                    entry.proof.as_ref().map(|proof| proof.digest),
+                    entry.committed_digest,
+                    entry.prepared_proof.as_ref().map(|proof| proof.digest),
                 ]
             })
             .flatten()

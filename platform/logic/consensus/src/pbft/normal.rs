@@ -15,18 +15,18 @@ use crate::replica::{Outgoing, Refusal};
 impl Replica {
     /// The primary assigns sequence numbers to pending requests, while the pipeline and the window allow it.
     pub(super) fn send_pre_prepares(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        if self.is_changing() || !self.is_voter() || !self.is_primary(membership) {
+        if self.is_changing_view() || !self.is_voter() || !self.is_primary(membership) {
             return;
         }
 
         while !self.is_epoch_ending(membership) {
             let sequence = self.log.last_ordered() + 1;
-            let in_flight = sequence.saturating_sub(1).saturating_sub(self.executed());
-            if !self.log.accepts(sequence) || in_flight >= self.settings.pipeline {
+            let in_flight = sequence.saturating_sub(1).saturating_sub(self.last_executed());
+            if !self.log.accepts(sequence) || in_flight >= self.settings.max_batches_in_flight {
                 return;
             }
 
-            let (batch, request_digests) = match self.epochs.proposal(membership, self.view()) {
+            let (batch, request_digests) = match self.epochs.reconfig_to_propose(membership, self.view()) {
                 Some(reconfig) => {
                     let change = Batch {
                         requests: Vec::new(),
@@ -44,7 +44,7 @@ impl Replica {
 
             let scope = scope(membership, self.view());
             let digest = batch.digest(scope.suite, &request_digests);
-            let statement = statement::pre_prepare(&scope, sequence, self.me, digest);
+            let statement = statement::pre_prepare(&scope, sequence, self.own_index, digest);
             let signature = self.signer.sign(&statement);
             self.log.entry(sequence).pre_prepare = Some(Order {
                 sequence,
@@ -59,14 +59,14 @@ impl Replica {
                 signature,
             };
             self.broadcast(membership, Body::PrePrepare(pre_prepare), out);
-            self.advance(membership, sequence, out);
+            self.advance_phase(membership, sequence, out);
         }
     }
 
     /// Whether a request is ordered in this view and not executed.
     fn is_in_flight(&self, request: &Request) -> bool {
         self.log
-            .ordered_after(self.executed())
+            .ordered_after(self.last_executed())
             .filter_map(|(_, entry)| self.batches.get(entry.digest()?))
             .flat_map(|batch| &batch.requests)
             .any(|known| (known.client(), known.timestamp) == (request.client(), request.timestamp))
@@ -92,7 +92,7 @@ impl Replica {
         }
 
         let scope = scope(membership, self.view());
-        let request_digests = self.pending.contents(&batch, scope.suite);
+        let request_digests = self.pending.request_digests(&batch, scope.suite);
         let digest = batch.digest(scope.suite, &request_digests);
         if let Some(known) = self.log.get(sequence).and_then(|entry| entry.digest()) {
             if known != digest {
@@ -101,7 +101,7 @@ impl Replica {
             // A NEW-VIEW names batches by digest only, so this one may have been missing. The digest matches; no signature is needed.
             self.batches.insert(digest, batch, request_digests);
             self.send_prepare(membership, sequence, out);
-            self.advance(membership, sequence, out);
+            self.advance_phase(membership, sequence, out);
             return Ok(());
         }
 
@@ -119,7 +119,7 @@ impl Replica {
 
         // The requests become pending here too, so that they outlive this view if its primary fails.
         for (request, digests) in batch.requests.iter().zip(&request_digests) {
-            let table = &self.execution.table;
+            let table = &self.execution.client_table;
             let is_new = table.freshness(request.client(), request.timestamp) == Freshness::New;
             if is_new && self.pending.is_new(request) {
                 self.pending.put(request.clone(), digests.clone());
@@ -133,14 +133,14 @@ impl Replica {
         });
 
         self.send_prepare(membership, sequence, out);
-        self.advance(membership, sequence, out);
+        self.advance_phase(membership, sequence, out);
         Ok(())
     }
 
     /// Sends PREPARE for an accepted PRE-PREPARE, once, if its batch is here.
     pub(super) fn send_prepare(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
         // During a view change the log still has the PRE-PREPAREs of the last view.
-        if self.is_changing()
+        if self.is_changing_view()
             || !self.is_voter()
             || self.is_primary(membership)
             || !self.log.accepts(sequence)
@@ -154,22 +154,22 @@ impl Replica {
         let has_voted = self
             .log
             .get(sequence)
-            .is_some_and(|entry| entry.prepares.get(self.me).is_some());
+            .is_some_and(|entry| entry.prepares.get(self.own_index).is_some());
         let Some(batch) = self.batches.get(digest) else {
             return;
         };
         // A change of members gets a vote only if the control plane announced it to this member too.
         let agrees = batch
             .reconfig
-            .is_none_or(|change| self.epochs.agrees(membership, &change));
+            .is_none_or(|change| self.epochs.accepts_reconfig(membership, &change));
         if has_voted || !agrees {
             return;
         }
 
         let scope = scope(membership, self.view());
-        let statement = statement::prepare(&scope, sequence, self.me, digest);
+        let statement = statement::prepare(&scope, sequence, self.own_index, digest);
         let signature = self.signer.sign(&statement);
-        let me = self.me;
+        let me = self.own_index;
         self.log
             .entry(sequence)
             .prepares
@@ -200,7 +200,7 @@ impl Replica {
         if !self.log.accepts(sequence) {
             return Err(Refusal::OutOfBounds);
         }
-        if member == self.me || member == primary(membership, self.view()) {
+        if member == self.own_index || member == primary(membership, self.view()) {
             return Err(Refusal::Misdirected);
         }
         if let Some(entry) = self.log.get(sequence) {
@@ -208,7 +208,7 @@ impl Replica {
                 Some((known, _)) if *known != digest => return Err(Refusal::DoubleVote),
                 Some(_) => return Ok(()),
                 // There are enough votes already, so this signature is not worth verifying.
-                None if entry.prepared => return Ok(()),
+                None if entry.is_prepared => return Ok(()),
                 None => {}
             }
         }
@@ -222,7 +222,7 @@ impl Replica {
             .entry(sequence)
             .prepares
             .insert(member, (digest, signature));
-        self.advance(membership, sequence, out);
+        self.advance_phase(membership, sequence, out);
         Ok(())
     }
 
@@ -242,7 +242,7 @@ impl Replica {
         if !self.log.accepts(sequence) {
             return Err(Refusal::OutOfBounds);
         }
-        if member == self.me {
+        if member == self.own_index {
             return Err(Refusal::Misdirected);
         }
         if let Some(entry) = self.log.get(sequence) {
@@ -250,7 +250,7 @@ impl Replica {
                 Some(known) if *known != digest => return Err(Refusal::DoubleVote),
                 Some(_) => return Ok(()),
                 // There are enough votes already, so this one is not worth verifying.
-                None if entry.committed.is_some() => return Ok(()),
+                None if entry.committed_digest.is_some() => return Ok(()),
                 None => {}
             }
         }
@@ -260,16 +260,15 @@ impl Replica {
         self.signer.check_tag(membership, member, &statement, &tag)?;
 
         self.log.entry(sequence).commits.insert(member, digest);
-        self.advance(membership, sequence, out);
+        self.advance_phase(membership, sequence, out);
         Ok(())
     }
 
     /// Marks a sequence number as prepared and as committed once it has the votes, and executes what is committed.
-    #[deprecated = "advance_phase"]
-    pub(super) fn advance(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
+    pub(super) fn advance_phase(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
         let epoch = membership.epoch();
         let view = self.view();
-        let me = self.me;
+        let me = self.own_index;
         let primary = primary(membership, view);
         let is_voter = self.is_voter();
         let Some(entry) = self.log.get_mut(sequence) else {
@@ -279,12 +278,12 @@ impl Replica {
             return;
         };
 
-        if !entry.prepared
+        if !entry.is_prepared
             && self.batches.get(digest).is_some()
             && let Some(proof) = entry.certificate(epoch, view, primary, prepares_needed(membership))
         {
-            entry.prepared = true;
-            entry.proof = Some(proof);
+            entry.is_prepared = true;
+            entry.prepared_proof = Some(proof);
             if is_voter {
                 entry.commits.insert(me, digest);
                 self.send_commit(membership, sequence, out);
@@ -292,15 +291,15 @@ impl Replica {
         }
 
         let entry = self.log.entry(sequence);
-        if entry.prepared && entry.committers() >= commits_needed(membership) {
-            entry.committed = Some(digest);
-            self.execute(membership, out);
+        if entry.is_prepared && entry.matching_commits() >= commits_needed(membership) {
+            entry.committed_digest = Some(digest);
+            self.execute_committed(membership, out);
         }
     }
 
     /// Sends this member's COMMIT to every other member, each with a MAC for it.
     pub(super) fn send_commit(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
-        for (member, to) in membership.others(self.me) {
+        for (member, to) in membership.other_replicas(self.own_index) {
             if let Some(vote) = self.own_commit(membership, sequence, member) {
                 out.push(self.message_to(membership, to, vote));
             }
@@ -309,23 +308,22 @@ impl Replica {
 
     /// This member's COMMIT for `to`, if it committed in this view.
     pub(super) fn own_commit(&mut self, membership: &Membership, sequence: u64, to: u8) -> Option<Body> {
-        let digest = *self.log.get(sequence)?.commits.get(self.me)?;
+        let digest = *self.log.get(sequence)?.commits.get(self.own_index)?;
         let scope = scope(membership, self.view());
-        let statement = statement::commit(&scope, sequence, self.me, digest);
+        let statement = statement::commit(&scope, sequence, self.own_index, digest);
         Some(Body::Commit(Commit {
             sequence,
-            member: self.me,
+            member: self.own_index,
             digest,
-            tag: self.signer.tag(to, &statement),
+            tag: self.signer.authenticate_for(to, &statement),
         }))
     }
 
     /// Executes what is committed, in order and without gaps.
-    #[deprecated = "execute_committed"]
-    pub(super) fn execute(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
+    pub(super) fn execute_committed(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
         loop {
-            let next = self.executed() + 1;
-            let Some(digest) = self.log.get(next).and_then(|entry| entry.committed) else {
+            let next = self.last_executed() + 1;
+            let Some(digest) = self.log.get(next).and_then(|entry| entry.committed_digest) else {
                 return;
             };
             let Some(stored) = self.batches.stored(digest) else {
@@ -336,19 +334,19 @@ impl Replica {
             }
 
             let executed_batch = self.execution.apply(membership.suite(), digest, &stored);
-            self.timer.progress();
+            self.view_change_timer.reset_backoff();
             for (client, timestamp) in &executed_batch.requests {
                 self.pending.remove_executed(*client, *timestamp);
-                self.reply(membership, *client, out);
+                self.send_last_reply(membership, *client, out);
             }
             // This also drops the requests that were skipped as repeated or stale.
             self.pending.remove_batch(&stored.batch);
 
-            self.recent.push_back(executed_batch);
-            while self.recent.len() as u64 > self.settings.window {
-                self.recent.pop_front();
+            self.recently_executed.push_back(executed_batch);
+            while self.recently_executed.len() as u64 > self.settings.window {
+                self.recently_executed.pop_front();
             }
-            self.make_checkpoint(membership, out);
+            self.make_checkpoint_if_due(membership, out);
         }
     }
 }

@@ -58,7 +58,7 @@ impl PreparedProof {
         }
         let pre_prepare_statement = pre_prepare(&scope, self.sequence, primary, self.digest);
         signer.verify_replica(membership, primary, &pre_prepare_statement, &self.signature)?;
-        let needed = 2 * membership.faulty();
+        let needed = 2 * membership.max_faulty();
         check_votes(signer, membership, &self.prepares, needed, |member| {
             prepare(&scope, self.sequence, member, self.digest)
         })
@@ -70,7 +70,7 @@ pub(super) fn prepares_needed(membership: &Membership) -> u8 {
     if mutant::is(Mutant::CommitUnprepared) {
         return 0;
     }
-    let needed = 2 * membership.faulty();
+    let needed = 2 * membership.max_faulty();
     if mutant::is(Mutant::PrimaryPrepares) {
         return needed - 1;
     }

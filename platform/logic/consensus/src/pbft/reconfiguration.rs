@@ -28,7 +28,7 @@ use crate::replica::{Outgoing, Refusal};
 impl Replica {
     /// The control plane announces a membership.
     pub(super) fn on_announcement(&mut self, now: Instant, next: Membership, out: &mut Vec<Outgoing>) {
-        let current = match self.epochs.current() {
+        let current = match self.epochs.current_membership() {
             Some(current) if self.is_voter() => current,
             _ => {
                 self.join(Arc::new(next));
@@ -38,9 +38,9 @@ impl Replica {
 
         // A primary that hangs will not order its own replacement, and its connections stay open. So members that are
         // being replaced count as dead at once, unless there are too many for the change to be accepted.
-        if current.replaced_in(&next) <= usize::from(current.faulty()) {
-            for (member, _) in current.others(self.me) {
-                if !current.keeps(&next, member) {
+        if current.count_replaced_in(&next) <= usize::from(current.max_faulty()) {
+            for (member, _) in current.other_replicas(self.own_index) {
+                if !current.keeps_replica(&next, member) {
                     self.broken_connections.on_replacement(now, member);
                 }
             }
@@ -50,18 +50,18 @@ impl Replica {
         // The PRE-PREPARE for this reconfiguration may have arrived before this announcement.
         let sequences: Vec<u64> = self
             .log
-            .ordered_after(self.log.low())
+            .ordered_after(self.log.low_watermark())
             .map(|(sequence, _)| sequence)
             .collect();
         for sequence in sequences {
             self.send_prepare(&current, sequence, out);
         }
-        self.execute(&current, out);
+        self.execute_committed(&current, out);
     }
 
     /// Joins an epoch without having been in the last one: as a voter if the set is new, else as a learner.
     fn join(&mut self, next: Arc<Membership>) {
-        let is_new_set = next.founded() == Some(next.epoch());
+        let is_new_set = next.founding_epoch() == Some(next.epoch());
         let replica_status = if !self.is_member_of(&next) {
             ReplicaStatus::Outsider
         } else if is_new_set {
@@ -70,8 +70,8 @@ impl Replica {
             ReplicaStatus::Learner
         };
         // The empty state belongs to the first epoch of the set, whenever this member joins.
-        if self.executed() == 0
-            && let Some(founded) = next.founded()
+        if self.last_executed() == 0
+            && let Some(founded) = next.founding_epoch()
         {
             self.execution.epoch = founded;
         }
@@ -79,7 +79,7 @@ impl Replica {
     }
 
     fn is_member_of(&self, next: &Membership) -> bool {
-        next.replica(self.me).is_some_and(|peer| {
+        next.replica(self.own_index).is_some_and(|peer| {
             peer.incarnation == self.signer.identity.incarnation
                 && &peer.key == self.signer.identity.keys.public_key()
         })
@@ -87,22 +87,22 @@ impl Replica {
 
     /// Begins an epoch: drops the votes and timers of the last one.
     fn begin(&mut self, next: Arc<Membership>, replica_status: ReplicaStatus) {
-        let epoch_start = self.execution.base;
-        self.signer.derive_session_keys(&next, self.me);
+        let epoch_start = self.execution.epoch_start;
+        self.signer.derive_session_keys(&next, self.own_index);
         if let Some(previous) = self.epochs.begin(next.clone(), replica_status, epoch_start) {
             self.broken_connections
-                .retain(|member| previous.keeps(&next, member));
+                .retain(|member| previous.keeps_replica(&next, member));
         }
         self.pending.clear();
         self.replies.clear();
         self.checkpoints.enter_epoch();
-        self.changes.clear();
+        self.view_changes.clear();
         self.future_votes = FutureVotes::default();
         self.status_limiter = StatusLimiter::default();
-        self.timer = Timer::new(self.settings.base_timeout);
+        self.view_change_timer = Timer::new(self.settings.base_timeout);
         self.view = View::entered(self.execution.first_view);
         self.log.restart(epoch_start);
-        self.prune();
+        self.prune_batches();
     }
 
     /// Whether the last batch of the epoch is ordered; nothing may be ordered after it.
@@ -115,20 +115,20 @@ impl Replica {
         self.execution.epoch > membership.epoch()
             || self
                 .log
-                .ordered_after(self.executed())
+                .ordered_after(self.last_executed())
                 .any(|(_, entry)| entry.digest().is_some_and(reconfigures))
     }
 
     /// Enters the next epoch if the state at its beginning is stable. Returns whether it did.
     pub(super) fn enter_next_epoch(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) -> bool {
-        let epoch_start = self.execution.base;
+        let epoch_start = self.execution.epoch_start;
         let has_executed_reconfig = self.execution.epoch > membership.epoch();
-        if !has_executed_reconfig || self.executed() != epoch_start {
+        if !has_executed_reconfig || self.last_executed() != epoch_start {
             return false;
         }
         let proof = self
             .checkpoints
-            .stable
+            .stable_proof
             .clone()
             .filter(|proof| proof.sequence == epoch_start);
         let (Some(proof), Some(next)) = (proof, self.epochs.announced(self.execution.epoch)) else {
@@ -147,7 +147,7 @@ impl Replica {
         };
         self.begin(next.clone(), replica_status);
         // Signed with the new keys, so that new members can verify it.
-        self.make_checkpoint(&next, out);
+        self.make_checkpoint_if_due(&next, out);
         true
     }
 
@@ -157,7 +157,7 @@ impl Replica {
         message: &Message,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        let Some(EpochEnd { membership, state }) = self.epochs.ended() else {
+        let Some(EpochEnd { membership, state }) = self.epochs.previous_epoch_end() else {
             return Err(Refusal::OtherEpoch);
         };
         if message.epoch != membership.epoch() {
@@ -166,7 +166,7 @@ impl Replica {
         let Some(status) = status_in(message) else {
             return Err(Refusal::OtherEpoch);
         };
-        if status.executed > state.proof.sequence || status.member == self.me {
+        if status.executed > state.proof.sequence || status.member == self.own_index {
             return Err(Refusal::Stale);
         }
         let statement = statement::status(&scope(membership, message.view), status);
@@ -191,7 +191,7 @@ impl Replica {
         }
         let state = state_in(&message);
         let (Some(state), Some(next)) = (state, self.epochs.announced(message.epoch)) else {
-            return self.early.push(from, message);
+            return self.early_messages.push(from, message);
         };
 
         state.proof.check(&mut self.signer, &next)?;

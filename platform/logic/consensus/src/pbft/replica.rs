@@ -37,8 +37,7 @@ use crate::signer::{Macs, Signer};
 pub struct Replica {
     pub(super) signer: Signer,
     /// This replica's index in its set.
-    #[deprecated = "own_index"]
-    pub(super) me: u8,
+    pub(super) own_index: u8,
     pub(super) settings: Settings,
     pub(super) epochs: Epochs,
     pub(super) view: View,
@@ -49,21 +48,17 @@ pub struct Replica {
     pub(super) execution: Execution,
     pub(super) replies: Replies,
     pub(super) checkpoints: Checkpoints,
-    #[deprecated = "view_changes"]
-    pub(super) changes: ViewChanges,
+    pub(super) view_changes: ViewChanges,
     /// The view-change timer, which expires if the primary makes no progress.
-    #[deprecated = "view_change_timer"]
-    pub(super) timer: Timer,
+    pub(super) view_change_timer: Timer,
     pub(super) status_timer: StatusTimer,
     pub(super) status_limiter: StatusLimiter,
     pub(super) future_votes: FutureVotes,
     pub(super) broken_connections: BrokenConnections,
     /// Messages of a later epoch (version of the membership), kept until it begins here.
-    #[deprecated = "early_messages"]
-    pub(super) early: EarlyMessages,
+    pub(super) early_messages: EarlyMessages,
     refused: Refusals,
-    #[deprecated = "recently_executed"]
-    pub(super) recent: VecDeque<Executed>,
+    pub(super) recently_executed: VecDeque<Executed>,
 }
 
 impl Replica {
@@ -75,10 +70,10 @@ impl Replica {
 
     /// A replica with other settings. All replicas of a set need the same.
     pub fn with_settings(identity: MemberIdentity, settings: Settings) -> Self {
-        let me = identity.index();
+        let me = identity.replica_index();
         Self {
             signer: Signer::new(identity),
-            me,
+            own_index: me,
             settings,
             epochs: Epochs::default(),
             view: View::default(),
@@ -88,15 +83,15 @@ impl Replica {
             execution: Execution::default(),
             replies: Replies::default(),
             checkpoints: Checkpoints::default(),
-            changes: ViewChanges::default(),
-            timer: Timer::new(settings.base_timeout),
+            view_changes: ViewChanges::default(),
+            view_change_timer: Timer::new(settings.base_timeout),
             status_timer: StatusTimer::default(),
             status_limiter: StatusLimiter::default(),
             future_votes: FutureVotes::default(),
             broken_connections: BrokenConnections::default(),
-            early: EarlyMessages::default(),
+            early_messages: EarlyMessages::default(),
             refused: Refusals::new(),
-            recent: VecDeque::new(),
+            recently_executed: VecDeque::new(),
         }
     }
 
@@ -107,12 +102,11 @@ impl Replica {
 
     /// Its epoch; none until the control plane announced one.
     pub fn epoch(&self) -> Option<Epoch> {
-        self.epochs.number()
+        self.epochs.current_epoch()
     }
 
     /// Whether a view change is in progress here.
-    #[deprecated = "is_changing_view"]
-    pub const fn is_changing(&self) -> bool {
+    pub const fn is_changing_view(&self) -> bool {
         self.view.is_changing()
     }
 
@@ -122,15 +116,13 @@ impl Replica {
     }
 
     /// Last executed sequence number.
-    #[deprecated = "last_executed"]
-    pub const fn executed(&self) -> u64 {
-        self.execution.executed
+    pub const fn last_executed(&self) -> u64 {
+        self.execution.last_executed
     }
 
     /// The low watermark: the log accepts the [`Settings::window`] sequence numbers above it.
-    #[deprecated = "low_watermark"]
-    pub const fn stable(&self) -> u64 {
-        self.log.low()
+    pub const fn low_watermark(&self) -> u64 {
+        self.log.low_watermark()
     }
 
     /// Entries of the log, of which there are never more than [`Settings::window`].
@@ -144,14 +136,15 @@ impl Replica {
     }
 
     /// The last executed batches, at most a window of them, oldest first.
-    #[deprecated = "recently_executed"]
-    pub fn recent(&self) -> impl DoubleEndedIterator<Item = &Executed> {
-        self.recent.iter()
+    pub fn recently_executed(&self) -> impl DoubleEndedIterator<Item = &Executed> {
+        self.recently_executed.iter()
     }
 
     /// The prepared certificates above the stable checkpoint, for each sequence number that of the highest view.
     pub fn prepared(&self) -> impl Iterator<Item = &PreparedProof> {
-        self.log.iter().filter_map(|(_, entry)| entry.proof.as_ref())
+        self.log
+            .iter()
+            .filter_map(|(_, entry)| entry.prepared_proof.as_ref())
     }
 
     /// MACs generated and verified.
@@ -160,7 +153,7 @@ impl Replica {
     }
 
     pub(super) fn membership(&self) -> Result<Arc<Membership>, Refusal> {
-        self.epochs.current().ok_or(Refusal::Unconfigured)
+        self.epochs.current_membership().ok_or(Refusal::Unconfigured)
     }
 
     pub(super) fn is_voter(&self) -> bool {
@@ -168,12 +161,12 @@ impl Replica {
     }
 
     pub(super) fn is_primary(&self, membership: &Membership) -> bool {
-        primary(membership, self.view()) == self.me
+        primary(membership, self.view()) == self.own_index
     }
 
     /// Sends one body to every other replica that is up.
     pub(super) fn broadcast(&self, membership: &Membership, body: Body, out: &mut Vec<Outgoing>) {
-        let mut others = membership.others(self.me).map(|(_, to)| to);
+        let mut others = membership.other_replicas(self.own_index).map(|(_, to)| to);
         let Some(mut receiver) = others.next() else {
             return;
         };
@@ -226,7 +219,7 @@ impl Replica {
 
         let view = message.view;
         if matches!(*body, Body::PrePrepare(_) | Body::Prepare(_) | Body::Commit(_)) {
-            if self.view.is_before(view) {
+            if self.view.has_yet_to_enter(view) {
                 self.future_votes
                     .push(&membership, &self.settings, from, view, *body)?;
                 self.after_event(now, &membership, out);
@@ -287,8 +280,8 @@ impl crate::Replica for Replica {
         }
         let next =
             Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
-        let current_epoch = self.epochs.number();
-        if next.founded().is_none()
+        let current_epoch = self.epochs.current_epoch();
+        if next.founding_epoch().is_none()
             || current_epoch.is_some_and(|current_epoch| current_epoch >= next.epoch())
         {
             return Ok(()); // The set is being built, or the epoch is known: within an epoch nobody is replaced.
@@ -299,8 +292,8 @@ impl crate::Replica for Replica {
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
-        self.broken_connections.received(now, from);
-        let current_epoch = self.epochs.number();
+        self.broken_connections.on_message(now, from);
+        let current_epoch = self.epochs.current_epoch();
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if current_epoch.is_none_or(|current_epoch| message.epoch > current_epoch) {
@@ -317,35 +310,35 @@ impl crate::Replica for Replica {
         let Ok(membership) = self.membership() else {
             return;
         };
-        if self.timer.expired(now) {
-            self.timer.on_timeout();
+        if self.view_change_timer.has_expired(now) {
+            self.view_change_timer.on_timeout();
             self.start_view_change(&membership, self.next_view(&membership), out);
         } else if self
             .broken_connections
-            .expired(now, primary(&membership, self.view()))
+            .is_presumed_dead(now, primary(&membership, self.view()))
         {
             self.start_view_change(&membership, self.next_view(&membership), out);
         }
         if self.status_timer.is_due(now) {
             self.send_status(&membership, out);
-            self.status_timer.sent();
+            self.status_timer.on_status_sent();
         }
         self.after_event(now, &membership, out);
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        let timer = self.timer.at().map(|at| Deadline {
+        let timer = self.view_change_timer.deadline().map(|at| Deadline {
             at,
             reason: "the primary has not made a request executed",
         });
-        let status = self.status_timer.at().map(|at| Deadline {
+        let status = self.status_timer.deadline().map(|at| Deadline {
             at,
             reason: "something is missing",
         });
         let broken_at = match self.membership() {
-            Ok(membership) if self.is_voter() => {
-                self.broken_connections.at(primary(&membership, self.view()))
-            }
+            Ok(membership) if self.is_voter() => self
+                .broken_connections
+                .presumed_dead_at(primary(&membership, self.view())),
             _ => None,
         };
         let broken = broken_at.map(|at| Deadline {
@@ -360,17 +353,17 @@ impl crate::Replica for Replica {
             && Some(set) == self.signer.identity.node.set()
         {
             self.broken_connections
-                .on_disconnect(now, index, self.settings.grace);
+                .on_disconnect(now, index, self.settings.disconnect_grace);
         }
     }
 
     fn entered(&self) -> Option<(Epoch, u32)> {
-        let epoch = self.epochs.number()?;
-        (self.is_voter() && !self.is_changing()).then_some((epoch, self.view()))
+        let epoch = self.epochs.current_epoch()?;
+        (self.is_voter() && !self.is_changing_view()).then_some((epoch, self.view()))
     }
 
     fn effort(&self) -> SignatureCounts {
-        self.signer.effort
+        self.signer.signature_counts
     }
 
     fn refused(&self) -> &Refusals {

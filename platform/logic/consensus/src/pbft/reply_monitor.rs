@@ -40,13 +40,12 @@ impl ReplyMonitor {
     }
 
     /// A request was answered by `replied`; the others' replies are outstanding from now on.
-    #[deprecated = "on_request_answered"]
-    pub(super) fn answered(&mut self, now: Instant, set_size: u8, replied: &[u8]) {
+    pub(super) fn on_request_answered(&mut self, now: Instant, set_size: u8, replied: &[u8]) {
         self.set_size = set_size;
         let report_at = now + self.timeout;
         for member in 0..set_size {
             if replied.contains(&member) {
-                self.received(member);
+                self.record_reply(member);
             } else {
                 self.missing.entry(member).or_insert(MissingReplies {
                     report_at,
@@ -57,16 +56,14 @@ impl ReplyMonitor {
     }
 
     /// Records a reply. Returns whether all members have replied and no reply is outstanding.
-    #[deprecated = "record_reply"]
-    pub(super) fn received(&mut self, member: u8) -> bool {
+    pub(super) fn record_reply(&mut self, member: u8) -> bool {
         self.missing.remove(&member);
         self.has_replied.insert(member);
         self.missing.is_empty() && self.has_replied.len() >= usize::from(self.set_size)
     }
 
     /// Returns the silent members that are due to be reported, and schedules their next report.
-    #[deprecated = "take_due_reports"]
-    pub(super) fn check(&mut self, now: Instant) -> Vec<u8> {
+    pub(super) fn take_due_reports(&mut self, now: Instant) -> Vec<u8> {
         let repeat_after = self.timeout * REPORT_AGAIN_TIMEOUTS;
         self.missing
             .iter_mut()
@@ -80,22 +77,19 @@ impl ReplyMonitor {
     }
 
     /// How many were reported and are still silent.
-    #[deprecated = "silent_count"]
-    pub(super) fn silent(&self) -> u8 {
+    pub(super) fn silent_count(&self) -> u8 {
         self.missing.values().filter(|entry| entry.reported).count() as u8
     }
 
     /// Records whether all members reply; returns whether that changed.
-    #[deprecated = "set_all_reply"]
-    pub(super) fn set_full(&mut self, all_reply: bool) -> bool {
+    pub(super) fn set_all_reply(&mut self, all_reply: bool) -> bool {
         let changed = self.all_reply != Some(all_reply);
         self.all_reply = Some(all_reply);
         changed
     }
 
     /// When the next silent replica is due to be reported.
-    #[deprecated = "deadline"]
-    pub(super) fn at(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         self.missing.values().map(|entry| entry.report_at).min()
     }
 }

@@ -29,9 +29,9 @@ impl Replica {
         // Replies do not name the worker's incarnation, so only the current one is served in this epoch.
         request.sender(membership)?;
 
-        match self.execution.table.freshness(client, request.timestamp) {
+        match self.execution.client_table.freshness(client, request.timestamp) {
             Freshness::Repeated => {
-                self.reply(membership, client, out);
+                self.send_last_reply(membership, client, out);
                 return Ok(());
             }
             Freshness::Stale => return Err(Refusal::Stale),
@@ -70,9 +70,13 @@ impl Replica {
     }
 
     /// Sends a client the reply to its last executed request. The reply is cached, so that it is signed only once.
-    #[deprecated = "send_last_reply"]
-    pub(super) fn reply(&mut self, membership: &Membership, client: ClientId, out: &mut Vec<Outgoing>) {
-        let Some(last) = self.execution.table.last(client) else {
+    pub(super) fn send_last_reply(
+        &mut self,
+        membership: &Membership,
+        client: ClientId,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some(last) = self.execution.client_table.last_reply(client) else {
             return;
         };
         let reply = match self.replies.get(client, last.timestamp) {
@@ -87,13 +91,13 @@ impl Replica {
                     slot: client.slot,
                     timestamp: last.timestamp,
                     sequence: last.sequence,
-                    member: self.me,
+                    member: self.own_index,
                     outcomes: last.outcomes.clone(),
                     signature: Signature::new(),
                 };
                 reply.signature = self
                     .signer
-                    .sign(&ballot.reply_statement(&membership.scope, self.me));
+                    .sign(&ballot.reply_statement(&membership.scope, self.own_index));
                 self.replies.put(client, reply.clone());
                 reply
             }
@@ -112,9 +116,9 @@ impl Replica {
         }
         self.send_pre_prepares(membership, out);
         let awaited = self.waiting_for(membership);
-        self.timer.watch(now, awaited);
+        self.view_change_timer.wait_for(now, awaited);
         // The sum means nothing in itself; it only has to change when either number grows.
-        let progress = self.executed() + self.stable();
+        let progress = self.last_executed() + self.low_watermark();
         let is_missing_something = self.is_missing_something();
         self.status_timer.update(
             now,
@@ -127,11 +131,11 @@ impl Replica {
 
     /// Handles the messages that came for this epoch before it began here.
     pub(super) fn replay_early_messages(&mut self, now: Instant, out: &mut Vec<Outgoing>) {
-        let Some(membership) = self.epochs.current() else {
+        let Some(membership) = self.epochs.current_membership() else {
             return;
         };
         self.after_event(now, &membership, out);
-        for (from, message) in self.early.release(membership.epoch()) {
+        for (from, message) in self.early_messages.release(membership.epoch()) {
             crate::Replica::handle(self, now, from, message, out);
         }
     }
@@ -143,20 +147,24 @@ impl Replica {
         if !self.is_voter() {
             return None;
         }
-        if self.is_changing() {
+        if self.is_changing_view() {
             // The new primary cannot begin its view before 2f+1 members ask for it, so its time runs only from then.
-            let has_quorum = self.changes.at_least(self.view()) >= usize::from(membership.quorum());
+            let has_quorum =
+                self.view_changes.count_asking_for_at_least(self.view()) >= usize::from(membership.quorum());
             return has_quorum.then_some(WaitingFor::View(self.view()));
         }
 
         let next_sequence = || {
-            let next = self.log.ordered_after(self.executed()).next();
-            next.map(|_| WaitingFor::Sequence(self.executed() + 1))
+            let next = self.log.ordered_after(self.last_executed()).next();
+            next.map(|_| WaitingFor::Sequence(self.last_executed() + 1))
         };
         if self.is_primary(membership) {
             // Usually the backups time out. But a backup that executed this batch does not wait for it, and one that left the view
             // does not vote on it. If too few left to start a view change, the primary has to time out too.
-            let view_change_started = self.changes.at_least(self.view().saturating_add(1)) > 0;
+            let view_change_started = self
+                .view_changes
+                .count_asking_for_at_least(self.view().saturating_add(1))
+                > 0;
             return if view_change_started {
                 next_sequence()
             } else {
@@ -164,13 +172,13 @@ impl Replica {
             };
         }
 
-        if let Some(WaitingFor::Request(client, timestamp)) = self.timer.watched()
+        if let Some(WaitingFor::Request(client, timestamp)) = self.view_change_timer.waiting_for()
             && self
                 .pending
                 .get(client)
                 .is_some_and(|request| request.timestamp == timestamp)
         {
-            return self.timer.watched();
+            return self.view_change_timer.waiting_for();
         }
         let oldest = self.pending.oldest();
         oldest
@@ -178,7 +186,7 @@ impl Replica {
             .or_else(next_sequence)
             .or_else(|| {
                 self.epochs
-                    .proposal(membership, self.view())
+                    .reconfig_to_propose(membership, self.view())
                     .map(|next| WaitingFor::Epoch(next.epoch))
             })
     }

@@ -10,18 +10,15 @@ use tally_model::PlatformConfig;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// K: the checkpoint interval, in sequence numbers; at least 1.
-    #[deprecated = "checkpoint_interval"]
-    pub interval: u64,
+    pub checkpoint_interval: u64,
     /// L: sequence numbers between the watermarks, at least 2K and at most [`super::MAX_WINDOW`].
     pub window: u64,
     /// Batches that may be ordered and not yet executed. At this number the primary waits, and its next batch grows.
-    #[deprecated = "max_batches_in_flight"]
-    pub pipeline: u64,
+    pub max_batches_in_flight: u64,
     /// T: how long a backup waits for a request before it leaves the view.
     pub base_timeout: Duration,
     /// How long after the connection to the primary broke a backup leaves the view.
-    #[deprecated = "disconnect_grace"]
-    pub grace: Duration,
+    pub disconnect_grace: Duration,
     /// After how long without progress a member that lacks something sends its STATUS.
     pub status_after: Duration,
 }
@@ -38,11 +35,11 @@ impl Settings {
     pub fn of(config: &PlatformConfig) -> Self {
         let timeout = config.timing.quorum_timeout;
         Self {
-            interval: 32,
+            checkpoint_interval: 32,
             window: 64,
-            pipeline: 8,
+            max_batches_in_flight: 8,
             base_timeout: timeout / 8,
-            grace: timeout / 128,
+            disconnect_grace: timeout / 128,
             status_after: timeout / 16,
         }
     }

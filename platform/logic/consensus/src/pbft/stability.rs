@@ -17,20 +17,24 @@ use crate::replica::{Outgoing, Refusal};
 impl Replica {
     /// Sequence number of the last stable checkpoint; 0 before the first of the epoch.
     pub(super) fn stable_sequence(&self) -> u64 {
-        self.checkpoints.stable.as_ref().map_or(0, |proof| proof.sequence)
+        self.checkpoints
+            .stable_proof
+            .as_ref()
+            .map_or(0, |proof| proof.sequence)
     }
 
     /// Whether a checkpoint is due at the last executed sequence number: at a fixed interval, and where an epoch ends
     /// and the next begins.
     const fn is_checkpoint_due(&self) -> bool {
-        let executed = self.executed();
-        executed > 0 && (executed.is_multiple_of(self.settings.interval) || executed == self.execution.base)
+        let executed = self.last_executed();
+        executed > 0
+            && (executed.is_multiple_of(self.settings.checkpoint_interval)
+                || executed == self.execution.epoch_start)
     }
 
     /// Takes a checkpoint and broadcasts CHECKPOINT, if one is due.
-    #[deprecated = "make_checkpoint_if_due"]
-    pub(super) fn make_checkpoint(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        let sequence = self.executed();
+    pub(super) fn make_checkpoint_if_due(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
+        let sequence = self.last_executed();
         if !self.is_checkpoint_due() {
             return;
         }
@@ -41,36 +45,36 @@ impl Replica {
 
         let mut vote = Checkpoint {
             sequence,
-            member: self.me,
+            member: self.own_index,
             digest,
             signature: Signature::new(),
         };
-        if self.is_voter() && self.checkpoints.is_new(&vote) {
-            let statement = statement::checkpoint(membership, sequence, self.me, digest);
+        if self.is_voter() && self.checkpoints.is_new_vote(&vote) {
+            let statement = statement::checkpoint(membership, sequence, self.own_index, digest);
             vote.signature = self.signer.sign(&statement);
             self.broadcast(membership, Body::Checkpoint(vote.clone()), out);
             let proof = self
                 .checkpoints
-                .record(vote, membership.epoch(), membership.quorum());
+                .record_vote(vote, membership.epoch(), membership.quorum());
             if let Some(proof) = proof {
-                self.adopt(proof);
+                self.adopt_checkpoint(proof);
             }
         }
 
         // The others may have proven this checkpoint before this member reached it.
-        if let Some(kept_proof) = self.checkpoints.ahead.clone()
+        if let Some(kept_proof) = self.checkpoints.unreached_proof.clone()
             && kept_proof.sequence == sequence
         {
-            self.adopt(kept_proof);
+            self.adopt_checkpoint(kept_proof);
         }
     }
 
     /// Handles a CHECKPOINT from another member.
     pub(super) fn on_checkpoint(&mut self, membership: &Membership, vote: Checkpoint) -> Result<(), Refusal> {
-        if vote.member == self.me {
+        if vote.member == self.own_index {
             return Err(Refusal::Misdirected);
         }
-        if !self.checkpoints.is_new(&vote) {
+        if !self.checkpoints.is_new_vote(&vote) {
             return Ok(());
         }
         let statement = statement::checkpoint(membership, vote.sequence, vote.member, vote.digest);
@@ -78,26 +82,30 @@ impl Replica {
             .verify_replica(membership, vote.member, &statement, &vote.signature)?;
         let proof = self
             .checkpoints
-            .record(vote, membership.epoch(), membership.quorum());
+            .record_vote(vote, membership.epoch(), membership.quorum());
         if let Some(proof) = proof {
-            self.adopt(proof);
+            self.adopt_checkpoint(proof);
         }
         Ok(())
     }
 
     /// Uses a proof that was verified. If this member has executed that far, the log before the checkpoint is dropped; otherwise the
     /// proof is kept until it has, or until it gets the state.
-    #[deprecated = "adopt_checkpoint"]
-    pub(super) fn adopt(&mut self, proof: CheckpointProof) {
-        if !self.checkpoints.is_newer(&proof) {
+    pub(super) fn adopt_checkpoint(&mut self, proof: CheckpointProof) {
+        if !self.checkpoints.is_newer_than_stable(&proof) {
             return;
         }
-        if self.executed() < proof.sequence {
+        if self.last_executed() < proof.sequence {
             let is_older_than_proof = |kept_proof: &CheckpointProof| {
                 (kept_proof.sequence, kept_proof.epoch) < (proof.sequence, proof.epoch)
             };
-            if self.checkpoints.ahead.as_ref().is_none_or(is_older_than_proof) {
-                self.checkpoints.ahead = Some(proof);
+            if self
+                .checkpoints
+                .unreached_proof
+                .as_ref()
+                .is_none_or(is_older_than_proof)
+            {
+                self.checkpoints.unreached_proof = Some(proof);
             }
             return;
         }
@@ -107,16 +115,15 @@ impl Replica {
         if own_snapshot.is_some_and(|(digest, _)| *digest != proof.digest) {
             return;
         }
-        self.log.advance(proof.sequence);
+        self.log.raise_low_watermark(proof.sequence);
         self.checkpoints.stabilise(proof);
-        self.prune();
+        self.prune_batches();
     }
 
     /// Drops the batches that the log no longer names, except the last executed one.
-    #[deprecated = "prune_batches"]
-    pub(super) fn prune(&mut self) {
+    pub(super) fn prune_batches(&mut self) {
         let mut needed = self.log.digests();
-        needed.extend(self.recent.back().map(|executed| executed.digest));
+        needed.extend(self.recently_executed.back().map(|executed| executed.digest));
         self.batches.retain(needed);
     }
 
@@ -130,13 +137,13 @@ impl Replica {
         let State { proof, snapshot } = state;
         let is_learner = self.replica_status() == ReplicaStatus::Learner && proof.epoch == membership.epoch();
         // A learner may vote only after it has installed a state of this epoch, however far it has executed.
-        let needs_state = self.executed() < proof.sequence || is_learner;
-        if !needs_state && !self.checkpoints.is_newer(&proof) {
+        let needs_state = self.last_executed() < proof.sequence || is_learner;
+        if !needs_state && !self.checkpoints.is_newer_than_stable(&proof) {
             return Err(Refusal::Stale);
         }
         proof.check(&mut self.signer, membership)?;
         if snapshot.is_empty() || !needs_state {
-            self.adopt(proof);
+            self.adopt_checkpoint(proof);
             return Ok(());
         }
 
@@ -145,31 +152,32 @@ impl Replica {
         }
         let restored = Execution::restore(&snapshot).ok_or(Refusal::Certificate)?;
         // The state must be at the proven sequence number, and its epoch cannot have begun after that.
-        let is_consistent = restored.executed == proof.sequence && restored.base <= restored.executed;
+        let is_consistent =
+            restored.last_executed == proof.sequence && restored.epoch_start <= restored.last_executed;
         // An older state would undo batches or a change of members.
-        let goes_back = restored.executed < self.executed() || restored.epoch < membership.epoch();
+        let goes_back = restored.last_executed < self.last_executed() || restored.epoch < membership.epoch();
         if !is_consistent || goes_back {
             return Err(Refusal::Certificate);
         }
 
         self.execution = restored;
-        self.recent.clear();
-        self.timer.progress();
+        self.recently_executed.clear();
+        self.view_change_timer.reset_backoff();
         self.reply_to_executed(membership, out);
 
-        self.log.advance(proof.sequence);
+        self.log.raise_low_watermark(proof.sequence);
         let digest = proof.digest;
         self.checkpoints
             .snapshots
             .insert(proof.sequence, (digest, snapshot));
         self.checkpoints.stabilise(proof);
         if is_learner {
-            self.epochs.promote(self.execution.base);
+            self.epochs.promote_to_voter(self.execution.epoch_start);
             self.view.skip_to(self.execution.first_view);
         }
 
-        self.prune();
-        self.execute(membership, out);
+        self.prune_batches();
+        self.execute_committed(membership, out);
         Ok(())
     }
 
@@ -181,11 +189,11 @@ impl Replica {
             .map(|request| (request.client(), request.timestamp))
             .collect();
         for (client, timestamp) in waiting {
-            if let Some(last) = self.execution.table.last(client)
+            if let Some(last) = self.execution.client_table.last_reply(client)
                 && last.timestamp >= timestamp
             {
                 self.pending.remove_executed(client, last.timestamp);
-                self.reply(membership, client, out);
+                self.send_last_reply(membership, client, out);
             }
         }
     }

@@ -1,5 +1,5 @@
 //! The bytes that are signed or authenticated in `pbft`. Every statement binds protocol version, cluster, set, epoch, view, kind,
-//! sequence number and sender ([`Scope::statement`]).
+//! sequence number and sender ([`Scope::collect_statement`]).
 
 use std::sync::Arc;
 

@@ -46,8 +46,7 @@ impl StatusTimer {
     }
 
     /// The STATUS was sent.
-    #[deprecated = "on_status_sent"]
-    pub(super) fn sent(&mut self) {
+    pub(super) fn on_status_sent(&mut self) {
         self.due_at = None;
         self.statuses_sent = self.statuses_sent.saturating_add(1);
     }
@@ -56,8 +55,7 @@ impl StatusTimer {
         self.due_at.is_some_and(|at| at <= now)
     }
 
-    #[deprecated = "deadline"]
-    pub(super) fn at(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         self.due_at
     }
 }

@@ -134,9 +134,9 @@ fn view_changes(replicas: &mut [Replica], proof: &PreparedProof) -> Vec<ViewChan
     (1..4)
         .map(|index| {
             let replica = &mut replicas[index];
-            replica.log.entry(proof.sequence).proof = Some(proof.clone());
+            replica.log.entry(proof.sequence).prepared_proof = Some(proof.clone());
             replica.start_view_change(&membership, 1, &mut Vec::new());
-            replica.changes.get(index as u8).unwrap().clone()
+            replica.view_changes.get(index as u8).unwrap().clone()
         })
         .collect()
 }
@@ -192,7 +192,7 @@ fn a_new_view_that_contradicts_its_view_changes_is_rejected() {
         replicas[2].on_new_view(&membership, 1, new, &mut Vec::new()),
         Ok(())
     );
-    assert_eq!((replicas[2].view(), replicas[2].is_changing()), (1, false));
+    assert_eq!((replicas[2].view(), replicas[2].is_changing_view()), (1, false));
 }
 
 /// Of two batches prepared at one sequence number, that of the higher view is ordered again, whoever lists it. Gaps get

@@ -45,8 +45,7 @@ impl Timer {
     }
 
     /// Starts the timer for `awaited`, unless it runs for that already; stops it for none.
-    #[deprecated = "wait_for"]
-    pub(super) fn watch(&mut self, now: Instant, awaited: Option<WaitingFor>) {
+    pub(super) fn wait_for(&mut self, now: Instant, awaited: Option<WaitingFor>) {
         let Some(awaited) = awaited else {
             self.running = None;
             return;
@@ -56,19 +55,16 @@ impl Timer {
         }
     }
 
-    #[deprecated = "waiting_for"]
-    pub(super) fn watched(&self) -> Option<WaitingFor> {
+    pub(super) fn waiting_for(&self) -> Option<WaitingFor> {
         self.running.map(|(awaited, _)| awaited)
     }
 
-    #[deprecated = "deadline"]
-    pub(super) fn at(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         self.running.map(|(_, at)| at)
     }
 
-    #[deprecated = "has_expired"]
-    pub(super) fn expired(&self, now: Instant) -> bool {
-        self.at().is_some_and(|at| at <= now)
+    pub(super) fn has_expired(&self, now: Instant) -> bool {
+        self.deadline().is_some_and(|at| at <= now)
     }
 
     /// Stops the timer, because a view is entered or left.
@@ -86,8 +82,7 @@ impl Timer {
     }
 
     /// Returns to the base timeout, because something new was executed.
-    #[deprecated = "reset_backoff"]
-    pub(super) fn progress(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.doublings = 0;
         self.has_executed_since_timeout = true;
     }

@@ -36,8 +36,7 @@ impl View {
     }
 
     /// Whether `view` has yet to begin here.
-    #[deprecated = "has_yet_to_enter"]
-    pub(super) const fn is_before(self, view: u32) -> bool {
+    pub(super) const fn has_yet_to_enter(self, view: u32) -> bool {
         view > self.number || (view == self.number && self.changing)
     }
 

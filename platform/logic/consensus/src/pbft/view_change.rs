@@ -105,8 +105,7 @@ impl NewViewPlan {
 pub(super) struct ViewChanges {
     received: BTreeMap<u8, ViewChange>,
     /// The NEW-VIEW of the current view, for members that missed it.
-    #[deprecated = "current_new_view"]
-    pub(super) entered: Option<NewView>,
+    pub(super) current_new_view: Option<NewView>,
 }
 
 impl ViewChanges {
@@ -120,12 +119,11 @@ impl ViewChanges {
 
     pub(super) fn clear(&mut self) {
         self.received.clear();
-        self.entered = None;
+        self.current_new_view = None;
     }
 
     /// How many members asked for `view` or a later one.
-    #[deprecated = "count_asking_for_at_least"]
-    pub(super) fn at_least(&self, view: u32) -> usize {
+    pub(super) fn count_asking_for_at_least(&self, view: u32) -> usize {
         self.received
             .values()
             .filter(|change| change.view >= view)

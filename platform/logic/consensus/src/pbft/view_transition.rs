@@ -44,18 +44,18 @@ impl Replica {
         }
 
         self.view = View::awaited(target_view);
-        self.changes.entered = None;
-        self.timer.stop();
+        self.view_changes.current_new_view = None;
+        self.view_change_timer.stop();
 
         let mut change = ViewChange {
             view: target_view,
-            member: self.me,
-            stable: self.checkpoints.stable.clone(),
-            prepared: self.log.prepared(),
+            member: self.own_index,
+            stable: self.checkpoints.stable_proof.clone(),
+            prepared: self.log.prepared_proofs(),
             signature: Signature::new(),
         };
         change.signature = self.signer.sign(&statement::view_change(membership, &change));
-        self.changes.put(change.clone());
+        self.view_changes.put(change.clone());
 
         self.broadcast(membership, Body::ViewChange(change), out);
         self.send_new_view(membership, out);
@@ -69,17 +69,17 @@ impl Replica {
         change: ViewChange,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        if !self.is_voter() || change.member == self.me {
+        if !self.is_voter() || change.member == self.own_index {
             return Err(Refusal::Misdirected);
         }
-        if !self.view.is_before(change.view) {
+        if !self.view.has_yet_to_enter(change.view) {
             // The sender missed the NEW-VIEW of a view that has begun.
-            if let Some(new_view) = &self.changes.entered {
+            if let Some(new_view) = &self.view_changes.current_new_view {
                 out.push(self.message_to(membership, from, Body::NewView(new_view.clone())));
             }
             return Err(Refusal::OtherView);
         }
-        if let Some(known) = self.changes.get(change.member)
+        if let Some(known) = self.view_changes.get(change.member)
             && known.view >= change.view
         {
             // Only the latest VIEW-CHANGE of a member counts. A retransmission of it is not an error.
@@ -90,10 +90,10 @@ impl Replica {
             };
         }
 
-        let epoch_start = self.epochs.base();
+        let epoch_start = self.epochs.start_sequence();
         // A backup need not verify proofs for which its own log has a certificate. The new primary verifies them all,
         // because it puts this message into its NEW-VIEW, which others reject if a signature is invalid.
-        let is_new_primary = primary(membership, change.view) == self.me;
+        let is_new_primary = primary(membership, change.view) == self.own_index;
         let has_certificate = |proof: &PreparedProof| !is_new_primary && self.log.has_certificate(proof);
         change.check(
             &mut self.signer,
@@ -102,11 +102,14 @@ impl Replica {
             self.settings.window,
             has_certificate,
         )?;
-        self.changes.put(change);
+        self.view_changes.put(change);
 
         // If f+1 members have left the view, at least one is correct, so this member follows without waiting for its
         // timer.
-        if let Some(target_view) = self.changes.view_to_join(self.view(), membership.weak_quorum()) {
+        if let Some(target_view) = self
+            .view_changes
+            .view_to_join(self.view(), membership.weak_quorum())
+        {
             self.start_view_change(membership, target_view, out);
         }
         self.send_new_view(membership, out);
@@ -115,15 +118,19 @@ impl Replica {
 
     /// If this member is the primary of the next view, it begins the view once 2f+1 members sent VIEW-CHANGE for it.
     fn send_new_view(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        if !self.is_changing() || !self.is_primary(membership) {
+        if !self.is_changing_view() || !self.is_primary(membership) {
             return;
         }
-        let changes = self.changes.for_view(self.view());
+        let changes = self.view_changes.for_view(self.view());
         if changes.len() < usize::from(membership.quorum()) {
             return;
         }
 
-        let plan = NewViewPlan::of(&changes, Self::null_digest(membership), self.epochs.base());
+        let plan = NewViewPlan::of(
+            &changes,
+            Self::null_digest(membership),
+            self.epochs.start_sequence(),
+        );
         let scope = scope(membership, self.view());
         let orders: Vec<Order> = plan
             .orders
@@ -131,9 +138,12 @@ impl Replica {
             .map(|(sequence, digest)| Order {
                 sequence: *sequence,
                 digest: *digest,
-                signature: self
-                    .signer
-                    .sign(&statement::pre_prepare(&scope, *sequence, self.me, *digest)),
+                signature: self.signer.sign(&statement::pre_prepare(
+                    &scope,
+                    *sequence,
+                    self.own_index,
+                    *digest,
+                )),
             })
             .collect();
 
@@ -142,9 +152,12 @@ impl Replica {
             orders,
             signature: Signature::new(),
         };
-        new_view.signature =
-            self.signer
-                .sign(&statement::new_view(membership, self.view(), self.me, &new_view));
+        new_view.signature = self.signer.sign(&statement::new_view(
+            membership,
+            self.view(),
+            self.own_index,
+            &new_view,
+        ));
 
         self.broadcast(membership, Body::NewView(new_view.clone()), out);
         self.enter_view(membership, self.view(), new_view, &plan, out);
@@ -158,10 +171,10 @@ impl Replica {
         new_view: NewView,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        if !self.view.is_before(view) {
+        if !self.view.has_yet_to_enter(view) {
             return Err(Refusal::OtherView);
         }
-        if self.replica_status() == ReplicaStatus::Learner || primary(membership, view) == self.me {
+        if self.replica_status() == ReplicaStatus::Learner || primary(membership, view) == self.own_index {
             return Err(Refusal::Misdirected);
         }
 
@@ -174,7 +187,7 @@ impl Replica {
         let plan = NewViewPlan::of(
             &new_view.changes,
             Self::null_digest(membership),
-            self.epochs.base(),
+            self.epochs.start_sequence(),
         );
         let orders = new_view
             .orders
@@ -212,10 +225,10 @@ impl Replica {
             return Err(Refusal::Certificate);
         }
 
-        let epoch_start = self.epochs.base();
+        let epoch_start = self.epochs.start_sequence();
         for change in changes {
             // A stored VIEW-CHANGE is our own, or was checked when it arrived.
-            if self.changes.get(change.member) != Some(change) {
+            if self.view_changes.get(change.member) != Some(change) {
                 let has_certificate = |proof: &PreparedProof| self.log.has_certificate(proof);
                 change.check(
                     &mut self.signer,
@@ -238,13 +251,13 @@ impl Replica {
         plan: &NewViewPlan,
         out: &mut Vec<Outgoing>,
     ) {
-        let missed_view_change = !self.is_changing();
+        let missed_view_change = !self.is_changing_view();
         self.view = View::entered(view);
-        self.timer.stop();
+        self.view_change_timer.stop();
         if let Some(proof) = &plan.stable {
-            self.adopt(proof.clone());
+            self.adopt_checkpoint(proof.clone());
             // Everything up to this checkpoint is certified. If this member lacks part of it, it gets the state itself.
-            self.log.advance(proof.sequence);
+            self.log.raise_low_watermark(proof.sequence);
         }
 
         self.log.leave_view();
@@ -264,17 +277,20 @@ impl Replica {
             .iter()
             .map(|pre_prepare| pre_prepare.sequence)
             .collect::<Vec<_>>();
-        self.changes.entered = Some(new_view);
+        self.view_changes.current_new_view = Some(new_view);
         for sequence in sequences {
             if self.log.accepts(sequence) {
                 self.send_prepare(membership, sequence, out);
-                self.advance(membership, sequence, out);
+                self.advance_phase(membership, sequence, out);
             }
         }
-        self.make_checkpoint(membership, out);
+        self.make_checkpoint_if_due(membership, out);
 
         // A member that missed the view change has probably missed more.
-        if missed_view_change || !self.missing_batches().is_empty() || self.checkpoints.ahead.is_some() {
+        if missed_view_change
+            || !self.missing_batches().is_empty()
+            || self.checkpoints.unreached_proof.is_some()
+        {
             self.send_status(membership, out);
         }
         self.replay_future_votes(membership, out);

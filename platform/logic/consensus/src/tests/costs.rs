@@ -91,7 +91,7 @@ fn a_verifier_checks_a_batch_once() {
         for (job, outcome, certificate) in network.certificates() {
             verifier.verify(SET, &job, &outcome, &certificate).unwrap();
         }
-        assert_eq!(verifier.verified(), 9, "three batches of three votes");
+        assert_eq!(verifier.signatures_verified(), 9, "three batches of three votes");
     }
 }
 

@@ -308,7 +308,9 @@ fn a_vote_must_show_the_outcomes_of_its_root() {
         if let (NodeId::Replica(_, 1), Body::Commit(commit)) = (from, &mut message.body) {
             commit.root = Digest([9; 32]);
             commit.outcomes = vec![Outcome::Value("1".into())];
-            let statement = membership.scope.vote(commit.sequence, 1, 1, commit.root);
+            let statement = membership
+                .scope
+                .vote_statement(commit.sequence, 1, 1, commit.root);
             commit.signature = keys(Suite::Modern, 1).sign(&statement);
         }
         vec![message]

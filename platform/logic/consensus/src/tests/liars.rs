@@ -37,7 +37,7 @@ fn corrupt_followers(network: &mut Network, faulty: &'static [u8]) {
             commit.root = ballot.root;
             commit.outcomes = vec![wrong_outcome()];
             commit.signature =
-                keys(suite, u32::from(index)).sign(&ballot.statement(&membership.scope, index));
+                keys(suite, u32::from(index)).sign(&ballot.collect_statement(&membership.scope, index));
         }
         vec![message]
     });
@@ -78,7 +78,7 @@ fn a_leader_that_computes_wrongly_is_outvoted() {
         {
             let ballot = ballot(&membership, pre_prepare.sequence, 1, &wrong_outcome());
             pre_prepare.outcomes = vec![wrong_outcome()];
-            pre_prepare.signature = keys.sign(&ballot.statement(&membership.scope, 0));
+            pre_prepare.signature = keys.sign(&ballot.collect_statement(&membership.scope, 0));
         }
         vec![message]
     });
@@ -104,7 +104,8 @@ fn a_lying_leader_is_caught_by_the_worker() {
             "another outcome with its own vote for it",
             |membership, outcomes, votes| {
                 outcomes[0] = wrong_outcome();
-                let statement = ballot(membership, 1, 1, &wrong_outcome()).statement(&membership.scope, 0);
+                let statement =
+                    ballot(membership, 1, 1, &wrong_outcome()).collect_statement(&membership.scope, 0);
                 votes[0].signature = keys(membership.suite(), 0).sign(&statement);
             },
             CertificateError::Signature(1),
@@ -185,7 +186,8 @@ fn an_equivocating_leader_certifies_only_the_correct_outcome() {
             let reported = Outcome::Value(index.to_string());
             let ballot = ballot(&membership, pre_prepare.sequence, 1, &reported);
             pre_prepare.outcomes = vec![reported];
-            pre_prepare.signature = keys(Suite::Modern, 0).sign(&ballot.statement(&membership.scope, 0));
+            pre_prepare.signature =
+                keys(Suite::Modern, 0).sign(&ballot.collect_statement(&membership.scope, 0));
         }
         vec![message]
     });
@@ -212,7 +214,7 @@ fn a_leader_that_orders_two_batches_under_one_number_certifies_neither() {
             copy.sequence = 3 - pre_prepare.sequence;
             let number = copy.propose.items[0].job.task.request.0;
             let ballot = ballot(&membership, copy.sequence, number, &copy.outcomes[0]);
-            copy.signature = keys(Suite::Modern, 0).sign(&ballot.statement(&membership.scope, 0));
+            copy.signature = keys(Suite::Modern, 0).sign(&ballot.collect_statement(&membership.scope, 0));
         }
         vec![renumbered]
     });

@@ -30,7 +30,7 @@ fn a_pre_prepare_of_an_unproposed_batch_gets_no_votes() {
                 leaves: 1,
                 root: merkle::root(suite, leaves(suite, &jobs, &pre_prepare.outcomes)),
             };
-            pre_prepare.signature = keys(suite, 0).sign(&ballot.statement(&membership.scope, 0));
+            pre_prepare.signature = keys(suite, 0).sign(&ballot.collect_statement(&membership.scope, 0));
         }
         vec![message]
     });

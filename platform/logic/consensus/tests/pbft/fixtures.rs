@@ -48,7 +48,7 @@ pub fn config(suite: Suite, n: u8) -> PlatformConfig {
 /// Small sizes, so that checkpoints and full windows are met within a few requests.
 pub fn small(config: &PlatformConfig) -> Settings {
     Settings {
-        interval: 4,
+        checkpoint_interval: 4,
         window: 8,
         ..Settings::of(config)
     }

@@ -49,9 +49,9 @@ impl World {
                     if instance.up { "" } else { " down" },
                     if instance.correct { "" } else { " faulty" },
                     replica.view(),
-                    if replica.is_changing() { "?" } else { "" },
-                    replica.executed(),
-                    replica.stable(),
+                    if replica.is_changing_view() { "?" } else { "" },
+                    replica.last_executed(),
+                    replica.low_watermark(),
                 )
             })
             .collect::<Vec<_>>()

@@ -19,7 +19,7 @@ fn value(text: &str) -> Outcome {
 #[test]
 fn a_dependent_task_is_ready_when_both_operands_are_known() {
     let mut frontier = frontier("((3 + 5) * -(4/2))");
-    assert_eq!((frontier.work(), frontier.critical_path()), (3, 2));
+    assert_eq!((frontier.task_count(), frontier.critical_path()), (3, 2));
     assert_eq!(indices(&frontier.ready()), [0, 1]);
     assert_eq!(frontier.ready(), []);
     assert!(frontier.complete(1, value("2")));
@@ -53,7 +53,7 @@ fn the_first_completion_of_a_task_wins() {
 fn a_literal_is_its_own_answer() {
     let mut frontier = frontier("--(2.5)");
     assert_eq!(
-        (frontier.answer(), frontier.ready(), frontier.work()),
+        (frontier.answer(), frontier.ready(), frontier.task_count()),
         (Some(value("5/2")), vec![], 0)
     );
     assert_eq!(frontier.critical_path(), 0);

@@ -57,7 +57,7 @@ fn run_in_random_order(frontier: &mut Frontier, seed: u64) -> Option<Outcome> {
 fn whole(text: &str) -> Option<Outcome> {
     let tree = parse(text).unwrap();
     let last = tree.dag().tasks.last().map(|task| task.operation);
-    let mut frontier = Frontier::new(tree.dag().undivided());
+    let mut frontier = Frontier::new(tree.dag().into_single_task());
     for task in frontier.ready() {
         assert_eq!(Some(task.operation), last, "it is of the layer of its root");
         let job = Job {
@@ -72,7 +72,7 @@ fn whole(text: &str) -> Option<Outcome> {
         };
         assert!(frontier.complete(task.index, compute(&job)));
     }
-    assert!(frontier.work() <= 1);
+    assert!(frontier.task_count() <= 1);
     frontier.answer()
 }
 
@@ -131,7 +131,7 @@ proptest! {
         }
         let last = read.len().saturating_sub(1);
         prop_assert!(read.iter().enumerate().all(|(i, count)| *count == i32::from(i != last)));
-        prop_assert!(dag.critical_path() <= dag.work());
+        prop_assert!(dag.critical_path() <= dag.task_count());
     }
 
     /// No text makes the parser panic; a refused one has a failure, and one to eight spans inside the text.

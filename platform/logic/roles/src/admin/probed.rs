@@ -68,8 +68,7 @@ impl ProbedMember {
         }
     }
 
-    #[deprecated = "due_at"]
-    pub(super) const fn due(&self) -> Instant {
+    pub(super) const fn due_at(&self) -> Instant {
         self.due_at
     }
 
@@ -80,8 +79,7 @@ impl ProbedMember {
 
     /// Marks the probe in flight as overdue once its time has come. Returns true only if the member was prompt until
     /// then, because a member that is always slow is not hanging.
-    #[deprecated = "mark_overdue_if_due"]
-    pub(super) fn check_overdue(&mut self, now: Instant) -> bool {
+    pub(super) fn mark_overdue_if_due(&mut self, now: Instant) -> bool {
         if self.overdue_at.take_if(|at| *at <= now).is_none() {
             return false;
         }
@@ -95,7 +93,7 @@ impl ProbedMember {
     }
 
     pub(super) fn is_healthy(&self) -> bool {
-        self.pace == Pace::Prompt && !self.is_silent()
+        self.pace == Pace::Prompt && !self.missed_last_probe()
     }
 
     /// Brings the next probe forward to within `interval`.
@@ -106,8 +104,7 @@ impl ProbedMember {
     }
 
     /// A member whose stream broke and that misses a probe has most likely exited, so the remaining probes follow at once.
-    #[deprecated = "probe_soon_if_disconnected"]
-    pub(super) fn confirm_exit(&mut self, now: Instant) {
+    pub(super) fn probe_soon_if_disconnected(&mut self, now: Instant) {
         if self.is_disconnected {
             self.probe_soon(now);
         }
@@ -123,8 +120,7 @@ impl ProbedMember {
     }
 
     /// Notes that a probe is sent now.
-    #[deprecated = "record_probe_sent"]
-    pub(super) fn probe(&mut self, now: Instant, config: &ProbeConfig) {
+    pub(super) fn record_probe_sent(&mut self, now: Instant, config: &ProbeConfig) {
         self.is_probe_in_flight = true;
         self.last_probe_at = Some(now);
         self.overdue_at = Some(now + config.timeout / OVERDUE_DIVISOR);
@@ -176,24 +172,20 @@ impl ProbedMember {
     }
 
     /// Whether it did not answer its last probe.
-    #[deprecated = "missed_last_probe"]
-    pub(super) const fn is_silent(&self) -> bool {
+    pub(super) const fn missed_last_probe(&self) -> bool {
         self.consecutive_misses > 0
     }
 
-    #[deprecated = "is_fault_raised"]
-    pub(super) const fn is_raised(&self) -> bool {
+    pub(super) const fn is_fault_raised(&self) -> bool {
         self.raised_at.is_some()
     }
 
     /// Whether to report a fault: once per member, and again if it was not replaced.
-    #[deprecated = "may_raise_fault"]
-    pub(super) fn may_raise(&self, now: Instant) -> bool {
+    pub(super) fn may_raise_fault(&self, now: Instant) -> bool {
         self.raised_at.is_none_or(|at| now.since(at) >= RERAISE_INTERVAL)
     }
 
-    #[deprecated = "mark_fault_raised"]
-    pub(super) const fn raise(&mut self, now: Instant) {
+    pub(super) const fn mark_fault_raised(&mut self, now: Instant) {
         self.raised_at = Some(now);
     }
 

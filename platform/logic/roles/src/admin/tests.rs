@@ -457,11 +457,11 @@ fn an_exit_is_confirmed_without_waiting_for_the_probe_interval() {
 #[test]
 fn an_idle_platform_is_probed_rarely_until_tasks_arrive() {
     let mut bench = Bench::new(&record(SetState::Ready, 0));
-    let mut report = crate::load::LoadReport::begin(at(0));
+    let mut report = crate::load::LoadReport::starting_at(at(0));
     let mut probes_in = |seconds, arrivals| {
         bench.probes.clear();
         for _ in 0..seconds {
-            report.arrived(Layer::Add, arrivals);
+            report.record_arrivals(Layer::Add, arrivals);
             let value = Some(Versioned {
                 value: serde_json::to_string(&report).unwrap(),
                 version: 1,

@@ -143,8 +143,7 @@ impl LayerScaler {
     }
 
     /// Handles the scheduler's hint about new tasks: requests an early depth query, and estimates the depth until then.
-    #[deprecated = "on_enqueued"]
-    pub(super) fn enqueued(&mut self, now: Instant, count: u64) {
+    pub(super) fn on_enqueued(&mut self, now: Instant, count: u64) {
         self.poll_requested = true;
         self.empty_since = None;
         self.unpolled_arrivals = self.unpolled_arrivals.saturating_add(count);
@@ -260,7 +259,7 @@ impl LayerScaler {
             // Tasks that were enqueued after the query begin the next busy period.
             self.busy_since = (self.unpolled_arrivals > 0).then_some(now);
             if self.episode.take().is_some() {
-                let drained = Observation::new(now, Step::BacklogDrained).with_operation(self.layer);
+                let drained = Observation::new(now, Step::BacklogDrained).with_layer(self.layer);
                 out.push(Command::Observe(drained));
             }
         }
@@ -285,7 +284,7 @@ impl LayerScaler {
             if !episode.exceeded_threshold {
                 episode.exceeded_threshold = true;
                 let over = Observation::new(since, Step::OverThreshold).with_value(backlog as f64);
-                out.push(Command::Observe(over.with_operation(self.layer)));
+                out.push(Command::Observe(over.with_layer(self.layer)));
             }
         } else if self
             .threshold_crossed_at
@@ -307,7 +306,7 @@ impl LayerScaler {
             episode.scaled_up = true;
         }
         let visible = Observation::new(now, Step::MetricVisible).with_value(backlog as f64);
-        out.push(Command::Observe(visible.with_operation(self.layer)));
+        out.push(Command::Observe(visible.with_layer(self.layer)));
     }
 
     /// The current overload. A new one is dated to the enqueue that made the layer busy, at the latest to `latest`.
@@ -316,7 +315,7 @@ impl LayerScaler {
             let since = self
                 .busy_since
                 .map_or(latest, |busy_since| busy_since.min(latest));
-            let onset = Observation::new(since, Step::Onset).with_operation(self.layer);
+            let onset = Observation::new(since, Step::Onset).with_layer(self.layer);
             out.push(Command::Observe(onset));
         }
         self.episode.get_or_insert_default()
@@ -328,7 +327,7 @@ impl LayerScaler {
             if *last != current {
                 *last = current;
                 let shadow = Observation::new(now, Step::ShadowDecision)
-                    .with_operation(self.layer)
+                    .with_layer(self.layer)
                     .with_value(f64::from(decision.wanted))
                     .with_note(format!("{name}: {}", decision.why));
                 out.push(Command::Observe(shadow));
@@ -342,7 +341,7 @@ impl LayerScaler {
             self.why = decision.why;
             self.decided_at = now;
             let observation = Observation::new(now, Step::Decision)
-                .with_operation(self.layer)
+                .with_layer(self.layer)
                 .with_value(f64::from(decision.wanted))
                 .with_note(self.why.clone());
             out.push(Command::Observe(observation));
@@ -365,15 +364,14 @@ impl LayerScaler {
         }
         self.hold_reason = Some(reason);
         let held = Observation::new(now, Step::DecisionHeld)
-            .with_operation(self.layer)
+            .with_layer(self.layer)
             .with_value(f64::from(decision.wanted))
             .with_note(decision.why.clone());
         out.push(Command::Observe(held));
     }
 
     /// Writes the decision if the store has another one and no write is in flight.
-    #[deprecated = "write_decision"]
-    pub(super) fn write(&mut self, last_token: &mut Token, out: &mut Vec<Command>) {
+    pub(super) fn write_decision(&mut self, last_token: &mut Token, out: &mut Vec<Command>) {
         let Some(wanted) = self.wanted_sets else { return };
         if self.write_in_flight.is_some() || self.stored_target == Some(wanted) {
             return;
@@ -398,8 +396,7 @@ impl LayerScaler {
         }));
     }
 
-    #[deprecated = "on_put_done"]
-    pub(super) fn put_done(&mut self, token: Token, written: bool) {
+    pub(super) fn on_put_done(&mut self, token: Token, written: bool) {
         if let Some((_, wanted)) = self.write_in_flight.take_if(|(sent, _)| *sent == token) {
             // After a failure it is unknown what the store has.
             self.stored_target = written.then_some(wanted);

@@ -291,7 +291,7 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
         ),
     );
 
-    let mut report = LoadReport::begin(at(0));
+    let mut report = LoadReport::starting_at(at(0));
     for second in 0..90 {
         let millis = second * 1_000 + 202;
         report.at = at(millis);
@@ -305,7 +305,7 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
         bench.deliver(millis, PortEvent::Changed(LOAD_PREFIX.to_owned(), vec![change]));
         bench.deliver(millis, PortEvent::Depth(queue, Ok(Depth::default())));
         if second == 0 {
-            report.arrived(layer, 1);
+            report.record_arrivals(layer, 1);
         }
     }
 

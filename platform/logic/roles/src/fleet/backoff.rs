@@ -18,8 +18,7 @@ pub(super) struct Backoff {
 
 impl Backoff {
     /// Notes a failure.
-    #[deprecated = "record_failure"]
-    pub(super) fn fail(&mut self, now: Instant) {
+    pub(super) fn record_failure(&mut self, now: Instant) {
         // The cap on the exponent only keeps the shift from overflowing.
         let wait = MIN_DELAY
             .saturating_mul(1 << self.failures.min(16))
@@ -35,8 +34,7 @@ impl Backoff {
     }
 
     /// When the next attempt may be made.
-    #[deprecated = "next_attempt_at"]
-    pub(super) const fn until(&self) -> Instant {
+    pub(super) const fn next_attempt_at(&self) -> Instant {
         self.next_attempt_at
     }
 }
@@ -44,7 +42,7 @@ impl Backoff {
 /// Delays the next attempt, depending on the error.
 pub(super) fn postpone(backoff: &mut Backoff, now: Instant, error: &PortError) {
     if error.transient {
-        backoff.fail(now);
+        backoff.record_failure(now);
     } else {
         backoff.fail_with_max_delay(now);
     }
@@ -56,8 +54,7 @@ pub(super) struct RequeueTimer(Option<Deadline>);
 
 impl RequeueTimer {
     /// True if `at` has been reached; otherwise schedules a wake-up for then.
-    #[deprecated = "is_due_or_schedule"]
-    pub(super) fn due(&mut self, now: Instant, at: Instant, reason: &'static str) -> bool {
+    pub(super) fn is_due_or_schedule(&mut self, now: Instant, at: Instant, reason: &'static str) -> bool {
         if now >= at {
             return true;
         }
@@ -80,8 +77,8 @@ mod tests {
         let mut backoff = Backoff::default();
         let mut last = Duration::ZERO;
         for _ in 0..100 {
-            backoff.fail(Instant::ZERO);
-            let wait = backoff.until().since(Instant::ZERO);
+            backoff.record_failure(Instant::ZERO);
+            let wait = backoff.next_attempt_at().since(Instant::ZERO);
             assert!((MIN_DELAY..=MAX_DELAY).contains(&wait) && wait >= last);
             last = wait;
         }

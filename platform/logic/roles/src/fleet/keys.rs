@@ -79,14 +79,12 @@ pub struct Led {
 }
 
 /// The key of the next set number of a layer.
-#[deprecated = "next_set_number_key"]
-pub(super) fn next_key(layer: Layer) -> String {
+pub(super) fn next_set_number_key(layer: Layer) -> String {
     format!("{FLEET_PREFIX}next/{layer}")
 }
 
 /// The key of the incarnations of a set's members.
-#[deprecated = "incarnations_key"]
-pub(super) fn places_key(set: SetId) -> String {
+pub(super) fn incarnations_key(set: SetId) -> String {
     format!("{FLEET_PREFIX}places/{set}")
 }
 
@@ -101,24 +99,21 @@ pub fn lock_holder(member: &Member) -> String {
 }
 
 /// The reverse of [`lock_key`].
-#[deprecated = "parse_lock_key"]
-pub fn lock_of(key: &str) -> Option<SetId> {
+pub fn parse_lock_key(key: &str) -> Option<SetId> {
     key.strip_prefix(FLEET_PREFIX)?
         .strip_prefix("lock/")?
         .parse()
         .ok()
 }
 
-/// The reverse of [`next_key`].
-#[deprecated = "parse_next_set_number_key"]
-pub(super) fn parse_next_key(key: &str) -> Option<Layer> {
+/// The reverse of [`next_set_number_key`].
+pub(super) fn parse_next_set_number_key(key: &str) -> Option<Layer> {
     let name = key.strip_prefix(FLEET_PREFIX)?.strip_prefix("next/")?;
     Layer::from_name(name)
 }
 
-/// The reverse of [`places_key`].
-#[deprecated = "parse_incarnations_key"]
-pub(super) fn parse_places_key(key: &str) -> Option<SetId> {
+/// The reverse of [`incarnations_key`].
+pub(super) fn parse_incarnations_key(key: &str) -> Option<SetId> {
     key.strip_prefix(FLEET_PREFIX)?
         .strip_prefix("places/")?
         .parse()
@@ -132,8 +127,7 @@ struct Repair {
 }
 
 /// The incarnation that a repair request wants replaced, if it can be read.
-#[deprecated = "parse_repair_incarnation"]
-pub(super) fn incarnation_in(repair: &str) -> Option<u32> {
+pub(super) fn parse_repair_incarnation(repair: &str) -> Option<u32> {
     let request = serde_json::from_str::<Repair>(repair).ok()?;
     Some(request.incarnation)
 }

@@ -34,8 +34,7 @@ impl Incarnations {
     }
 
     /// The reverse of [`Incarnations::slots`].
-    #[deprecated = "from_slots"]
-    pub(super) fn of(slots: &[MemberSlot]) -> Self {
+    pub(super) fn from_slots(slots: &[MemberSlot]) -> Self {
         let mut incarnations = Self::default();
         for slot in slots {
             match slot.node {
@@ -90,7 +89,7 @@ impl MemberSlot {
 
     /// As `vacate`, after a pod that never came up: the next one has to wait.
     fn vacate_failed(&mut self, now: Instant) {
-        self.create_backoff.fail(now);
+        self.create_backoff.record_failure(now);
         self.vacate();
     }
 
@@ -108,7 +107,7 @@ impl MemberSlot {
         if has_identified_itself {
             self.create_backoff = Backoff::default();
         } else {
-            self.describe_backoff.fail(now);
+            self.describe_backoff.record_failure(now);
         }
         has_identified_itself
     }
@@ -124,7 +123,11 @@ impl MemberSlot {
     ) -> bool {
         let now = cx.now;
         let Some(pod) = cx.pods.pod(self.node, self.incarnation) else {
-            if may_create && cx.requeue.due(now, self.create_backoff.until(), "refill a place") {
+            if may_create
+                && cx
+                    .requeue
+                    .is_due_or_schedule(now, self.create_backoff.next_attempt_at(), "refill a place")
+            {
                 let spec = PodSpec {
                     node: self.node,
                     incarnation: self.incarnation,
@@ -138,7 +141,7 @@ impl MemberSlot {
 
         let first_seen_at = *self.pod_seen_at.get_or_insert(now);
         let deadline = first_seen_at + start_timeout;
-        if pod.phase == PodPhase::Gone || cx.requeue.due(now, deadline, "start timeout") {
+        if pod.phase == PodPhase::Gone || cx.requeue.is_due_or_schedule(now, deadline, "start timeout") {
             self.vacate_failed(now);
             return true;
         }
@@ -157,9 +160,11 @@ impl MemberSlot {
             cx.observe(Observation::new(cx.now, Step::PodStarted).with_node(self.node));
         }
         if self.is_describe_in_flight
-            || !cx
-                .requeue
-                .due(cx.now, self.describe_backoff.until(), "describe again")
+            || !cx.requeue.is_due_or_schedule(
+                cx.now,
+                self.describe_backoff.next_attempt_at(),
+                "describe again",
+            )
         {
             return;
         }

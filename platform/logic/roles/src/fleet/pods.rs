@@ -19,7 +19,7 @@ struct Attempt {
 impl Attempt {
     /// Marks the call as in flight and returns true, unless it is in flight already or its backoff has not passed.
     fn try_start(&mut self, now: Instant, requeue: &mut RequeueTimer, reason: &'static str) -> bool {
-        if self.in_flight || !requeue.due(now, self.backoff.until(), reason) {
+        if self.in_flight || !requeue.is_due_or_schedule(now, self.backoff.next_attempt_at(), reason) {
             return false;
         }
         self.in_flight = true;
@@ -95,8 +95,7 @@ impl PodCache {
     }
 
     /// Deletes every pod that is not `owned`.
-    #[deprecated = "delete_unowned"]
-    pub(super) fn sweep(
+    pub(super) fn delete_unowned(
         &mut self,
         now: Instant,
         owned: impl Fn(NodeId, u32) -> bool,

@@ -12,7 +12,7 @@ use super::SetConfig;
 use super::election::draw_leader;
 use super::pass::ReconcileContext;
 use super::place::{Incarnations, MemberSlot};
-use super::{Led, lock_holder, lock_key, next_key, places_key, record_key};
+use super::{Led, incarnations_key, lock_holder, lock_key, next_set_number_key, record_key};
 
 /// How far the deletion of a set has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +107,7 @@ impl Set {
             }
         }
 
-        set.dirty = incarnations != Some(Incarnations::of(&set.slots));
+        set.dirty = incarnations != Some(Incarnations::from_slots(&set.slots));
         set
     }
 
@@ -296,7 +296,7 @@ impl Set {
                 // A write of the record that names the current leader may still be in flight. Until it is confirmed, the
                 // lock may be requested only for the holder that it was already requested for.
                 let may_change = cx.store.is_synced(&record_key(id));
-                (may_change || cx.store.wants(&key, &holder)) && cx.store.lock(key, holder)
+                (may_change || cx.store.wants(&key, &holder)) && cx.store.request_lock(key, holder)
             }
             _ => true,
         }
@@ -310,8 +310,8 @@ impl Set {
         let may_create = incomplete
             && !self.dirty
             && cx.store.exists(&record_key(id))
-            && cx.store.is_synced(&places_key(id))
-            && cx.store.is_synced(&next_key(id.layer));
+            && cx.store.is_synced(&incarnations_key(id))
+            && cx.store.is_synced(&next_set_number_key(id.layer));
 
         for index in 0..self.slots.len() {
             let up = self.is_up(index);
@@ -369,13 +369,16 @@ impl Set {
         if let DeletionStage::NotStarted(since) = self.deletion {
             // A set that was never ready has no tasks to wait for.
             let deadline = since + set_config.drain_timeout;
-            if is_drained || self.record.ready.is_none() || cx.requeue.due(cx.now, deadline, "drain timeout")
+            if is_drained
+                || self.record.ready.is_none()
+                || cx.requeue.is_due_or_schedule(cx.now, deadline, "drain timeout")
             {
                 self.deletion = DeletionStage::Pods;
             }
         }
         // The record is deleted only once the next number is stored, so that no number is used twice.
-        let may_delete_record = !cx.pods.has_pods_of(id) && cx.store.is_synced(&next_key(id.layer));
+        let may_delete_record =
+            !cx.pods.has_pods_of(id) && cx.store.is_synced(&next_set_number_key(id.layer));
         if self.deletion == DeletionStage::Pods && may_delete_record {
             self.deletion = DeletionStage::Record;
             cx.store.write(record_key(id), None);
@@ -389,10 +392,10 @@ impl Set {
         }
         self.dirty = false;
         let record = serde_json::to_string(&self.record);
-        let slots = serde_json::to_string(&Incarnations::of(&self.slots));
+        let slots = serde_json::to_string(&Incarnations::from_slots(&self.slots));
         if let (Ok(record), Ok(slots)) = (record, slots) {
             cx.store.write(record_key(self.record.id), Some(record));
-            cx.store.write(places_key(self.record.id), Some(slots));
+            cx.store.write(incarnations_key(self.record.id), Some(slots));
         }
     }
 

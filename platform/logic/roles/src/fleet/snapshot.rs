@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_model::{Change, Layer, SetId, SetRecord};
 
 use super::keys::{
-    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, lock_of,
-    parse_next_key, parse_places_key,
+    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX,
+    parse_incarnations_key, parse_lock_key, parse_next_set_number_key,
 };
 use super::place::Incarnations;
 use super::store_writer::StoreWriter;
@@ -22,8 +22,7 @@ pub(super) struct Snapshot {
     /// Sets that have a leader lock.
     pub(super) locks: BTreeSet<SetId>,
     /// The next set number of each layer that has had a set.
-    #[deprecated = "next_set_numbers"]
-    pub(super) next: BTreeMap<Layer, u32>,
+    pub(super) next_set_numbers: BTreeMap<Layer, u32>,
 }
 
 const PODS_PLACEHOLDER: &str = "";
@@ -44,7 +43,7 @@ impl Default for Snapshot {
             records: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             locks: BTreeSet::new(),
-            next: BTreeMap::new(),
+            next_set_numbers: BTreeMap::new(),
         }
     }
 }
@@ -55,15 +54,13 @@ impl Snapshot {
         self.unread_prefixes.is_empty()
     }
 
-    #[deprecated = "mark_pods_read"]
-    pub(super) fn pods_seen(&mut self) {
+    pub(super) fn mark_pods_read(&mut self) {
         self.unread_prefixes.remove(PODS_PLACEHOLDER);
     }
 
     /// Reads the keys that a watch reports. Unreadable ones are deleted: only the fleet writes here, and a set without a
     /// record is useless.
-    #[deprecated = "add_changes"]
-    pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, store: &mut StoreWriter) {
+    pub(super) fn add_changes(&mut self, prefix: &str, changes: Vec<Change>, store: &mut StoreWriter) {
         self.unread_prefixes.remove(prefix);
         // The fleet tracks the keys of other roles itself; here it only matters that they have been read.
         if prefix != SETS_PREFIX && prefix != FLEET_PREFIX {
@@ -71,7 +68,7 @@ impl Snapshot {
         }
         for change in changes {
             let Some(value) = change.value else { continue };
-            store.load(&change.key, &value.value);
+            store.record_existing(&change.key, &value.value);
             if !self.try_add_entry(&change.key, &value.value) {
                 store.write(change.key, None);
             }
@@ -92,7 +89,7 @@ impl Snapshot {
             self.records.insert(id, record);
             return true;
         }
-        if let Some(id) = parse_places_key(key) {
+        if let Some(id) = parse_incarnations_key(key) {
             self.mark_number_used(id);
             let Ok(incarnations) = serde_json::from_str(value) else {
                 return false;
@@ -100,11 +97,11 @@ impl Snapshot {
             self.incarnations.insert(id, incarnations);
             return true;
         }
-        if let Some(id) = lock_of(key) {
+        if let Some(id) = parse_lock_key(key) {
             self.locks.insert(id);
             return true;
         }
-        if let (Some(layer), Ok(number)) = (parse_next_key(key), value.parse::<u32>()) {
+        if let (Some(layer), Ok(number)) = (parse_next_set_number_key(key), value.parse::<u32>()) {
             self.advance_next_number(layer, number);
             return true;
         }
@@ -117,7 +114,7 @@ impl Snapshot {
     }
 
     fn advance_next_number(&mut self, layer: Layer, number: u32) {
-        let next = self.next.entry(layer).or_insert(1);
+        let next = self.next_set_numbers.entry(layer).or_insert(1);
         *next = number.max(*next);
     }
 }

@@ -70,8 +70,7 @@ pub(super) struct StoreWriter {
 
 impl StoreWriter {
     /// Records what the store has at the start.
-    #[deprecated = "record_existing"]
-    pub(super) fn load(&mut self, key: &str, value: &str) {
+    pub(super) fn record_existing(&mut self, key: &str, value: &str) {
         let entry = self.entries.entry(key.to_owned()).or_default();
         entry.wanted = Some(value.to_owned());
         entry.stored = Some(value.to_owned());
@@ -83,8 +82,7 @@ impl StoreWriter {
     }
 
     /// Requests a lock for `holder`; true once it is acquired.
-    #[deprecated = "request_lock"]
-    pub(super) fn lock(&mut self, key: String, holder: String) -> bool {
+    pub(super) fn request_lock(&mut self, key: String, holder: String) -> bool {
         let entry = self.entries.entry(key).or_default();
         entry.is_lock = true;
         entry.wanted = Some(holder);
@@ -125,7 +123,7 @@ impl StoreWriter {
         for (key, entry) in &mut self.entries {
             if entry.is_synced()
                 || entry.in_flight.is_some()
-                || !requeue.due(now, entry.backoff.until(), "write again")
+                || !requeue.is_due_or_schedule(now, entry.backoff.next_attempt_at(), "write again")
             {
                 continue;
             }
@@ -153,7 +151,9 @@ impl StoreWriter {
 
     fn flush_deletes(&mut self, now: Instant, requeue: &mut RequeueTimer, out: &mut Vec<PortCommand>) {
         for ((key, version), delete) in &mut self.conditional_deletes {
-            if delete.in_flight.is_none() && requeue.due(now, delete.backoff.until(), "delete again") {
+            if delete.in_flight.is_none()
+                && requeue.is_due_or_schedule(now, delete.backoff.next_attempt_at(), "delete again")
+            {
                 self.last_token += 1;
                 delete.in_flight = Some(self.last_token);
                 out.push(PortCommand::DeleteKey {

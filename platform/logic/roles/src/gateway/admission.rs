@@ -57,7 +57,7 @@ struct Admitting {
     refusal: Option<Response>,
     /// Its answer came before the store confirmed its record.
     was_answered_early: bool,
-    /// Whether an earlier gateway process accepted it, so that it was counted in [`Ledger::inherited`] until this
+    /// Whether an earlier gateway process accepted it, so that it was counted in [`Ledger::inherited_requests`] until this
     /// retry.
     was_inherited: bool,
     failed_sends: u32,
@@ -110,7 +110,7 @@ impl Admission {
             }
             return;
         }
-        if ledger.removing.contains(&id) {
+        if ledger.removals_in_flight.contains(&id) {
             let unavailable = Response::Unavailable {
                 retry_after: RETRY_AFTER,
                 message:
@@ -189,7 +189,7 @@ impl Admission {
             }
         } else {
             PortCommand::Put {
-                token: ledger.register_call(PendingCall::Record(id)),
+                token: ledger.register_call(PendingCall::WriteRecord(id)),
                 key,
                 value,
                 when: Precondition::Absent,
@@ -251,7 +251,7 @@ impl Admission {
             Ok(Put::Written(_)) => self.enqueue(id, ledger, out),
             Ok(Put::Refused(earlier)) => self.on_existing_record(id, earlier, ledger, out),
             Err(error) => {
-                let response = ledger.unavailable(&error);
+                let response = ledger.count_error_as_unavailable(&error);
                 self.respond_and_remove(id, &response, out);
             }
         }
@@ -319,7 +319,7 @@ impl Admission {
                 }
             }
             Err(error) => {
-                let response = ledger.unavailable(&error);
+                let response = ledger.count_error_as_unavailable(&error);
                 for id in ids {
                     self.retry_or_fail(now, id, error.transient, &response, ledger, out);
                 }
@@ -351,7 +351,7 @@ impl Admission {
         let was_pending = ledger.pending.remove(id);
         if was_pending && admitting.was_inherited {
             // The message of the earlier process may still be queued, so the request counts as inherited again.
-            ledger.inherited += 1;
+            ledger.inherited_requests += 1;
         }
         self.respond_and_remove(id, failure, out);
     }
@@ -394,7 +394,7 @@ impl Admission {
     /// number is known, not the size.
     fn is_full(&self, bytes: usize, ledger: &Ledger) -> bool {
         let limits = &ledger.limits;
-        ledger.unfinished() + self.unsent.len() >= limits.pending
+        ledger.unfinished_count() + self.unsent.len() >= limits.pending
             || ledger.pending.bytes() + self.unsent.bytes() + bytes > limits.pending_bytes
     }
 
@@ -411,7 +411,7 @@ impl Admission {
         has_idempotency_key: bool,
         ledger: &Ledger,
     ) -> Option<Response> {
-        if ledger.pending.contains(id) || ledger.recent.get(id).is_some() {
+        if ledger.pending.contains(id) || ledger.recent_answers.get(id).is_some() {
             None
         } else if !has_idempotency_key {
             Some(Response::Busy {
@@ -433,12 +433,11 @@ impl Admission {
     /// Asks the store whether a request for which there is no room was accepted before.
     fn look_up_record(&mut self, id: RequestId, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         self.lookups_in_flight += 1;
-        ledger.get(request_key(id), PendingCall::LookUpRecord(id), out);
+        ledger.read_key(request_key(id), PendingCall::LookUpRecord(id), out);
     }
 
     /// Handles the lookup that tells whether a request that cannot be admitted now was accepted earlier.
-    #[deprecated = "on_record_lookup"]
-    pub(crate) fn on_lookup(
+    pub(crate) fn on_record_lookup(
         &mut self,
         id: RequestId,
         result: Result<Option<Versioned>, PortError>,
@@ -465,7 +464,7 @@ impl Admission {
             }
             Ok(None) => self.write_record(id, ledger, out),
             Err(error) => {
-                let response = ledger.unavailable(&error);
+                let response = ledger.count_error_as_unavailable(&error);
                 self.respond_and_remove(id, &response, out);
             }
         }
@@ -487,7 +486,7 @@ impl Admission {
             admitting.stage = Stage::LookingUp;
             if std::mem::take(&mut admitting.was_answered_early) {
                 // The answer that arrived meanwhile belongs to the submission that an earlier process accepted.
-                ledger.inherited = ledger.inherited.saturating_sub(1);
+                ledger.inherited_requests = ledger.inherited_requests.saturating_sub(1);
             }
         }
 
@@ -497,7 +496,7 @@ impl Admission {
                 transient: true,
                 message: "the record of the request changed meanwhile".into(),
             };
-            let response = ledger.unavailable(&error);
+            let response = ledger.count_error_as_unavailable(&error);
             return self.respond_and_remove(id, &response, out);
         };
         if record.digest != admitting.digest {
@@ -512,19 +511,18 @@ impl Admission {
             let body = std::mem::take(&mut http.body);
             **http = first.with_body(body);
         }
-        if let Some(answer) = ledger.recent.get(id).cloned() {
+        if let Some(answer) = ledger.recent_answers.get(id).cloned() {
             self.respond_and_remove(id, &Response::Answered { answer }, out);
         } else if ledger.pending.contains(id) {
             self.respond_and_remove(id, &Response::Accepted { id }, out);
         } else {
-            ledger.get(answer_key(id), PendingCall::LookUpAnswer(id), out);
+            ledger.read_key(answer_key(id), PendingCall::LookUpAnswer(id), out);
         }
     }
 
     /// Handles the lookup of whether a request that was submitted before has an answer. If not, an earlier process may have
     /// died between record and message, so the message is sent (again): a second copy is harmless, a missing one is not.
-    #[deprecated = "on_answer_lookup"]
-    pub(crate) fn on_retry_lookup(
+    pub(crate) fn on_answer_lookup(
         &mut self,
         id: RequestId,
         result: Result<Option<Arc<AnswerMessage>>, PortError>,
@@ -536,7 +534,7 @@ impl Admission {
         };
 
         // The answer may have been stored since the query.
-        let cached_answer = ledger.recent.get(id).cloned();
+        let cached_answer = ledger.recent_answers.get(id).cloned();
         let accepted = admitting.message.accepted;
         match result.map(|stored| cached_answer.or(stored)) {
             // An answer with an earlier acceptance time belongs to a previous use of the key, and is ignored.
@@ -544,15 +542,17 @@ impl Admission {
                 self.respond_and_remove(id, &Response::Answered { answer }, out);
             }
             Ok(_) => {
-                if ledger.started.is_some_and(|started| accepted < started) && ledger.inherited > 0 {
+                if ledger.started_at.is_some_and(|started| accepted < started)
+                    && ledger.inherited_requests > 0
+                {
                     // An earlier process accepted it. `enqueue` counts it as pending, and it must not count twice.
-                    ledger.inherited -= 1;
+                    ledger.inherited_requests -= 1;
                     admitting.was_inherited = true;
                 }
                 self.enqueue(id, ledger, out);
             }
             Err(error) => {
-                let response = ledger.unavailable(&error);
+                let response = ledger.count_error_as_unavailable(&error);
                 self.respond_and_remove(id, &response, out);
             }
         }

@@ -154,7 +154,7 @@ impl Collector {
         self.held.insert(self.last_message_number, held);
 
         out.push(GatewayCommand::Port(PortCommand::Put {
-            token: ledger.register_call(PendingCall::Store(self.last_message_number)),
+            token: ledger.register_call(PendingCall::WriteAnswer(self.last_message_number)),
             key: answer_key(id),
             value: delivery.body,
             when: if mutant::is(Mutant::OverwriteAnswer) {
@@ -270,7 +270,7 @@ impl Collector {
                 continue;
             };
             out.push(GatewayCommand::Port(PortCommand::Put {
-                token: ledger.register_call(PendingCall::Store(number)),
+                token: ledger.register_call(PendingCall::WriteAnswer(number)),
                 key: answer_key(held.answer.id),
                 value,
                 when: Precondition::Absent,

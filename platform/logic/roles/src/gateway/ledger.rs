@@ -22,8 +22,7 @@ pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PendingCall {
     /// Accept: write `request/<id>`.
-    #[deprecated = "WriteRecord"]
-    Record(RequestId),
+    WriteRecord(RequestId),
     /// Accept: write `request/<id>` and send the inbound message in one call.
     RecordAndSend(RequestId),
     /// Accept: was a request for which there is no room accepted before?
@@ -33,8 +32,7 @@ pub(crate) enum PendingCall {
     /// Accept: send these requests to `inbound`.
     Send(Vec<RequestId>),
     /// Collect: write `answer/<id>` of the held message with this number.
-    #[deprecated = "WriteAnswer"]
-    Store(u64),
+    WriteAnswer(u64),
     /// Read: is there an answer?
     ReadAnswer(RequestId),
     /// Read: was it accepted?
@@ -48,11 +46,9 @@ pub(crate) enum PendingCall {
     /// Expire: delete `answer/<id>`.
     DeleteAnswer(RequestId),
     /// Expire: list the stored answers.
-    #[deprecated = "ListForSweep"]
-    Sweep,
-    /// Expire: list one page of answers for [`Ledger::sample`].
-    #[deprecated = "ListForSample"]
-    Sample,
+    ListForSweep,
+    /// Expire: list one page of answers for [`Ledger::timestamp_sample`].
+    ListForSample,
 }
 
 /// A stored answer whose retention is over.
@@ -110,25 +106,20 @@ pub(crate) struct Ledger {
     /// The configured intervals and timeouts.
     pub(crate) timing: Timing,
     /// The newest answers.
-    #[deprecated = "recent_answers"]
-    pub(crate) recent: AnswerCache,
+    pub(crate) recent_answers: AnswerCache,
     /// Requests that this process sent to `inbound` and that have no outcome yet.
     pub(crate) pending: Pending,
     /// Requests of earlier processes without an outcome: the depth of `inbound` at the start, less the answers to unknown
     /// requests since, and less those that were submitted again, which are in `pending`.
-    #[deprecated = "inherited_requests"]
-    pub(crate) inherited: u64,
+    pub(crate) inherited_requests: u64,
     /// When this process started; requests accepted before belong to earlier ones.
-    #[deprecated = "started_at"]
-    pub(crate) started: Option<Instant>,
+    pub(crate) started_at: Option<Instant>,
     /// Versions and timestamps of one page of stored answers, read before the first answer of an earlier process is
     /// removed. Ids are random, so the page is a random sample.
-    #[deprecated = "timestamp_sample"]
-    pub(crate) sample: Option<Vec<(u64, Instant)>>,
+    pub(crate) timestamp_sample: Option<Vec<(u64, Instant)>>,
     /// Ids whose answers are being removed because their retention is over. No request with such an id is accepted
     /// meanwhile.
-    #[deprecated = "removals_in_flight"]
-    pub(crate) removing: BTreeSet<RequestId>,
+    pub(crate) removals_in_flight: BTreeSet<RequestId>,
     /// See [`Gauge`]; `pending` and `waiting` are filled in when it is reported.
     pub(crate) gauge: Gauge,
     calls: BTreeMap<Token, PendingCall>,
@@ -141,12 +132,12 @@ impl Ledger {
         Self {
             limits,
             timing,
-            recent: AnswerCache::new(MAX_RECENT_ANSWERS, MAX_RECENT_BYTES),
+            recent_answers: AnswerCache::new(MAX_RECENT_ANSWERS, MAX_RECENT_BYTES),
             pending: Pending::default(),
-            inherited: 0,
-            started: None,
-            sample: None,
-            removing: BTreeSet::new(),
+            inherited_requests: 0,
+            started_at: None,
+            timestamp_sample: None,
+            removals_in_flight: BTreeSet::new(),
             gauge: Gauge::default(),
             calls: BTreeMap::new(),
             last_token: 0,
@@ -166,23 +157,21 @@ impl Ledger {
     }
 
     /// Reads a key from the store.
-    #[deprecated = "read_key"]
-    pub(crate) fn get(&mut self, key: String, purpose: PendingCall, out: &mut Vec<GatewayCommand>) {
+    pub(crate) fn read_key(&mut self, key: String, purpose: PendingCall, out: &mut Vec<GatewayCommand>) {
         let token = self.register_call(purpose);
         out.push(GatewayCommand::Port(PortCommand::Get { token, key }));
     }
 
     /// Requests that have an id and no outcome.
-    #[deprecated = "unfinished_count"]
-    pub(crate) fn unfinished(&self) -> usize {
+    pub(crate) fn unfinished_count(&self) -> usize {
         self.pending
             .len()
-            .saturating_add(usize::try_from(self.inherited).unwrap_or(usize::MAX))
+            .saturating_add(usize::try_from(self.inherited_requests).unwrap_or(usize::MAX))
     }
 
     /// Whether another removal may start.
     pub(crate) fn can_start_removal(&self) -> bool {
-        self.removing.len() < MAX_REMOVALS
+        self.removals_in_flight.len() < MAX_REMOVALS
     }
 
     /// When the retention of a stored answer began: at its timestamp, unless the clock had been set back.
@@ -193,19 +182,19 @@ impl Ledger {
     pub(crate) fn retention_start(&self, completed_at: Instant, version: u64) -> Instant {
         // The longest that redeliveries can delay an answer: one lease for each permitted receive.
         let tolerance = self.timing.visibility.saturating_mul(self.limits.receives);
-        let mut sample = self.sample.iter().flatten();
+        let mut sample = self.timestamp_sample.iter().flatten();
         let was_clock_set_back = sample.any(|&(sampled_version, sampled_at)| {
             sampled_version < version && sampled_at.since(completed_at) > tolerance
         });
-        match self.started {
+        match self.started_at {
             Some(started) if was_clock_set_back => started.max(completed_at),
             Some(_) | None => completed_at,
         }
     }
 
-    /// Whether [`Ledger::sample`] must be read before an answer with this timestamp is removed.
+    /// Whether [`Ledger::timestamp_sample`] must be read before an answer with this timestamp is removed.
     pub(crate) fn needs_sample(&self, completed_at: Instant) -> bool {
-        self.sample.is_none() && self.started.is_some_and(|started| completed_at < started)
+        self.timestamp_sample.is_none() && self.started_at.is_some_and(|started| completed_at < started)
     }
 
     /// Whether something stored at `stored` should be gone by now.
@@ -214,8 +203,7 @@ impl Ledger {
     }
 
     /// Counts a failed call, and describes it for the client.
-    #[deprecated = "count_error_as_unavailable"]
-    pub(crate) fn unavailable(&mut self, error: &PortError) -> Response {
+    pub(crate) fn count_error_as_unavailable(&mut self, error: &PortError) -> Response {
         self.gauge.port_errors += 1;
         Response::Unavailable {
             retry_after: RETRY_AFTER,

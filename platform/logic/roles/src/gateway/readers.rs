@@ -46,7 +46,7 @@ impl Readers {
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
-        if let Some(answer) = ledger.recent.get(id).cloned() {
+        if let Some(answer) = ledger.recent_answers.get(id).cloned() {
             return respond_all([call], &Response::Answered { answer }, out);
         }
         if self.request_by_call.len() >= ledger.limits.connections {
@@ -79,7 +79,7 @@ impl Readers {
             && !entry.is_read_in_flight
         {
             entry.is_read_in_flight = true;
-            ledger.get(answer_key(id), PendingCall::ReadAnswer(id), out);
+            ledger.read_key(answer_key(id), PendingCall::ReadAnswer(id), out);
         }
     }
 
@@ -93,16 +93,16 @@ impl Readers {
         out: &mut Vec<GatewayCommand>,
     ) {
         match result {
-            Ok(Some(answer)) => self.resolve(id, &Response::Answered { answer }, out),
+            Ok(Some(answer)) => self.respond_to_waiters(id, &Response::Answered { answer }, out),
             Ok(None) if ledger.pending.contains(id) => self.respond_pending(now, id, out),
             Ok(None) if self.waiting.contains_key(&id) => {
                 // Only the record tells an unanswered request of an earlier process from an unknown id.
-                ledger.get(request_key(id), PendingCall::ReadRequest(id), out);
+                ledger.read_key(request_key(id), PendingCall::ReadRequest(id), out);
             }
             Ok(None) => {}
             Err(error) => {
-                let response = ledger.unavailable(&error);
-                self.resolve(id, &response, out);
+                let response = ledger.count_error_as_unavailable(&error);
+                self.respond_to_waiters(id, &response, out);
             }
         }
     }
@@ -118,10 +118,10 @@ impl Readers {
     ) {
         match result {
             Ok(Some(_)) => self.respond_pending(now, id, out),
-            Ok(None) => self.resolve(id, &Response::Unknown { id }, out),
+            Ok(None) => self.respond_to_waiters(id, &Response::Unknown { id }, out),
             Err(error) => {
-                let response = ledger.unavailable(&error);
-                self.resolve(id, &response, out);
+                let response = ledger.count_error_as_unavailable(&error);
+                self.respond_to_waiters(id, &response, out);
             }
         }
     }
@@ -149,8 +149,12 @@ impl Readers {
     }
 
     /// Answers all calls about a request.
-    #[deprecated = "respond_to_waiters"]
-    pub(crate) fn resolve(&mut self, id: RequestId, response: &Response, out: &mut Vec<GatewayCommand>) {
+    pub(crate) fn respond_to_waiters(
+        &mut self,
+        id: RequestId,
+        response: &Response,
+        out: &mut Vec<GatewayCommand>,
+    ) {
         let Some(entry) = self.waiting.remove(&id) else {
             return;
         };

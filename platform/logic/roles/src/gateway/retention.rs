@@ -32,7 +32,7 @@ pub(crate) struct Retention {
     /// When each answer expires, and the bytes of its request id; the earliest first.
     scheduled_removals: VecDeque<(Instant, [u8; 16])>,
     sweep: Sweep,
-    /// Removals that wait for [`Ledger::sample`].
+    /// Removals that wait for [`Ledger::timestamp_sample`].
     awaiting_sample: Vec<RequestId>,
 }
 
@@ -52,8 +52,7 @@ impl Retention {
     }
 
     /// Schedules the removal of an answer.
-    #[deprecated = "schedule_removal"]
-    pub(crate) fn schedule(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
+    pub(crate) fn schedule_removal(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
         if self.scheduled_removals.len() >= MAX_SCHEDULED
             && let Some((at, _)) = self.scheduled_removals.pop_front()
         {
@@ -80,7 +79,7 @@ impl Retention {
                     if admission.contains(id) {
                         // It was submitted again just now: the client gets the answer, which therefore stays a little
                         // longer.
-                        self.schedule(now, id, ledger);
+                        self.schedule_removal(now, id, ledger);
                     } else {
                         start_removal(id, admission, ledger, out);
                     }
@@ -93,8 +92,7 @@ impl Retention {
     }
 
     /// The store listed a page of answers.
-    #[deprecated = "on_sweep_page"]
-    pub(crate) fn on_listed(
+    pub(crate) fn on_sweep_page(
         &mut self,
         now: Instant,
         result: Result<Page, PortError>,
@@ -104,19 +102,19 @@ impl Retention {
     ) {
         let Ok(page) = result else {
             ledger.gauge.port_errors += 1;
-            return self.sweep.failed(now);
+            return self.sweep.on_page_failed(now);
         };
 
-        if ledger.sample.is_none() {
-            ledger.sample = Some(timestamps(&page));
+        if ledger.timestamp_sample.is_none() {
+            ledger.timestamp_sample = Some(timestamps(&page));
         }
-        for (_, stored) in self.sweep.read(now, page, ledger) {
+        for (_, stored) in self.sweep.on_page(now, page, ledger) {
             let Some(expired) = parse_expired(now, &stored, ledger) else {
                 continue;
             };
             if admission.contains(expired.id) {
-                self.schedule(now, expired.id, ledger);
-            } else if ledger.removing.insert(expired.id) {
+                self.schedule_removal(now, expired.id, ledger);
+            } else if ledger.removals_in_flight.insert(expired.id) {
                 uncache_and_read_record(expired, ledger, out);
             }
         }
@@ -126,7 +124,7 @@ impl Retention {
     fn await_sample(&mut self, id: RequestId, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         if self.awaiting_sample.is_empty() {
             out.push(GatewayCommand::Port(PortCommand::List {
-                token: ledger.register_call(PendingCall::Sample),
+                token: ledger.register_call(PendingCall::ListForSample),
                 prefix: ANSWER_PREFIX.to_owned(),
                 limit: PAGE,
             }));
@@ -150,11 +148,11 @@ impl Retention {
             }
             return;
         };
-        if ledger.sample.is_none() {
-            ledger.sample = Some(timestamps(&page));
+        if ledger.timestamp_sample.is_none() {
+            ledger.timestamp_sample = Some(timestamps(&page));
         }
         for id in waiting {
-            ledger.get(answer_key(id), PendingCall::ReadBeforeExpiry(id), out);
+            ledger.read_key(answer_key(id), PendingCall::ReadBeforeExpiry(id), out);
         }
     }
 
@@ -234,7 +232,7 @@ impl Retention {
         out: &mut Vec<GatewayCommand>,
     ) {
         ledger.gauge.port_errors += 1;
-        self.schedule(now, id, ledger);
+        self.schedule_removal(now, id, ledger);
         self.end_removal(now, id, admission, ledger, out);
     }
 
@@ -247,7 +245,7 @@ impl Retention {
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
-        ledger.removing.remove(&id);
+        ledger.removals_in_flight.remove(&id);
         self.wake(now, admission, ledger, out);
     }
 
@@ -270,14 +268,14 @@ pub(crate) fn start_removal(
     ledger: &mut Ledger,
     out: &mut Vec<GatewayCommand>,
 ) {
-    if ledger.can_start_removal() && !admission.contains(id) && ledger.removing.insert(id) {
-        ledger.get(answer_key(id), PendingCall::ReadBeforeExpiry(id), out);
+    if ledger.can_start_removal() && !admission.contains(id) && ledger.removals_in_flight.insert(id) {
+        ledger.read_key(answer_key(id), PendingCall::ReadBeforeExpiry(id), out);
     }
 }
 
 fn uncache_and_read_record(expired: Expired, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
-    ledger.recent.remove(expired.id);
-    ledger.get(
+    ledger.recent_answers.remove(expired.id);
+    ledger.read_key(
         request_key(expired.id),
         PendingCall::ReadExpiredRecord(expired),
         out,

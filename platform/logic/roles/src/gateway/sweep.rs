@@ -61,22 +61,20 @@ impl Sweep {
         let digits = self.id_prefix.get_or_insert_default();
         self.is_reading_page = true;
         out.push(GatewayCommand::Port(PortCommand::List {
-            token: ledger.register_call(PendingCall::Sweep),
+            token: ledger.register_call(PendingCall::ListForSweep),
             prefix: format!("{ANSWER_PREFIX}{digits}"),
             limit: PAGE,
         }));
     }
 
     /// Schedules a retry of a page that could not be read.
-    #[deprecated = "on_page_failed"]
-    pub(super) fn failed(&mut self, now: Instant) {
+    pub(super) fn on_page_failed(&mut self, now: Instant) {
         self.is_reading_page = false;
         self.due = Some(now + RETRY_AFTER);
     }
 
     /// Handles a page; returns its answers if they are all that the prefix has.
-    #[deprecated = "on_page"]
-    pub(super) fn read<T>(&mut self, now: Instant, page: Vec<T>, ledger: &Ledger) -> Vec<T> {
+    pub(super) fn on_page<T>(&mut self, now: Instant, page: Vec<T>, ledger: &Ledger) -> Vec<T> {
         self.is_reading_page = false;
         let digits = self.id_prefix.take().unwrap_or_default();
         let is_page_full = page.len() >= PAGE;

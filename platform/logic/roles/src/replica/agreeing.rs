@@ -66,7 +66,7 @@ impl AgreeingReplica {
 
         // Start the service time now, so that the later proposal waits only for the rest of it.
         self.computed
-            .ready_at(now, std::iter::once((&task.job, service.total())));
+            .schedule_all(now, std::iter::once((&task.job, service.total())));
         if !service.spin.is_zero() {
             out.push(ReplicaCommand::Spin {
                 task: task.job.task,
@@ -87,7 +87,7 @@ impl AgreeingReplica {
                     let service = replica_service(config, &item.job, item.work_key)?;
                     Some((&item.job, service.total()))
                 });
-                self.computed.ready_at(now, jobs)
+                self.computed.schedule_all(now, jobs)
             }
             None => now,
         };

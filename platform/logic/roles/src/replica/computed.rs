@@ -32,8 +32,7 @@ impl Computed {
     }
 
     /// Returns when all `jobs` are done; a new one occupies the next free slot for its service time.
-    #[deprecated = "schedule_all"]
-    pub(super) fn ready_at<'a>(
+    pub(super) fn schedule_all<'a>(
         &mut self,
         now: Instant,
         jobs: impl Iterator<Item = (&'a Job, Duration)>,
@@ -90,7 +89,7 @@ mod tests {
         let mut at = |now, left| {
             let service = Duration::from_nanos(100);
             computed
-                .ready_at(Instant::from_nanos(now), std::iter::once((&job(left), service)))
+                .schedule_all(Instant::from_nanos(now), std::iter::once((&job(left), service)))
                 .as_nanos()
         };
         assert_eq!(

@@ -41,8 +41,7 @@ impl Answer {
 
     /// Handles a permanent refusal by the queue: drops the logs first, and then shortens the answer. Returns true if
     /// there is now a smaller form to send at once, and false if the send should be retried later.
-    #[deprecated = "shrink_after_refusal"]
-    pub(super) fn refused(&mut self) -> bool {
+    pub(super) fn shrink_after_refusal(&mut self) -> bool {
         if std::mem::take(&mut self.has_logs)
             && let Some(full) = without_logs(&self.full)
         {

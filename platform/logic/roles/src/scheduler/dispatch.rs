@@ -59,7 +59,7 @@ impl Scheduler {
         }
 
         // No event marks the end of a quarantine, so a timer has to try again.
-        if self.tasks.waiting(layer) > 0 && self.sets.any_quarantined(now, layer) {
+        if self.tasks.waiting_count(layer) > 0 && self.sets.any_quarantined(now, layer) {
             self.retry_later(now);
         }
     }
@@ -119,15 +119,14 @@ impl Scheduler {
             return;
         }
 
-        self.accept(now, set, done, out);
+        self.accept_result(now, set, done, out);
     }
 
     /// Takes a verified answer as the outcome of its task.
-    #[deprecated = "accept_result"]
-    pub(super) fn accept(&mut self, now: Instant, set: SetId, done: TaskDone, out: &mut Vec<Command>) {
+    pub(super) fn accept_result(&mut self, now: Instant, set: SetId, done: TaskDone, out: &mut Vec<Command>) {
         let task = done.job.task;
-        self.silence.responded(set);
-        self.sets.responded(set);
+        self.silence.reset(set);
+        self.sets.stop_avoiding(set);
 
         // A late answer, after the task went elsewhere, is as good as any other certified one.
         let Some(answered) = self.tasks.complete(task) else {
@@ -137,7 +136,7 @@ impl Scheduler {
         answered
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
-        if self.sets.first_answer(set) {
+        if self.sets.mark_answered(set) {
             out.push(Command::Observe(
                 Observation::new(now, Step::FirstAnswer).with_set(set),
             ));
@@ -152,7 +151,7 @@ impl Scheduler {
             dispatched: answered.dispatched,
             done: now,
         };
-        self.requests.fold(task, certified, done.output);
+        self.requests.fold_result(task, certified, done.output);
 
         // In the report's mode, dependent tasks wait for the next poll, but a finished request is answered at once.
         if !self.uses_report_dispatch() || self.requests.is_complete(task.request) {
@@ -178,13 +177,12 @@ impl Scheduler {
     /// Called when a set has room again: dispatches, and reports the set if it has drained.
     pub(super) fn on_capacity_freed(&mut self, now: Instant, set: SetId, out: &mut Vec<Command>) {
         self.dispatch(now, set.layer, out);
-        self.report_drained(set, out);
+        self.report_if_drained(set, out);
     }
 
     /// Tells the fleet, once, that a draining set has no tasks left and can be deleted.
-    #[deprecated = "report_if_drained"]
-    pub(super) fn report_drained(&mut self, set: SetId, out: &mut Vec<Command>) {
-        if self.tasks.in_flight_at(set) == 0 && self.sets.take_drained(set) {
+    pub(super) fn report_if_drained(&mut self, set: SetId, out: &mut Vec<Command>) {
+        if self.tasks.in_flight_at(set) == 0 && self.sets.mark_drained(set) {
             let token = self.new_token();
             out.push(Command::Port(PortCommand::Put {
                 token,
@@ -212,8 +210,7 @@ impl Scheduler {
         }
     }
 
-    #[deprecated = "on_peer_lost"]
-    pub(super) fn peer_lost(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
+    pub(super) fn on_peer_lost(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
         // With `protocol = direct` a set keeps its tasks while a quorum of its replicas is still connected.
         self.sets.set_reachable(node, false);
         if let Some(set) = self
@@ -227,8 +224,7 @@ impl Scheduler {
         }
     }
 
-    #[deprecated = "on_peer_up"]
-    pub(super) fn peer_up(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
+    pub(super) fn on_peer_up(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
         if let Some(record) = node.set().and_then(|set| self.sets.record(set)) {
             out.push(Command::Send {
                 to: node,
@@ -237,7 +233,7 @@ impl Scheduler {
         }
         self.sets.set_reachable(node, true);
         if let Some(set) = self.set_served_by(node) {
-            self.ask_again(node, out);
+            self.resend_tasks(node, out);
             self.dispatch(now, set.layer, out);
         }
     }

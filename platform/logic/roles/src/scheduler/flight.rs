@@ -84,15 +84,14 @@ impl TaskTracker {
         }
     }
 
-    #[deprecated = "waiting_count"]
-    pub(super) fn waiting(&self, layer: Layer) -> usize {
+    pub(super) fn waiting_count(&self, layer: Layer) -> usize {
         self.turns[layer].len()
     }
 
     /// The tasks of a layer that wait, and those that are at a set.
     pub(super) fn depth(&self, layer: Layer) -> Depth {
         Depth {
-            visible: self.waiting(layer) as u64,
+            visible: self.waiting_count(layer) as u64,
             in_flight: self.in_flight_by_layer[layer],
         }
     }
@@ -257,8 +256,7 @@ impl TaskTracker {
     }
 
     /// Returns the receipts in a layer's queue whose lease ends by `expiring_by`, and records `new_lease_end` for them.
-    #[deprecated = "renew_leases"]
-    pub(super) fn renew(
+    pub(super) fn renew_leases(
         &mut self,
         layer: Layer,
         expiring_by: Instant,
@@ -273,7 +271,7 @@ impl TaskTracker {
             .map(Box::as_mut)
             .chain(in_flight)
             .filter(|waiting| waiting.layer == layer)
-            .flat_map(|waiting| waiting.receipts.renew(expiring_by, new_lease_end))
+            .flat_map(|waiting| waiting.receipts.renew_leases(expiring_by, new_lease_end))
             .collect()
     }
 }

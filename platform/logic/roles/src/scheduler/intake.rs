@@ -25,7 +25,7 @@ impl Scheduler {
     pub(super) fn receive_all(&mut self, out: &mut Vec<Command>) {
         self.receive_inbound(out);
         self.receive(QueueName::Faults, RECEIVE_LIMIT, out);
-        self.receive_dead(out);
+        self.receive_dead_letters(out);
         for layer in Layer::PER_OPERATION {
             self.receive_leftovers(layer, out);
         }
@@ -40,8 +40,7 @@ impl Scheduler {
     }
 
     /// Receives from the dead-letter queue, if there is room for more suspected requests.
-    #[deprecated = "receive_dead_letters"]
-    pub(super) fn receive_dead(&mut self, out: &mut Vec<Command>) {
+    pub(super) fn receive_dead_letters(&mut self, out: &mut Vec<Command>) {
         let room = self.suspects.room();
         if room > 0 {
             self.receive(QueueName::Dead, room, out);
@@ -63,18 +62,18 @@ impl Scheduler {
         let room = self
             .sets
             .room(now, layer, &self.tasks)
-            .saturating_sub(self.tasks.waiting(layer));
+            .saturating_sub(self.tasks.waiting_count(layer));
         if room > 0 {
             // Each restart leaves stale copies of tasks in the layer. They need no room, so ask for as many extra
             // messages as were stale last time. Discarding only `room` of them per poll would be slow.
-            let limit = room + self.stale[layer];
+            let limit = room + self.stale_task_counts[layer];
             self.receive(QueueName::Layer(layer), limit.min(RECEIVE_LIMIT), out);
         }
     }
 
     pub(super) fn receive(&mut self, queue: QueueName, limit: usize, out: &mut Vec<Command>) {
         let is_short_poll = self.uses_report_dispatch() && matches!(queue, QueueName::Layer(_));
-        let is_outstanding = &mut self.receiving[queue.index()];
+        let is_outstanding = &mut self.is_receiving[queue.index()];
         if !*is_outstanding {
             *is_outstanding = true;
             let wait = if is_short_poll { Duration::ZERO } else { LONG_WAIT };
@@ -89,14 +88,14 @@ impl Scheduler {
         result: Result<Vec<Delivery>, PortError>,
         out: &mut Vec<Command>,
     ) {
-        self.receiving[queue.index()] = false;
+        self.is_receiving[queue.index()] = false;
         let Ok(deliveries) = result else {
             self.retry_later(now);
             return;
         };
 
         if let QueueName::Layer(layer) = queue {
-            self.stale[layer] = 0;
+            self.stale_task_counts[layer] = 0;
         }
         for delivery in deliveries {
             match queue {
@@ -119,7 +118,7 @@ impl Scheduler {
             QueueName::Layer(layer) => self.receive_leftovers(layer, out),
             QueueName::Inbound => self.receive_inbound(out),
             QueueName::Faults => self.receive(queue, RECEIVE_LIMIT, out),
-            QueueName::Dead => self.receive_dead(out),
+            QueueName::Dead => self.receive_dead_letters(out),
             QueueName::Outbound => {}
         }
     }
@@ -145,13 +144,13 @@ impl Scheduler {
 
     /// Enqueues the tasks of a request that became ready, or answers the request.
     pub(super) fn advance_request(&mut self, now: Instant, id: RequestId, out: &mut Vec<Command>) {
-        match self.requests.progress(now, id) {
+        match self.requests.advance(now, id) {
             Progress::Ready(tasks) if self.config.queues_tasks() => self.enqueue(tasks, out),
             Progress::Ready(tasks) => self.dispatch_from_memory(now, tasks, out),
             Progress::Answered(answer) => {
                 let answer = Answer::of(&answer);
                 if mutant::is(Mutant::DeleteBeforeDurable) {
-                    self.delete_messages(id, out);
+                    self.finish_request(id, out);
                 }
                 self.send(PendingSend::Answer(id, answer), out);
             }
@@ -162,9 +161,9 @@ impl Scheduler {
     /// Fails the requests that call a version whose module is no longer stored, because they would wait for ever.
     pub(super) fn on_module_gone(&mut self, now: Instant, version: Version, out: &mut Vec<Command>) {
         let detail = format!("version {version} was replaced or removed, and its retention is over");
-        for id in self.requests.calling(version) {
+        for id in self.requests.pinned_to(version) {
             self.requests
-                .end(id, Outcome::Error(Failure::DeadLettered), &detail);
+                .force_outcome(id, Outcome::Error(Failure::DeadLettered), &detail);
             self.advance_request(now, id, out);
         }
     }
@@ -210,7 +209,7 @@ impl Scheduler {
         let task = message.job.task;
         if !self.config.queues_tasks() || !self.requests.needs(task) {
             // It is from before a restart, or its request was answered by another delivery.
-            self.stale[layer] += 1;
+            self.stale_task_counts[layer] += 1;
             out.push(delete(queue, delivery.receipt));
             return;
         }

@@ -32,15 +32,15 @@ impl Scheduler {
             return;
         }
         // In `direct` one replica's word is not enough: f+1 must report the timeout, so that one of them is correct.
-        if self.is_direct() && !self.has_quorum_out_of_time(set, from, task) {
+        if self.is_direct() && !self.add_timeout_vote(set, from, task) {
             return;
         }
         let Some(answered) = self.tasks.complete(task) else {
             return;
         };
 
-        self.silence.responded(set);
-        self.sets.responded(set);
+        self.silence.reset(set);
+        self.sets.stop_avoiding(set);
         self.count_answered_task(now, done, &answered);
         answered
             .receipts

@@ -28,8 +28,7 @@ impl Receipts {
     }
 
     /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
-    #[deprecated = "renew_leases"]
-    pub(super) fn renew(
+    pub(super) fn renew_leases(
         &mut self,
         expiring_by: Instant,
         new_lease_end: Instant,

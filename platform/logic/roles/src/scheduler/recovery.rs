@@ -42,8 +42,7 @@ impl Recovery {
     }
 
     /// Ends the pause if its time is over; returns whether it did.
-    #[deprecated = "resume_if_due"]
-    pub(super) fn resume(&mut self, now: Instant) -> bool {
+    pub(super) fn resume_if_due(&mut self, now: Instant) -> bool {
         let is_over = self.paused_until.is_some_and(|until| until <= now);
         if is_over {
             self.paused_until = None;
@@ -101,8 +100,7 @@ impl Scheduler {
 
     /// The repair request is durable, so its fault event can be deleted. If it is not, the event comes again after its
     /// lease.
-    #[deprecated = "on_repair_written"]
-    pub(super) fn repair_stored(
+    pub(super) fn on_repair_written(
         &mut self,
         _now: Instant,
         token: u64,
@@ -124,7 +122,7 @@ impl Scheduler {
             return;
         }
         if let Ok(message) = serde_json::from_str::<RequestMessage>(&delivery.body) {
-            self.suspect(now, message, delivery.receipt, out);
+            self.on_dead_request(now, message, delivery.receipt, out);
         } else if serde_json::from_str::<AnswerMessage>(&delivery.body).is_ok() {
             self.redrive(QueueName::Outbound, delivery, out);
         } else if let Ok(task) = serde_json::from_str::<TaskMessage>(&delivery.body)

@@ -127,8 +127,7 @@ impl Requests {
     }
 
     /// The requests that are pinned to this version.
-    #[deprecated = "pinned_to"]
-    pub(super) fn calling(&self, version: Version) -> Vec<RequestId> {
+    pub(super) fn pinned_to(&self, version: Version) -> Vec<RequestId> {
         let messages = self.pending.values().map(|request| &request.message);
         messages
             .filter(|message| message.functions.values().any(|pinned| *pinned == version))
@@ -173,8 +172,7 @@ impl Requests {
     }
 
     /// Returns the answer of a request if it is decided, or else the tasks that have become ready since the last call.
-    #[deprecated = "advance"]
-    pub(super) fn progress(&mut self, now: Instant, id: RequestId) -> Progress {
+    pub(super) fn advance(&mut self, now: Instant, id: RequestId) -> Progress {
         let Some(request) = self.pending.get_mut(&id) else {
             return Progress::Waiting;
         };
@@ -222,8 +220,12 @@ impl Requests {
     }
 
     /// Records the result of a task in its request, which may make further tasks ready.
-    #[deprecated = "fold_result"]
-    pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask, output: Option<Arc<CallOutput>>) {
+    pub(super) fn fold_result(
+        &mut self,
+        task: TaskId,
+        certified: CertifiedTask,
+        output: Option<Arc<CallOutput>>,
+    ) {
         let Some(request) = self
             .pending
             .get_mut(&task.request)
@@ -254,8 +256,7 @@ impl Requests {
     }
 
     /// Forces an outcome on a request, whatever its tasks give; false if the request is unknown or answered.
-    #[deprecated = "force_outcome"]
-    pub(super) fn end(&mut self, id: RequestId, outcome: Outcome, detail: &str) -> bool {
+    pub(super) fn force_outcome(&mut self, id: RequestId, outcome: Outcome, detail: &str) -> bool {
         match self.pending.get_mut(&id) {
             Some(request) if !request.is_answered => {
                 request.forced_outcome = Some((outcome, detail.to_owned()));
@@ -273,7 +274,7 @@ impl Requests {
             "`{name}` was stopped: it used {} CPU-seconds, or ran for four times as long",
             MAX_CALL_TIME.as_secs()
         );
-        if self.end(id, Outcome::Error(Failure::Deadline), &detail)
+        if self.force_outcome(id, Outcome::Error(Failure::Deadline), &detail)
             && let Some(request) = self.pending.get_mut(&id)
         {
             request.output.get_or_insert_default().out_of_time = Some(name.to_owned());
@@ -304,8 +305,7 @@ impl Requests {
 
     /// Returns the receipts whose lease ends by `expiring_by`, of the inbound and of the dead-letter queue, and records
     /// `new_lease_end` for them.
-    #[deprecated = "renew_leases"]
-    pub(super) fn renew(
+    pub(super) fn renew_leases(
         &mut self,
         expiring_by: Instant,
         new_lease_end: Instant,
@@ -313,8 +313,8 @@ impl Requests {
         let mut inbound = Vec::new();
         let mut dead = Vec::new();
         for request in self.pending.values_mut() {
-            inbound.extend(request.held.inbound.renew(expiring_by, new_lease_end));
-            dead.extend(request.held.dead.renew(expiring_by, new_lease_end));
+            inbound.extend(request.held.inbound.renew_leases(expiring_by, new_lease_end));
+            dead.extend(request.held.dead.renew_leases(expiring_by, new_lease_end));
         }
         (inbound, dead)
     }
@@ -348,9 +348,9 @@ impl Request {
 
         match tally_expression::parse_with_calls(&request.message.expression) {
             Ok(expression) => {
-                let mut dag = expression.dag().pinned(&request.message.functions);
+                let mut dag = expression.dag().with_versions(&request.message.functions);
                 if dispatch == Dispatch::Whole && request.message.functions.is_empty() {
-                    dag = dag.undivided();
+                    dag = dag.into_single_task();
                     // The shortest text of the same tree is what is sent, stored and certified, however it was typed.
                     request.whole_expression = Some(expression.to_string());
                 }

@@ -54,7 +54,7 @@ impl CallDurations {
     /// What the next task of a lane will occupy.
     pub(super) fn cost(&self, config: &PlatformConfig, lane: &Lane) -> Cost {
         match lane {
-            Lane::Operator(operation) if config.takes_time(*operation) => Cost::Slot,
+            Lane::Operator(operation) if config.has_service_time(*operation) => Cost::Slot,
             Lane::Operator(_) => Cost::Negligible,
             Lane::Function(pinned) if synthetic_name(pinned).is_some() => Cost::Slot,
             Lane::Function(_) => {
@@ -134,7 +134,7 @@ impl SetLoad {
 pub(super) fn max_tasks(config: &PlatformConfig, layer: Layer) -> usize {
     let max_tasks = match layer.operation() {
         Some(Operation::Call) => MAX_CALLS,
-        Some(operator) if config.takes_time(operator) => config.slots as usize + 1,
+        Some(operator) if config.has_service_time(operator) => config.slots as usize + 1,
         _ => usize::MAX,
     };
     max_tasks.min(config.limits.in_flight)

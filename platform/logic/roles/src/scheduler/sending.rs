@@ -33,7 +33,7 @@ impl Scheduler {
             PendingSend::Redriven(queue, body, _) => (*queue, vec![body.clone()]),
             PendingSend::Fault(body) => (QueueName::Faults, vec![body.clone()]),
         };
-        self.sending.insert(token, pending);
+        self.unconfirmed_sends.insert(token, pending);
         out.push(Command::Port(PortCommand::Send { token, queue, bodies }));
     }
 
@@ -44,18 +44,18 @@ impl Scheduler {
         result: Result<(), PortError>,
         out: &mut Vec<Command>,
     ) {
-        let Some(mut pending) = self.sending.remove(&token) else {
+        let Some(mut pending) = self.unconfirmed_sends.remove(&token) else {
             return;
         };
         if let Err(error) = result {
             if let PendingSend::Answer(_, answer) = &mut pending
                 && !error.transient
-                && answer.refused()
+                && answer.shrink_after_refusal()
             {
                 self.send(pending, out);
                 return;
             }
-            self.retries.push(pending);
+            self.failed_sends.push(pending);
             self.retry_later(now);
             return;
         }
@@ -64,11 +64,11 @@ impl Scheduler {
             PendingSend::Answer(id, _) => {
                 // Finishing a request frees memory, for which calls, suspected requests and new requests may be waiting.
                 let were_calls_held = !self.requests.has_room_for_responses();
-                self.delete_messages(id, out);
+                self.finish_request(id, out);
                 if were_calls_held {
                     self.dispatch_all(now, out);
                 }
-                self.begin_next_test(out);
+                self.begin_next_test_run(out);
                 self.receive_inbound(out);
             }
             PendingSend::Tasks(layer, bodies) => {
@@ -80,8 +80,7 @@ impl Scheduler {
     }
 
     /// Forgets a request whose answer is durable, and deletes its messages.
-    #[deprecated = "finish_request"]
-    pub(super) fn delete_messages(&mut self, id: RequestId, out: &mut Vec<Command>) {
+    pub(super) fn finish_request(&mut self, id: RequestId, out: &mut Vec<Command>) {
         if let Some(held) = self.requests.finish(id) {
             held.inbound.delete(QueueName::Inbound, out);
             if !held.dead.is_empty() {
@@ -97,10 +96,10 @@ impl Scheduler {
 
     pub(super) fn retry(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.retry_at = None;
-        for pending in std::mem::take(&mut self.retries) {
+        for pending in std::mem::take(&mut self.failed_sends) {
             self.send(pending, out);
         }
-        self.begin_next_test(out);
+        self.begin_next_test_run(out);
         self.dispatch_all(now, out);
         self.receive_all(out);
     }

@@ -42,7 +42,7 @@ impl Set {
         if config.protocol.has_worker() {
             self.connected.contains(&NodeId::Worker(self.record.id))
         } else {
-            self.connected.len() > usize::from(config.faulty())
+            self.connected.len() > usize::from(config.max_faulty())
         }
     }
 
@@ -158,16 +158,14 @@ impl Sets {
     }
 
     /// Notes that a set has answered. Returns true the first time.
-    #[deprecated = "mark_answered"]
-    pub(super) fn first_answer(&mut self, id: SetId) -> bool {
+    pub(super) fn mark_answered(&mut self, id: SetId) -> bool {
         self.by_id
             .get_mut(&id)
             .is_some_and(|set| !std::mem::replace(&mut set.has_answered, true))
     }
 
     /// Marks a set without tasks as drained, if it is draining. Returns true if this call marked it.
-    #[deprecated = "mark_drained"]
-    pub(super) fn take_drained(&mut self, id: SetId) -> bool {
+    pub(super) fn mark_drained(&mut self, id: SetId) -> bool {
         self.by_id.get_mut(&id).is_some_and(|set| {
             set.record.state == SetState::Draining && !std::mem::replace(&mut set.is_reported_drained, true)
         })
@@ -208,8 +206,7 @@ impl Sets {
     }
 
     /// Stops avoiding a set that has answered.
-    #[deprecated = "stop_avoiding"]
-    pub(super) fn responded(&mut self, id: SetId) {
+    pub(super) fn stop_avoiding(&mut self, id: SetId) {
         if let Some(set) = self.by_id.get_mut(&id) {
             set.avoided_until = Instant::ZERO;
         }
@@ -291,8 +288,7 @@ impl Update {
 }
 
 impl Scheduler {
-    #[deprecated = "on_sets_changed"]
-    pub(super) fn sets_changed(&mut self, now: Instant, changes: Vec<Change>, out: &mut Vec<Command>) {
+    pub(super) fn on_sets_changed(&mut self, now: Instant, changes: Vec<Change>, out: &mut Vec<Command>) {
         for change in changes {
             let Some(name) = change.key.strip_prefix("sets/") else {
                 continue;
@@ -332,7 +328,7 @@ impl Scheduler {
                 packet: Packet::Configure(record.clone()),
             });
             if update.epoch_changed {
-                self.ask_again(member.node, out);
+                self.resend_tasks(member.node, out);
             }
         }
 
@@ -344,7 +340,7 @@ impl Scheduler {
             self.tasks.requeue_all(id);
         }
 
-        self.report_drained(id, out);
+        self.report_if_drained(id, out);
         self.dispatch(now, id.layer, out);
     }
 
@@ -370,7 +366,7 @@ impl Scheduler {
         for node in self.sets.remove(id) {
             out.push(Command::Route { node, address: None });
         }
-        self.silence.responded(id);
+        self.silence.reset(id);
         self.votes.remove(&id);
         self.tasks.requeue_all(id);
         self.on_capacity_freed(now, id, out);

@@ -23,8 +23,7 @@ pub(super) struct Silence {
 
 impl Silence {
     /// Resets the silence of a set that answered or is gone.
-    #[deprecated = "reset"]
-    pub(super) fn responded(&mut self, set: SetId) {
+    pub(super) fn reset(&mut self, set: SetId) {
         self.since.remove(&set);
     }
 }
@@ -54,12 +53,12 @@ impl Scheduler {
         if now.since(since) < allowed_silence {
             return;
         }
-        self.silence.responded(set);
+        self.silence.reset(set);
 
         let Some(record) = self.sets.record(set) else {
             return;
         };
-        let max_faulty = usize::from(self.config.faulty());
+        let max_faulty = usize::from(self.config.max_faulty());
         let leader = usize::from(record.leader);
         // The leader first: in `collect` it can stop a set alone. Then those that were replaced least often, because a set
         // that stays silent after a replacement was not silent because of the replaced member.

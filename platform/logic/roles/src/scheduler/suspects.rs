@@ -65,18 +65,16 @@ impl Suspects {
     }
 
     /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
-    #[deprecated = "renew_leases"]
-    pub(super) fn renew(&mut self, expiring_by: Instant, new_lease_end: Instant) -> Vec<Receipt> {
+    pub(super) fn renew_leases(&mut self, expiring_by: Instant, new_lease_end: Instant) -> Vec<Receipt> {
         self.all_mut()
-            .flat_map(|suspect| suspect.receipts.renew(expiring_by, new_lease_end))
+            .flat_map(|suspect| suspect.receipts.renew_leases(expiring_by, new_lease_end))
             .collect()
     }
 }
 
 impl Scheduler {
     /// A request was received too often. If it is pending or answered, it needs no test run.
-    #[deprecated = "on_dead_request"]
-    pub(super) fn suspect(
+    pub(super) fn on_dead_request(
         &mut self,
         now: Instant,
         message: RequestMessage,
@@ -102,7 +100,7 @@ impl Scheduler {
                 write_indeterminate: false,
             }),
         }
-        self.begin_next_test(out);
+        self.begin_next_test_run(out);
     }
 
     /// Accepts a request whose message is in the dead-letter queue. Returns its id if it is new.
@@ -125,8 +123,7 @@ impl Scheduler {
     }
 
     /// Begins the next test run if there is room for the request's tasks.
-    #[deprecated = "begin_next_test_run"]
-    pub(super) fn begin_next_test(&mut self, out: &mut Vec<Command>) {
+    pub(super) fn begin_next_test_run(&mut self, out: &mut Vec<Command>) {
         let was_full = self.suspects.room() == 0;
         if self.suspects.recording.is_none()
             && self.requests.room() > 0
@@ -134,7 +131,7 @@ impl Scheduler {
         {
             self.record_test_run(suspect, Precondition::Absent, out);
             if was_full {
-                self.receive_dead(out);
+                self.receive_dead_letters(out);
             }
         }
     }
@@ -203,7 +200,7 @@ impl Scheduler {
             }
         }
 
-        self.begin_next_test(out);
+        self.begin_next_test_run(out);
     }
 
     /// Ends a request with a named failure, so that its client gets an outcome. Its message and the record of its test runs
@@ -214,7 +211,7 @@ impl Scheduler {
         };
         let outcome = Outcome::Error(Failure::DeadLettered);
         let detail = format!("{crashes} schedulers in a row ended while they worked on nothing else");
-        if self.requests.end(id, outcome, &detail) {
+        if self.requests.force_outcome(id, outcome, &detail) {
             out.push(Command::Observe(
                 Observation::new(now, Step::DeadLettered).with_request(id),
             ));
@@ -242,7 +239,7 @@ fn dry_run(dispatch: Dispatch, now: Instant, message: &RequestMessage) -> Option
     let mut requests = Requests::new(dispatch);
     requests.admit(message.clone(), Held::default());
     loop {
-        let tasks = match requests.progress(now, message.id) {
+        let tasks = match requests.advance(now, message.id) {
             Progress::Ready(tasks) => tasks,
             Progress::Answered(answer) => return Some(Answer::of(&answer)),
             Progress::Waiting => return None,
@@ -257,7 +254,7 @@ fn dry_run(dispatch: Dispatch, now: Instant, message: &RequestMessage) -> Option
                 dispatched: now,
                 done: now,
             };
-            requests.fold(certified.job.task, certified, None);
+            requests.fold_result(certified.job.task, certified, None);
         }
     }
 }

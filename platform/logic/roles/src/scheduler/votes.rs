@@ -64,12 +64,12 @@ impl SetVotes {
         let earlier = self.rounds.iter().position(|round| round.job.task == job.task);
         let poll = earlier
             .and_then(|index| self.rounds.remove(index))
-            .filter(|round| round.job == *job && round.poll.decided().is_none())
+            .filter(|round| round.job == *job && round.poll.certified_outcome().is_none())
             .map_or_else(Poll::default, |round| round.poll);
 
         if job.right.len() > LARGE_OPERAND_BYTES {
             self.rounds.retain(|round| {
-                round.job.right.len() <= LARGE_OPERAND_BYTES || round.poll.decided().is_none()
+                round.job.right.len() <= LARGE_OPERAND_BYTES || round.poll.certified_outcome().is_none()
             });
         }
         if self.rounds.len() >= capacity {
@@ -99,8 +99,7 @@ impl Scheduler {
     }
 
     /// Repeats the open tasks to a replica that has just connected or entered an epoch: votes of two epochs make no quorum.
-    #[deprecated = "resend_tasks"]
-    pub(super) fn ask_again(&mut self, node: NodeId, out: &mut Vec<Command>) {
+    pub(super) fn resend_tasks(&mut self, node: NodeId, out: &mut Vec<Command>) {
         let Some(set) = node.set() else { return };
         let Some(votes) = self.votes.get_mut(&set) else {
             return;
@@ -125,7 +124,7 @@ impl Scheduler {
             return;
         }
         // If the round is forgotten or already has this outcome, skip the verification. The replica did respond.
-        let Some(round) = round.filter(|round| round.poll.decided() != Some(&done.outcome)) else {
+        let Some(round) = round.filter(|round| round.poll.certified_outcome() != Some(&done.outcome)) else {
             votes.absent.remove(&from);
             return;
         };
@@ -149,13 +148,13 @@ impl Scheduler {
             return;
         }
         let signer = NodeId::Replica(set, result.member());
-        let certificate = round.poll.add(result, usize::from(self.config.faulty()) + 1);
+        let certificate = round.poll.add(result, usize::from(self.config.max_faulty()) + 1);
 
         // In an earlier epoch, the same index may have been another process.
         let epoch = self.sets.record(set).map(|record| record.epoch);
         let dissent = round
             .poll
-            .dissent()
+            .dissenting_results()
             .filter(|result| Some(result.epoch()) == epoch);
         let liars: Vec<NodeId> = dissent
             .map(|result| NodeId::Replica(set, result.member()))
@@ -170,19 +169,18 @@ impl Scheduler {
         {
             self.report_absent_replicas(now, &certificate, out);
             done.certificate = Some(certificate.encode());
-            self.accept(now, set, done, out);
+            self.accept_result(now, set, done, out);
         }
     }
 
     /// Notes that a replica stopped a call at its time limit. True once f+1 replicas have, so that one of them is
     /// correct.
-    #[deprecated = "add_timeout_vote"]
-    pub(super) fn has_quorum_out_of_time(&mut self, set: SetId, from: NodeId, task: TaskId) -> bool {
+    pub(super) fn add_timeout_vote(&mut self, set: SetId, from: NodeId, task: TaskId) -> bool {
         let Some(round) = self.votes.get_mut(&set).and_then(|votes| votes.round_mut(task)) else {
             return false;
         };
         round.out_of_time.insert(from);
-        round.out_of_time.len() > usize::from(self.config.faulty())
+        round.out_of_time.len() > usize::from(self.config.max_faulty())
     }
 
     /// Takes a task back once so many replicas are full that the others cannot form a quorum.
@@ -200,7 +198,7 @@ impl Scheduler {
 
         // With n - f replicas busy only f are left, one short of a quorum. `==` takes the task back only once.
         if round.busy.insert(from)
-            && round.busy.len() == usize::from(self.config.replicas - self.config.faulty())
+            && round.busy.len() == usize::from(self.config.replicas - self.config.max_faulty())
         {
             self.on_worker_busy(now, from, task, out);
         }

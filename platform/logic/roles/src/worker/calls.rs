@@ -29,7 +29,7 @@ impl Execution {
 impl WorkerRole {
     /// Starts a call here and at the replicas. A replica that misses the packet runs the call when it is proposed.
     pub(super) fn start_call(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
-        self.announce(&task, out);
+        self.announce_to_replicas(&task, out);
         out.push(WorkerCommand::Call(task.job.clone()));
         self.calls.insert(task.job.task, (now, task));
     }
@@ -70,7 +70,7 @@ impl WorkerRole {
         }
 
         let durations = TaskDurations { waited, worked };
-        self.compute(
+        self.compute_and_submit(
             now,
             task,
             Some(execution.outcome),

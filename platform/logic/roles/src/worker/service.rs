@@ -38,7 +38,7 @@ impl Service {
 /// arguments give equal times on every machine of one architecture.
 pub(crate) fn service(config: &PlatformConfig, job: &Job, work_key: u64) -> Option<Service> {
     let own_work = config.work_of_job(job);
-    if own_work.is_none() && !config.takes_time(job.operation) {
+    if own_work.is_none() && !config.has_service_time(job.operation) {
         return None;
     }
 
@@ -77,7 +77,7 @@ pub fn service_time(config: &PlatformConfig, job: &Job, work_key: u64) -> Option
 fn draw_service_time(config: &PlatformConfig, work: Work, work_key: u64, index: u16) -> Duration {
     let mean = match config.scaling.drift {
         // A bit of the work key marks the requests to which the drift, a change of the mean, applies.
-        Some(drift) if work_key & Drift::BIT != 0 => work.mean.mul_f64(drift.factor),
+        Some(drift) if work_key & Drift::WORK_KEY_BIT != 0 => work.mean.mul_f64(drift.factor),
         _ => work.mean,
     };
     let (first, second) = uniform_pair(config.seed, work_key, index);
@@ -213,7 +213,7 @@ mod tests {
     fn marked_keys_take_longer_where_service_times_drift() {
         let mut config = config(WorkDistribution::Fixed);
         let draw = |config: &PlatformConfig, drifted| {
-            service_time(config, &job(Operation::Mul, 0), Drift::mark(12, drifted)).unwrap()
+            service_time(config, &job(Operation::Mul, 0), Drift::mark_work_key(12, drifted)).unwrap()
         };
         assert_eq!(draw(&config, true), draw(&config, false));
         config.scaling.drift = Some(Drift {

@@ -307,7 +307,7 @@ impl World {
                 self.execute_admin(out);
             }
             WorldEvent::PollWatch(role, generation, prefix, watch) => {
-                if let Some(changes) = self.store.changes(watch) {
+                if let Some(changes) = self.store.take_changes(watch) {
                     self.deliver(role, generation, PortEvent::Changed(prefix, changes));
                 }
             }

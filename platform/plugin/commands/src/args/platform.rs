@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use tally_model::function::{NAME_RULE, is_name};
+use tally_model::function::{NAME_RULE, is_function_name};
 use tally_model::{Protocol, Suite};
 
 /// How two platforms can run on one machine.
@@ -209,5 +209,5 @@ pub(crate) struct Functions {
 }
 
 fn parse_function_name(name: &str) -> Result<String, &'static str> {
-    is_name(name).then(|| name.to_owned()).ok_or(NAME_RULE)
+    is_function_name(name).then(|| name.to_owned()).ok_or(NAME_RULE)
 }

@@ -36,23 +36,18 @@ pub(crate) struct Topic {
     /// What is run.
     pub(super) description: &'static str,
     /// The arms on a cluster. With `None`, the topic is simulated on every target.
-    #[deprecated = "cluster_arms"]
-    pub(super) on_cluster: Option<Arms>,
+    pub(super) cluster_arms: Option<Arms>,
     /// The arms in the simulation and on local processes, where Kubernetes is modelled. With `None`, the topic needs a
     /// cluster.
-    #[deprecated = "modelled_arms"]
-    pub(super) modelled: Option<Arms>,
+    pub(super) modelled_arms: Option<Arms>,
     /// Whether a cluster runs it only if `--only` names it. With these topics, the whole would take over two hours.
     pub is_extra: bool,
     /// The default number of trials of each arm.
-    #[deprecated = "default_trials"]
-    pub(super) trials: u32,
+    pub(super) default_trials: u32,
     /// Keys of the comparison's numbers that the report shows.
-    #[deprecated = "metric_keys"]
-    pub(super) numbers: &'static [&'static str],
+    pub(super) metric_keys: &'static [&'static str],
     /// How many of them the summary shows.
-    #[deprecated = "metrics_in_summary"]
-    pub(super) summarized: usize,
+    pub(super) metrics_in_summary: usize,
 }
 
 /// What a topic measures.
@@ -86,7 +81,7 @@ impl Topic {
 
     /// Where it runs in an evaluation on `requested_venue`.
     pub(super) const fn venue(&self, requested_venue: Venue) -> Venue {
-        if self.on_cluster.is_some() {
+        if self.cluster_arms.is_some() {
             requested_venue
         } else {
             Venue::Simulation
@@ -95,14 +90,13 @@ impl Topic {
 
     /// Its arms at `venue`, or `None` if it cannot run there.
     pub(crate) const fn arms(&self, venue: Venue) -> Option<&Arms> {
-        match (venue, &self.on_cluster) {
+        match (venue, &self.cluster_arms) {
             (Venue::Cluster, Some(arms)) => Some(arms),
-            _ => self.modelled.as_ref(),
+            _ => self.modelled_arms.as_ref(),
         }
     }
 
-    #[deprecated = "describe_method"]
-    pub(super) fn method(&self, venue: Venue) -> String {
+    pub(super) fn describe_method(&self, venue: Venue) -> String {
         format!(
             "{} {}",
             self.description,
@@ -127,7 +121,7 @@ impl Topic {
                 changes.push(change("platform.cpus", 2));
             }
 
-            let pairs = (0..trials.unwrap_or(self.trials)).map(|pair| {
+            let pairs = (0..trials.unwrap_or(self.default_trials)).map(|pair| {
                 self.parse(
                     &[
                         changes.clone(),

@@ -143,7 +143,7 @@ const BURST_NUMBERS: &[&str] = &[
 ];
 const SCALED_TO_ZERO: SecondBaseline = SecondBaseline {
     name: "scaling to zero",
-    numbers: &["quiet_p99", "pod_seconds"],
+    metric_keys: &["quiet_p99", "pod_seconds"],
 };
 
 /// All topics, in reading order.
@@ -162,7 +162,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             with at most a quarter as many pods as there are functions. One baseline \
             keeps at least one pod for each function, and the other scales each to zero by a model of Knative's \
             autoscaler. Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[
                 (
                     "hpa-queue+per-function",
@@ -174,13 +174,13 @@ pub(crate) const TOPICS: &[Topic] = &[
             description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
                 pods of the second are created and probed by the platform, which is quicker than a Deployment.",
         }),
-        modelled: Some(Arms {
+        modelled_arms: Some(Arms {
             all: &[HPA_PER_FUNCTION, POOL_FOR_TWENTY_FUNCTIONS, KPA_PER_FUNCTION],
             description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
         }),
-        trials: TRIALS,
-        numbers: FUNCTION_NUMBERS,
-        summarized: 2,
+        default_trials: TRIALS,
+        metric_keys: FUNCTION_NUMBERS,
+        metrics_in_summary: 2,
     },
     Topic {
         name: "hundred",
@@ -193,14 +193,14 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: false,
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
             one. The pool may grow five times as large.",
-        on_cluster: None,
-        modelled: Some(Arms {
+        cluster_arms: None,
+        modelled_arms: Some(Arms {
             all: &[HPA_PER_FUNCTION, POOL_FOR_HUNDRED_FUNCTIONS, KPA_PER_FUNCTION],
             description: "This topic runs in virtual time on every target, against models of both autoscalers.",
         }),
-        trials: TRIALS,
-        numbers: FUNCTION_NUMBERS,
-        summarized: 0,
+        default_trials: TRIALS,
+        metric_keys: FUNCTION_NUMBERS,
+        metrics_in_summary: 0,
     },
     Topic {
         name: "burst",
@@ -215,7 +215,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             for a minute. Every pod has one slot, and no arm has replicas. The kalman policy and the autoscaler were \
             tuned on another burst, the autoscaler also in the number of its Deployments. The fixed capacity \
             knows the peak in advance.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[
                 (
                     "hpa-queue+tuned",
@@ -226,7 +226,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             ],
             description: "The baseline has live HorizontalPodAutoscalers on queue depth.",
         }),
-        modelled: Some(Arms {
+        modelled_arms: Some(Arms {
             all: &[
                 (
                     "hpa+tuned",
@@ -249,9 +249,9 @@ pub(crate) const TOPICS: &[Topic] = &[
             description: "The baseline has models of a HorizontalPodAutoscaler on queue depth. The last arm shows what an \
                 operator gains who can shorten their sync period.",
         }),
-        trials: TRIALS,
-        numbers: BURST_NUMBERS,
-        summarized: 2,
+        default_trials: TRIALS,
+        metric_keys: BURST_NUMBERS,
+        metrics_in_summary: 2,
     },
     Topic {
         name: "slots",
@@ -264,20 +264,20 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: false,
         description: "The burst of 140 requests/s meets workers with 16 slots. Its tasks only wait, and keep ten slots busy, \
             so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[
                 ("hpa-queue+tuned", &[LIVE_HPA, SLOTS_MAX, SLOTS_TARGET]),
                 SLOTS_KALMAN,
             ],
             description: "The baseline is one Deployment under a live HorizontalPodAutoscaler on queue depth.",
         }),
-        modelled: Some(Arms {
+        modelled_arms: Some(Arms {
             all: &[("hpa+tuned", &[HPA_MODEL, SLOTS_MAX, SLOTS_TARGET]), SLOTS_KALMAN],
             description: "The baseline is one pool under a model of a HorizontalPodAutoscaler on queue depth.",
         }),
-        trials: TRIALS,
-        numbers: BURST_NUMBERS,
-        summarized: 1,
+        default_trials: TRIALS,
+        metric_keys: BURST_NUMBERS,
+        metrics_in_summary: 1,
     },
     Topic {
         name: "dependent",
@@ -290,11 +290,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: true,
         description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
             splits an expression into tasks and runs the independent ones in parallel.",
-        on_cluster: Some(WHOLE_AND_SPLIT),
-        modelled: Some(WHOLE_AND_SPLIT),
-        trials: TRIALS,
-        numbers: LATENCY_AND_COST,
-        summarized: 1,
+        cluster_arms: Some(WHOLE_AND_SPLIT),
+        modelled_arms: Some(WHOLE_AND_SPLIT),
+        default_trials: TRIALS,
+        metric_keys: LATENCY_AND_COST,
+        metrics_in_summary: 1,
     },
     Topic {
         name: "scaling",
@@ -308,12 +308,12 @@ pub(crate) const TOPICS: &[Topic] = &[
         description: "The load on one operation of 50 ms rises from 4 to 45 requests/s. The reaction lasts from the onset of \
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[("hpa-queue+eager", &[LIVE_HPA, EAGER]), THRESHOLD],
             description: "It is a live HorizontalPodAutoscaler on queue depth. The period is a flag of the whole cluster, \
                 which Tally leaves alone; the simulated report has an arm with 1 s.",
         }),
-        modelled: Some(Arms {
+        modelled_arms: Some(Arms {
             all: &[
                 ("hpa+eager", &[HPA_MODEL, EAGER]),
                 THRESHOLD,
@@ -323,8 +323,8 @@ pub(crate) const TOPICS: &[Topic] = &[
                 gains who can shorten the period.",
         }),
         // So that one lucky sync does not decide.
-        trials: 10,
-        numbers: &[
+        default_trials: 10,
+        metric_keys: &[
             "first_reaction",
             "backlog",
             "deepest_queue",
@@ -333,7 +333,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             "cpu_seconds",
             "success_rate",
         ],
-        summarized: 1,
+        metrics_in_summary: 1,
     },
     Topic {
         name: "idle",
@@ -346,8 +346,8 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: false,
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
-        on_cluster: None,
-        modelled: Some(Arms {
+        cluster_arms: None,
+        modelled_arms: Some(Arms {
             all: &[
                 ("keda", &[(SCALER, "keda")]),
                 KALMAN,
@@ -358,9 +358,9 @@ pub(crate) const TOPICS: &[Topic] = &[
             description: "This topic runs in virtual time on every target, against models of KEDA and Knative with their \
                 defaults: Tally's live HorizontalPodAutoscaler keeps at least one pod.",
         }),
-        trials: TRIALS,
-        numbers: LATENCY_AND_COST,
-        summarized: 0,
+        default_trials: TRIALS,
+        metric_keys: LATENCY_AND_COST,
+        metrics_in_summary: 0,
     },
     Topic {
         name: "trace",
@@ -373,8 +373,8 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: false,
         description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
             as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
-        on_cluster: None,
-        modelled: Some(Arms {
+        cluster_arms: None,
+        modelled_arms: Some(Arms {
             all: &[
                 ("hpa+tuned", &[HPA_MODEL, TUNED_TARGET, TUNED_WINDOW]),
                 KALMAN,
@@ -383,9 +383,9 @@ pub(crate) const TOPICS: &[Topic] = &[
             ],
             description: "This topic runs in virtual time on every target, against models of a HorizontalPodAutoscaler.",
         }),
-        trials: TRIALS,
-        numbers: LATENCY_AND_COST,
-        summarized: 0,
+        default_trials: TRIALS,
+        metric_keys: LATENCY_AND_COST,
+        metrics_in_summary: 0,
     },
     Topic {
         name: "cold",
@@ -398,16 +398,16 @@ pub(crate) const TOPICS: &[Topic] = &[
         is_extra: true,
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[("kubelet", &[]), ("one worker", &[])],
             description: "The baseline is a Deployment of the same worker. It is scaled from zero to one at the moment when \
                 the first call is due, which no activator can beat, and has the shortest readiness period, 1 s. The \
                 platform has to notice the call, then creates its pod and probes it itself.",
         }),
-        modelled: None,
-        trials: TRIALS,
-        numbers: &["longest_wait", "cpu_seconds", "success_rate"],
-        summarized: 0,
+        modelled_arms: None,
+        default_trials: TRIALS,
+        metric_keys: &["longest_wait", "cpu_seconds", "success_rate"],
+        metrics_in_summary: 0,
     },
     Topic {
         name: "recovery",
@@ -425,20 +425,20 @@ pub(crate) const TOPICS: &[Topic] = &[
             has a spare. All have Tally's gateway, queues and scheduler, which sends a task elsewhere when a \
             connection breaks or after 500 ms, and then avoids the silent set. That timeout bounds the \
             baseline's wait after a hang; direct waits for no timeout.",
-        on_cluster: Some(Arms {
+        cluster_arms: Some(Arms {
             all: &[("kubelet", &[]), DIRECT],
             description: "Only the kubelet repairs the baseline's pods. They are unready after three failed probes 1 s \
                 apart, where the default is 10 s, and a hang ends before they would be restarted. The platform's own \
                 probes are faster, which shortens its repairs.",
         }),
-        modelled: Some(Arms {
+        modelled_arms: Some(Arms {
             all: &[("plain pods", &[]), DIRECT, PBFT],
             description: "There is no model of the kubelet: the platform detects and replaces the baseline's failed pods \
                 too, and diverts their tasks once a probe is 125 ms late. So this shows only what replication changes. \
                 The arm pbft has two sets of a worker and four replicas.",
         }),
-        trials: TRIALS,
-        numbers: &[
+        default_trials: TRIALS,
+        metric_keys: &[
             "latency_p50",
             "pod_seconds",
             "requested_cpu",
@@ -447,7 +447,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             "latency_p99",
             "success_rate",
         ],
-        summarized: 2,
+        metrics_in_summary: 2,
     },
 ];
 
@@ -514,9 +514,9 @@ mod tests {
             let faults = topic.plan(Venue::Cluster, Some(1)).unwrap().experiments[0][0]
                 .faults
                 .len();
-            let second = topic.second_baseline.filter(|_| topic.summarized > 0);
-            topic.summarized
-                + second.map_or(0, |second| second.numbers.len())
+            let second = topic.second_baseline.filter(|_| topic.metrics_in_summary > 0);
+            topic.metrics_in_summary
+                + second.map_or(0, |second| second.metric_keys.len())
                 + faults
                 + usize::from(topic.is_recovery())
         });

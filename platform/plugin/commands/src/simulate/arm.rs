@@ -19,7 +19,7 @@ use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 
 use super::record::TrialStart;
-use super::start::{SETTLE_TIMEOUT, options, start_platform};
+use super::start::{SETTLE_TIMEOUT, start_platform, world_options};
 use super::timeline::timeline;
 
 /// Windows in which the objective is evaluated.
@@ -61,11 +61,9 @@ pub(crate) struct PolicyResult {
     /// Number of simulation events.
     pub events: u64,
     /// Wall-clock seconds.
-    #[deprecated = "wall_seconds"]
-    pub real: f64,
+    pub wall_seconds: f64,
     /// Seconds of virtual time.
-    #[deprecated = "simulated_seconds"]
-    pub simulated: f64,
+    pub simulated_seconds: f64,
 }
 
 impl Scenario {
@@ -101,17 +99,18 @@ impl Scenario {
             suite: Suite::Simulation,
             ..platform.clone()
         };
-        let mut world = World::new(options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
+        let mut world =
+            World::new(world_options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
         start_platform(&mut world, platform, plan.seed)?;
         let trial_start = TrialStart(world.now());
         world.submit_timeline(timeline(plan, "arm"));
         let mut samples = ArmSamples::new(self, platform, trial_start);
         // Waits longer than the plan's drain, to distinguish late answers from lost ones.
         let end = plan.end().saturating_add(nanos(SETTLE_TIMEOUT));
-        while trial_start.at(world.now()) < end {
+        while trial_start.nanos_until(world.now()) < end {
             world.advance(COLLECT_INTERVAL);
             samples.collect_from(&mut world);
-            let is_load_over = trial_start.at(world.now()) >= plan.measure_end();
+            let is_load_over = trial_start.nanos_until(world.now()) >= plan.measure_end();
             if is_load_over && world.open_requests() == 0 && !world.has_more_requests() {
                 break;
             }
@@ -126,16 +125,16 @@ impl Scenario {
 
         // After a long enough silence, pending requests count as lost rather than overdue.
         let mut deadline = DrainDeadline::new(samples.last_answer, plan.phases.drain, &platform.timing);
-        let are_pending_lost = deadline.check(world.now(), 0) == Some(DrainEnd::Idle)
-            && deadline.needed_drain(samples.pending_work).is_none();
+        let are_pending_lost = deadline.advance(world.now(), 0) == Some(DrainEnd::Idle)
+            && deadline.needed_drain_seconds(samples.pending_work).is_none();
 
         let scored = samples.score();
         Ok(PolicyResult {
             overdue: if are_pending_lost { 0 } else { scored.overdue },
             invalid_reason: validity.reason().or_else(|| scored.invalid_reason.clone()),
             events: world.work().events,
-            real: started.elapsed().as_secs_f64(),
-            simulated: world.now().as_nanos() as f64 / 1e9,
+            wall_seconds: started.elapsed().as_secs_f64(),
+            simulated_seconds: world.now().as_nanos() as f64 / 1e9,
             ..scored
         })
     }
@@ -198,7 +197,7 @@ impl<'a> ArmSamples<'a> {
             }
             return;
         };
-        self.last_answer = request.done.unwrap_or(self.last_answer);
+        self.last_answer = request.answered_at.unwrap_or(self.last_answer);
 
         // The requests of closed loops are not in the schedule, so they are evaluated now.
         let precomputed = usize::try_from(request.n)
@@ -227,9 +226,9 @@ impl<'a> ArmSamples<'a> {
     fn record_task(&mut self, task: &CertifiedTask, work_key: u64) {
         let duration = service_time(self.platform, &task.job, work_key);
         self.tasks[task.job.operation.index()].push(ServedTask {
-            ready: self.trial_start.at(task.ready),
+            ready_at: self.trial_start.nanos_until(task.ready),
             service_time: duration.map_or(0, nanos),
-            response: nanos(task.done.since(task.ready)),
+            response_time: nanos(task.done.since(task.ready)),
         });
     }
 
@@ -244,7 +243,7 @@ impl<'a> ArmSamples<'a> {
         let demands: Vec<StepCurve> = layers.iter().map(|layer| layer.demand(&criteria)).collect();
         let scored = layers.iter().zip(&demands);
         let scores: Vec<Scores> = scored
-            .map(|(layer, demand)| Scores::against(layer, demand, &criteria))
+            .map(|(layer, demand)| Scores::with_demand(layer, demand, &criteria))
             .collect();
         PolicyResult {
             invalid_reason: (!self.scenario.has_load_in_measure_phase())
@@ -259,8 +258,8 @@ impl<'a> ArmSamples<'a> {
             failed: self.failed,
             // `simulate` fills in these three.
             events: 0,
-            real: 0.0,
-            simulated: 0.0,
+            wall_seconds: 0.0,
+            simulated_seconds: 0.0,
         }
     }
 
@@ -273,14 +272,14 @@ impl<'a> ArmSamples<'a> {
             if tasks.is_empty() {
                 continue;
             }
-            tasks.sort_unstable_by_key(|task| task.ready);
+            tasks.sort_unstable_by_key(|task| task.ready_at);
             layers.push(LayerTrace {
                 tasks,
                 supply: self.set_count_curve(layer, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
                 // A set exists from the moment at which the cluster accepts the call to create it.
                 existing: self.set_count_curve(layer, Step::CallAccepted, &[Step::SetDeleted]),
                 desired: self.desired_sets_curve(layer),
-                time: (plan.measure_start(), plan.measure_end()),
+                scored_interval: (plan.measure_start(), plan.measure_end()),
             });
         }
         layers
@@ -292,7 +291,7 @@ impl<'a> ArmSamples<'a> {
             .observations
             .iter()
             .filter(move |observation| observation.operation == Some(layer));
-        events.map(|observation| (self.trial_start.at(observation.at), observation))
+        events.map(|observation| (self.trial_start.nanos_until(observation.at), observation))
     }
 
     /// The number of sets between their first `begin` and their first event in `ends`, over time.

@@ -26,8 +26,7 @@ pub(crate) struct MachineCosts {
 
 impl MachineCosts {
     /// Replaces the parts of `costs` that depend on the machine.
-    #[deprecated = "apply_to"]
-    pub(crate) fn apply(self, costs: Costs) -> Costs {
+    pub(crate) fn apply_to(self, costs: Costs) -> Costs {
         let micros = |micros: u32| Duration::from_micros(micros.into());
         let cpus = self.cpus.clamp(1, 1_024);
         Costs {
@@ -36,10 +35,10 @@ impl MachineCosts {
             commit: micros(self.commit_micros),
             host: Some(Host {
                 cpus,
-                event: micros(self.event_micros),
+                cpu_per_event: micros(self.event_micros),
                 pod_start: micros(self.start_micros),
-                starters: cpus,
-                starting: usize::MAX,
+                pod_start_threads: cpus,
+                max_concurrent_starts: usize::MAX,
             }),
             ..costs
         }

@@ -49,8 +49,7 @@ fn default_pod_start() -> Duration {
 
 impl Facts {
     /// A one-line summary.
-    #[deprecated = "summary_line"]
-    pub(crate) fn line(&self) -> String {
+    pub(crate) fn summary_line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",
             self.simulated,
@@ -67,7 +66,7 @@ impl Facts {
     pub(crate) fn by_layer(seconds: &ByLayer<f64>) -> Vec<f64> {
         let mut sums = vec![0.0; Layer::NAMED.len()];
         for (layer, seconds) in seconds.iter() {
-            sums[LayerSample::position(layer)] += seconds;
+            sums[LayerSample::index_of(layer)] += seconds;
         }
         if sums[Layer::OPERATORS.len()..]
             .iter()

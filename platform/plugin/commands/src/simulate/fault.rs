@@ -69,8 +69,7 @@ impl Fault {
     }
 
     /// When it must be checked next, in nanoseconds of the trial; none once it is finished.
-    #[deprecated = "next_check_at"]
-    pub(super) fn due(&self, now: u64) -> Option<u64> {
+    pub(super) fn next_check_at(&self, now: u64) -> Option<u64> {
         /// Interval for polling whether the fault is over.
         const POLL_INTERVAL_NS: u64 = 5_000_000;
         match self.state {
@@ -87,8 +86,7 @@ impl Fault {
     }
 
     /// Its record, once it is over.
-    #[deprecated = "record_if_finished"]
-    pub(super) const fn finished(&self) -> Option<&FaultRecord> {
+    pub(super) const fn record_if_finished(&self) -> Option<&FaultRecord> {
         match self.state {
             State::Done => Some(&self.record),
             State::Waiting | State::Active | State::Recovering => None,
@@ -108,7 +106,7 @@ impl Fault {
                 .iter()
                 .filter(|other| matches!(other.state, State::Active | State::Recovering));
             if fault.is_waiting()
-                && trial_start.at(world.now()) >= fault.spec.start
+                && trial_start.nanos_until(world.now()) >= fault.spec.start
                 && let Err(problem) = fault.spec.may_begin(ongoing.map(|other| &other.spec))
             {
                 faults[index].fail(problem.0);
@@ -118,7 +116,7 @@ impl Fault {
     }
 
     fn advance(&mut self, world: &mut World, trial_start: TrialStart) {
-        let now = trial_start.at(world.now());
+        let now = trial_start.nanos_until(world.now());
         // A fault can pass through several states in one call.
         if matches!(self.state, State::Waiting) && now >= self.spec.start {
             match self.begin(world, now) {
@@ -158,13 +156,13 @@ impl Fault {
             .map(|victim| victim.node.to_string())
             .collect();
         self.record.target = names.join(", ");
-        let (_, control_incarnation) = world.control();
+        let (_, control_incarnation) = world.control_status();
         self.control_incarnation = control_incarnation;
 
         let signal = match action {
             Action::Signal(signal) => signal,
             Action::Messages(mut fault) => {
-                fault.spare(&self.victims);
+                fault.keep_victims_connected(&self.victims);
                 let duration = Duration::from_nanos(self.record.duration);
                 for Victim { pod, .. } in &self.victims {
                     match &fault {
@@ -215,7 +213,7 @@ impl Fault {
             .iter()
             .map(|victim| world.fault_count(&victim.pod, &self.spec.name));
         let byzantine_counts = self.byzantine_pods.iter().map(|index| {
-            let count = world.lies_of(*index);
+            let count = world.lie_count(*index);
             Some(Count {
                 seen: count.attempted,
                 affected: count.changed,
@@ -269,7 +267,7 @@ impl Fault {
     /// must be a new incarnation.
     fn healing_evidence(&self, world: &World) -> Option<String> {
         if self.victims.iter().any(|victim| victim.node == NodeId::Control) {
-            let (is_up, control_incarnation) = world.control();
+            let (is_up, control_incarnation) = world.control_status();
             let is_restored = is_up && (!self.is_kill() || control_incarnation > self.control_incarnation);
             return is_restored.then(|| "the control plane serves".to_owned());
         }

@@ -18,7 +18,7 @@ use tally_simulated::{Costs, World};
 use super::calibration::MachineCosts;
 use super::fault::Fault;
 use super::record::TrialStart;
-use super::start::{options, start_platform};
+use super::start::{start_platform, world_options};
 use super::threads::run_parallel;
 use super::timeline::timeline;
 
@@ -52,7 +52,7 @@ impl Measured {
             ..self.platform.clone()
         };
         let mut world =
-            World::new(options(plan, &platform, &[], costs)).map_err(|error| error.to_string())?;
+            World::new(world_options(plan, &platform, &[], costs)).map_err(|error| error.to_string())?;
         start_platform(&mut world, &platform, plan.seed)?;
         let start = TrialStart(world.now());
         world.submit_timeline(timeline(plan, "fit"));
@@ -61,7 +61,9 @@ impl Measured {
             .iter()
             .map(|spec| Fault::new(spec.clone(), &platform, &self.loaded_layers))
             .collect();
-        while start.at(world.now()) < plan.end() && (world.has_more_requests() || world.open_requests() > 0) {
+        while start.nanos_until(world.now()) < plan.end()
+            && (world.has_more_requests() || world.open_requests() > 0)
+        {
             Fault::advance_all(&mut faults, &mut world, start);
             world.advance(Duration::from_millis(5));
         }
@@ -71,9 +73,9 @@ impl Measured {
         let requests = world
             .take_finished()
             .into_iter()
-            .filter(|request| request.accepted && measure_phase.contains(&start.at(request.intended)));
+            .filter(|request| request.accepted && measure_phase.contains(&start.nanos_until(request.due_at)));
         Ok(Quantiles::of(&histogram_of(requests.map(|request| {
-            tally_base::nanos(request.done.unwrap_or(end).since(request.intended))
+            tally_base::nanos(request.answered_at.unwrap_or(end).since(request.due_at))
         }))))
     }
 }
@@ -82,7 +84,7 @@ impl Measured {
 pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Prediction>, String> {
     // Placeholders, each of which is overwritten.
     let mut results = vec![Err(String::new()); trials.len()];
-    let simulate = |index| trials[index as usize].simulate(costs.apply(Costs::default()));
+    let simulate = |index| trials[index as usize].simulate(costs.apply_to(Costs::default()));
     run_parallel(
         costs.cpus as usize,
         trials.len() as u64,
@@ -197,7 +199,7 @@ mod tests {
                 loaded_layers: BTreeSet::new(),
                 latency: Quantiles::default(),
             };
-            trial.latency = trial.simulate(machine.apply(Costs::default())).unwrap();
+            trial.latency = trial.simulate(machine.apply_to(Costs::default())).unwrap();
             [trial]
         };
         let (training, held_out) = (trial(1), trial(2));

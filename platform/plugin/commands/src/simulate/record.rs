@@ -10,24 +10,22 @@ pub(super) struct TrialStart(pub(super) Instant);
 
 impl TrialStart {
     /// Nanoseconds from the start of the trial to `instant`; 0 for an earlier instant.
-    #[deprecated = "nanos_until"]
-    pub(super) const fn at(self, instant: Instant) -> u64 {
+    pub(super) const fn nanos_until(self, instant: Instant) -> u64 {
         instant.as_nanos().saturating_sub(self.0.as_nanos())
     }
 }
 
 /// Converts a request that finished, or that was still open when the trial ended.
-#[deprecated = "to_operation"]
-pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) -> Operation {
+pub(super) fn to_operation(trial_start: TrialStart, load: u16, request: Request) -> Operation {
     let mut operation = Operation::planned(
         request.n,
         load,
         request.expression,
-        trial_start.at(request.intended),
+        trial_start.nanos_until(request.due_at),
     );
-    operation.sent = Some(trial_start.at(request.sent));
-    operation.first_byte = request.first_byte.map(|at| trial_start.at(at));
-    operation.done = request.done.map(|at| trial_start.at(at));
+    operation.sent = Some(trial_start.nanos_until(request.sent));
+    operation.first_byte = request.first_byte.map(|at| trial_start.nanos_until(at));
+    operation.done = request.answered_at.map(|at| trial_start.nanos_until(at));
     operation.status = request.status;
     operation.accepted = request.accepted;
     operation.id = request.id;
@@ -60,11 +58,10 @@ pub(super) fn operation(trial_start: TrialStart, load: u16, request: Request) ->
 }
 
 /// Converts a repeated observation of an outcome.
-#[deprecated = "to_read_record"]
-pub(super) fn read(trial_start: TrialStart, sighting: Sighting) -> Read {
+pub(super) fn to_read_record(trial_start: TrialStart, sighting: Sighting) -> Read {
     Read {
         n: sighting.n,
-        at: trial_start.at(sighting.at),
+        at: trial_start.nanos_until(sighting.at),
         sight: if sighting.delivered {
             Sight::Delivery
         } else {

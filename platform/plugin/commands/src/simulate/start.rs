@@ -16,8 +16,12 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The options of the simulation. `shadows` are policies whose decisions are recorded but not carried out. A policy
 /// that knows the future gets a forecast made from the plan.
-#[deprecated = "world_options"]
-pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler], costs: Costs) -> Options {
+pub(super) fn world_options(
+    plan: &Plan,
+    platform: &PlatformConfig,
+    shadows: &[Scaler],
+    costs: Costs,
+) -> Options {
     let mut platform = platform.clone();
     if platform.scaling.needs_forecast(platform.scaler) {
         platform.scaling.forecast = Some(plan.forecast(&platform));

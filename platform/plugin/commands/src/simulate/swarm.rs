@@ -16,7 +16,7 @@ use tally_simulated::{Coverage, Sometimes, twins};
 #[cfg(feature = "mutants")]
 use super::threads::PLANTED;
 use super::threads::run_parallel;
-use super::trial::thread_cpu;
+use super::trial::thread_cpu_time;
 use tally_output::{Exit, Output};
 
 /// The most failing seeds that are shown; several show whether they have one cause.
@@ -30,27 +30,21 @@ const MIN_SEEDS_PER_EVENT: u64 = 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Swarm {
     /// The first seed.
-    #[deprecated = "first_seed"]
-    pub first: u64,
+    pub first_seed: u64,
     /// How many, from there on.
-    #[deprecated = "seed_count"]
-    pub seeds: u64,
+    pub seed_count: u64,
     /// Time limit for the swarm.
-    #[deprecated = "time_limit"]
-    pub limit: Option<Duration>,
+    pub time_limit: Option<Duration>,
     /// Threads.
-    #[deprecated = "threads"]
-    pub jobs: usize,
+    pub threads: usize,
     /// Each seed picks one of these protocols.
     pub protocols: Vec<Protocol>,
     /// Whether to shrink a failing seed.
     pub shrink: bool,
     /// Whether to print how often each kind of event happened.
-    #[deprecated = "prints_coverage"]
-    pub coverage: bool,
+    pub prints_coverage: bool,
     /// Whether to print every event.
-    #[deprecated = "prints_events"]
-    pub trace: bool,
+    pub prints_events: bool,
 }
 
 /// All seeds together.
@@ -75,13 +69,13 @@ impl Total {
         self.seeds += 1;
         self.events += report.work.events;
         self.turns += report.work.turns;
-        self.simulated += report.simulated;
+        self.simulated += report.simulated_time;
         self.cpu_time += cpu_time;
         self.peak_rate_and_seed = self
             .peak_rate_and_seed
             .max((report.peak_packet_rate, report.seed));
         self.coverage.add(&report.coverage);
-        let trace = u128::from_str_radix(&report.trace, 16).unwrap_or(0);
+        let trace = u128::from_str_radix(&report.trace_hash, 16).unwrap_or(0);
         // The factor keeps equal traces of two seeds from cancelling out. It is odd, so that no bit is lost.
         self.trace ^= trace.wrapping_mul(u128::from(report.seed) * 2 + 1);
         if report.violation.is_some() {
@@ -91,29 +85,32 @@ impl Total {
 }
 
 /// Runs a swarm to its verdict.
-#[deprecated = "run_swarm"]
-pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
+pub(crate) fn run_swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     progress.step(&format!(
         "swarm: {} seed(s) from {} on {} core(s)",
-        swarm.seeds, swarm.first, swarm.jobs
+        swarm.seed_count, swarm.first_seed, swarm.threads
     ));
 
     let started = Instant::now();
     let mut total = Total::default();
     run_parallel(
-        swarm.jobs,
-        swarm.seeds,
+        swarm.threads,
+        swarm.seed_count,
         |index| {
-            let case = SwarmCase::new(swarm.first.wrapping_add(index), &swarm.protocols);
-            let cpu_before = thread_cpu();
-            let report = run(&case, tally_platform_history::reference::evaluate, swarm.trace);
-            (report, thread_cpu().saturating_sub(cpu_before))
+            let case = SwarmCase::new(swarm.first_seed.wrapping_add(index), &swarm.protocols);
+            let cpu_before = thread_cpu_time();
+            let report = run(
+                &case,
+                tally_platform_history::reference::evaluate,
+                swarm.prints_events,
+            );
+            (report, thread_cpu_time().saturating_sub(cpu_before))
         },
         |_, (report, cpu_time)| {
             // The lines of a failed seed are printed with its violation.
             if report.violation.is_none() {
-                for line in &report.lines {
+                for line in &report.trace_lines {
                     output.line(line);
                 }
             }
@@ -121,11 +118,11 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
             progress.tick(&format!(
                 "{} of {} seeds, {} violation(s)",
                 total.seeds,
-                swarm.seeds,
+                swarm.seed_count,
                 total.failed.len()
             ));
 
-            let timed_out = swarm.limit.is_some_and(|limit| started.elapsed() >= limit);
+            let timed_out = swarm.time_limit.is_some_and(|limit| started.elapsed() >= limit);
             if timed_out || total.failed.len() >= MAX_FAILURES_SHOWN {
                 ControlFlow::Break(())
             } else {
@@ -155,7 +152,7 @@ fn summarize(swarm: &Swarm, total: &Total, wall_time: Duration, output: &Output)
     }
 
     let undercovered = undercovered_events(swarm, &total.coverage);
-    if swarm.coverage {
+    if swarm.prints_coverage {
         for event in Sometimes::ALL {
             let count = total.coverage.count(event);
             let runs = total.coverage.runs(event);
@@ -211,16 +208,16 @@ fn print_failure(swarm: &Swarm, report: &Report, output: &Output) {
     let Some(violation) = &report.violation else {
         return;
     };
-    for line in &report.lines {
+    for line in &report.trace_lines {
         output.line(line);
     }
     output.line(&format!(
         "seed {}: violates {violation}; trace {}",
-        report.seed, report.trace
+        report.seed, report.trace_hash
     ));
     let protocols: Vec<&str> = swarm.protocols.iter().map(|protocol| protocol.name()).collect();
     let flags = format!("--seed {} --protocols {}", report.seed, protocols.join(","));
-    output.line(&repro_commands(&flags, &report.trace));
+    output.line(&repro_commands(&flags, &report.trace_hash));
     let mut case = SwarmCase::new(report.seed, &swarm.protocols);
     if swarm.shrink {
         case = shrink(&case, tally_platform_history::reference::evaluate, |_| {});
@@ -252,10 +249,9 @@ fn repro_commands(flags: &str, trace: &str) -> String {
 }
 
 /// Runs every scenario of twins.
-#[deprecated = "run_all_twins"]
-pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
+pub(crate) fn run_all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
-    let scenario_count = twins::scenarios(rounds);
+    let scenario_count = twins::scenario_count(rounds);
     progress.step(&format!(
         "twins: {scenario_count} scenario(s) of {rounds} round(s)"
     ));
@@ -319,14 +315,14 @@ mod tests {
 
     fn swarm_with(protocols: Vec<Protocol>) -> Swarm {
         Swarm {
-            first: 0,
-            seeds: COVERAGE_MIN_SEEDS,
-            limit: None,
-            jobs: 1,
+            first_seed: 0,
+            seed_count: COVERAGE_MIN_SEEDS,
+            time_limit: None,
+            threads: 1,
             protocols,
             shrink: false,
-            coverage: false,
-            trace: false,
+            prints_coverage: false,
+            prints_events: false,
         }
     }
 

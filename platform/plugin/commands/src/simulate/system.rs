@@ -12,7 +12,7 @@ use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 use tally_runner::run::{Interrupt, Watch};
 
 use super::calibration::Calibration;
-use super::trial::{Setup, execute};
+use super::trial::{Setup, run_trial};
 
 /// Tally's own platform in virtual time.
 pub(crate) struct Simulated<'a> {
@@ -52,15 +52,15 @@ impl Simulated<'_> {
             promises: trial.experiment.promises(trial.plan),
             platform,
             loaded_layers: tally_platform_config::layers_in_use(trial.experiment),
-            shadows: &[],
+            shadow_policies: &[],
             tag: trial.tag(),
-            interrupted: &|| self.interrupt.is_set(),
+            is_interrupted: &|| self.interrupt.is_set(),
             watch: self.watch,
             costs: calibration
                 .as_ref()
-                .map_or(self.costs, |calibration| calibration.costs.apply(self.costs)),
+                .map_or(self.costs, |calibration| calibration.costs.apply_to(self.costs)),
             calibration: calibration.as_ref(),
-            trace: None,
+            on_event_line: None,
         };
         // `with_progress` takes an `FnMut`, which can move `setup` and `writer` only out of options.
         // The error is a placeholder that remains only if the closure is never called.
@@ -69,11 +69,11 @@ impl Simulated<'_> {
         let mut setup = Some(setup);
         trial.runner.with_progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
-                result = execute(setup, writer, progress);
+                result = run_trial(setup, writer, progress);
             }
         });
         let (faults, facts) = result?;
-        trial.step(&facts.line());
+        trial.step(&facts.summary_line());
         Ok(TrialResult {
             faults,
             ran_dry: facts.ran_dry,

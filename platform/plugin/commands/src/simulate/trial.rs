@@ -23,9 +23,9 @@ use tally_trial::TrialError;
 use super::calibration::Calibration;
 use super::facts::Facts;
 use super::fault::Fault;
-use super::record::{TrialStart, operation, read};
-use super::start::{options, start_platform};
-use super::timeline::{load_of, timeline};
+use super::record::{TrialStart, to_operation, to_read_record};
+use super::start::{start_platform, world_options};
+use super::timeline::{load_index_of, timeline};
 use tally_output::Progress;
 use tally_runner::run::Watch;
 
@@ -54,13 +54,11 @@ pub(crate) struct Setup<'a> {
     /// The layers to which the loads may send tasks.
     pub loaded_layers: BTreeSet<Layer>,
     /// Policies whose decisions are recorded but not carried out.
-    #[deprecated = "shadow_policies"]
-    pub shadows: &'a [Scaler],
+    pub shadow_policies: &'a [Scaler],
     /// Names the run on the platform.
     pub tag: String,
     /// Returns true once the user has interrupted the run.
-    #[deprecated = "is_interrupted"]
-    pub interrupted: &'a dyn Fn() -> bool,
+    pub is_interrupted: &'a dyn Fn() -> bool,
     /// Tells whether the trial has to be stopped.
     pub watch: &'a Watch<'a>,
     /// The simulation's cost model.
@@ -68,8 +66,7 @@ pub(crate) struct Setup<'a> {
     /// The calibration that `costs` come from, if any.
     pub calibration: Option<&'a Calibration>,
     /// Receives one line per event, if tracing is on.
-    #[deprecated = "on_event_line"]
-    pub trace: Option<&'a dyn Fn(&str)>,
+    pub on_event_line: Option<&'a dyn Fn(&str)>,
 }
 
 impl std::fmt::Debug for Setup<'_> {
@@ -85,19 +82,18 @@ impl std::fmt::Debug for Setup<'_> {
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.
-#[deprecated = "run_trial"]
-pub(crate) fn execute(
+pub(crate) fn run_trial(
     setup: Setup<'_>,
     writer: TrialWriter,
     progress: &mut Progress,
 ) -> Result<(Vec<tally_history::FaultRecord>, Facts), TrialError> {
     let options = Options {
-        lines: setup.trace.is_some(),
-        ..options(setup.plan, setup.platform, setup.shadows, setup.costs)
+        keep_trace_lines: setup.on_event_line.is_some(),
+        ..world_options(setup.plan, setup.platform, setup.shadow_policies, setup.costs)
     };
     let mut world = World::new(options).map_err(|error| TrialError::Setup(error.to_string()))?;
     let started = Instant::now();
-    let cpu_time_at_start = thread_cpu();
+    let cpu_time_at_start = thread_cpu_time();
     start_platform(&mut world, setup.platform, setup.plan.seed).map_err(TrialError::Setup)?;
     let trial_start = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
@@ -159,7 +155,7 @@ struct SimulatedRunner<'a> {
 
 impl SimulatedRunner<'_> {
     fn now(&self) -> u64 {
-        self.trial_start.at(self.world.now())
+        self.trial_start.nanos_until(self.world.now())
     }
 
     fn run(&mut self, progress: &mut Progress) -> tally_history::Result<()> {
@@ -194,7 +190,11 @@ impl SimulatedRunner<'_> {
                 break;
             }
 
-            let fault_check_at = self.faults.iter().filter_map(|fault| fault.due(now)).min();
+            let fault_check_at = self
+                .faults
+                .iter()
+                .filter_map(|fault| fault.next_check_at(now))
+                .min();
             // After the end of the plan, a fault that has not healed is checked only with each sample.
             let wake_at = match fault_check_at {
                 Some(fault_check_at) if now < plan.end() => fault_check_at.min(next_sample_at),
@@ -215,7 +215,7 @@ impl SimulatedRunner<'_> {
         for stray in self.world.take_strays() {
             self.writer.stray(tally_platform_history::Stray {
                 id: stray.id,
-                at: self.trial_start.at(stray.at),
+                at: self.trial_start.nanos_until(stray.at),
                 outcome: stray.outcome,
             })?;
         }
@@ -225,13 +225,13 @@ impl SimulatedRunner<'_> {
     fn phase(&self, now: u64) -> Phase {
         let plan = self.setup.plan;
         let stopped_at = self.setup.watch.stop_reason().map(|stop| stop.at);
-        if (self.setup.interrupted)() {
+        if (self.setup.is_interrupted)() {
             return Phase::Over;
         }
 
         let is_sending = stopped_at.is_none() && now < plan.measure_end();
         let has_unfinished_faults =
-            now < plan.end() && self.faults.iter().any(|fault| fault.due(now).is_some());
+            now < plan.end() && self.faults.iter().any(|fault| fault.next_check_at(now).is_some());
         if is_sending || has_unfinished_faults {
             return Phase::Running;
         }
@@ -249,7 +249,7 @@ impl SimulatedRunner<'_> {
         let deadline = deadline.get_or_insert_with(|| {
             DrainDeadline::new(now, self.setup.plan.phases.drain, &self.setup.platform.timing)
         });
-        self.drain_end = deadline.check(now, self.answered);
+        self.drain_end = deadline.advance(now, self.answered);
     }
 
     /// Stops the trial if an expectation demands it: no further requests or faults, and current faults end.
@@ -273,7 +273,7 @@ impl SimulatedRunner<'_> {
             watch.check_before_faults(now)?;
         }
         if is_check_due {
-            let ended = self.faults.iter().filter_map(Fault::finished);
+            let ended = self.faults.iter().filter_map(Fault::record_if_finished);
             ended.for_each(|record| watch.fault_ended(record));
             watch.check(now)?;
             self.next_check_at = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
@@ -288,11 +288,11 @@ impl SimulatedRunner<'_> {
     fn record_sample(&mut self) -> tally_history::Result<()> {
         let mut sample = LayerSample {
             at: self.now(),
-            pending: self.world.pending(),
+            pending: self.world.pending_requests(),
             ..LayerSample::default()
         };
         for view in self.world.layers() {
-            let index = LayerSample::position(view.layer);
+            let index = LayerSample::index_of(view.layer);
             sample.visible[index] += view.visible;
             sample.in_flight[index] += view.in_flight;
             sample.ready[index] += view.ready;
@@ -322,7 +322,7 @@ impl SimulatedRunner<'_> {
         }
         TrialKeys {
             schema_version: SCHEMA_VERSION,
-            cluster: hexadecimal::encode(&self.world.cluster()),
+            cluster: hexadecimal::encode(&self.world.cluster_id()),
             config: self.setup.platform.clone(),
             sets,
         }
@@ -341,14 +341,14 @@ impl SimulatedRunner<'_> {
         // only overdue. If the platform was silent, but for less time than the pending work may take, the record
         // says how long a drain would have been needed to tell.
         let needed_drain = match (deadline, self.drain_end) {
-            (Some(deadline), Some(DrainEnd::Idle)) => deadline.needed_drain(work),
+            (Some(deadline), Some(DrainEnd::Idle)) => deadline.needed_drain_seconds(work),
             _ => None,
         };
 
         for request in requests {
-            let load = load_of(self.setup.plan, request.n);
+            let load = load_index_of(self.setup.plan, request.n);
             let was_pending = is_pending(&request);
-            let mut operation = operation(self.trial_start, load, request);
+            let mut operation = to_operation(self.trial_start, load, request);
             operation.overdue = was_pending && self.drain_end == Some(DrainEnd::StillAnswering);
             operation.needed_drain = if was_pending { needed_drain } else { None };
             self.update_statistics(&operation);
@@ -361,17 +361,17 @@ impl SimulatedRunner<'_> {
     fn record_new_results(&mut self) -> tally_history::Result<()> {
         self.record_requests(None)?;
         for sighting in self.world.take_sightings() {
-            let record = read(self.trial_start, sighting);
+            let record = to_read_record(self.trial_start, sighting);
             self.writer.read(record)?;
         }
         for mut observation in self.world.take_observations() {
-            observation.at = tally_model::Instant::from_nanos(self.trial_start.at(observation.at));
+            observation.at = tally_model::Instant::from_nanos(self.trial_start.nanos_until(observation.at));
             self.writer.event(&observation)?;
             if !self.faults.is_empty() {
                 self.observations.push(observation);
             }
         }
-        if let Some(on_event_line) = self.setup.trace {
+        if let Some(on_event_line) = self.setup.on_event_line {
             for line in self.world.take_lines() {
                 on_event_line(&line);
             }
@@ -398,7 +398,7 @@ impl SimulatedRunner<'_> {
             trace: self.world.trace_hash(),
             simulated: self.world.now().as_nanos() as f64 / 1e9,
             real: started.elapsed().as_secs_f64(),
-            cpu_seconds: thread_cpu().saturating_sub(cpu_time_at_start).as_secs_f64(),
+            cpu_seconds: thread_cpu_time().saturating_sub(cpu_time_at_start).as_secs_f64(),
             events: work.events,
             turns: work.turns,
             pod_seconds: usage.pod_seconds,
@@ -436,8 +436,7 @@ fn is_pending(request: &Request) -> bool {
 }
 
 /// CPU time of this thread.
-#[deprecated = "thread_cpu_time"]
-pub(super) fn thread_cpu() -> Duration {
+pub(super) fn thread_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

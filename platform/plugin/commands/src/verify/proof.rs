@@ -64,7 +64,7 @@ pub(super) fn check(answer: &Answer, expression: Option<&Expression>, keys: &Pub
     match expression {
         None => check_response(answer),
         Some(_) if answer.response.is_some() => Err(Flaw::Invalid("an expression has no `response`".into())),
-        Some(expression) => check_links(answer, expression.dag().pinned(&answer.versions())),
+        Some(expression) => check_links(answer, expression.dag().with_versions(&answer.versions())),
     }
 }
 
@@ -150,7 +150,7 @@ fn check_signatures(tasks: &[CertifiedTask], keys: &PublicKeys) -> Result<(), Fl
 
 /// Replays the expression with the certified outcomes. Tasks that a failure made needless may be present or absent.
 fn check_links(answer: &Answer, dag: Dag) -> Result<(), Flaw> {
-    let task_count = dag.work();
+    let task_count = dag.task_count();
     // The tasks of the answer that the replay has not reached yet, by index.
     let mut unlinked = BTreeMap::new();
     for task in &answer.tasks {

@@ -6,7 +6,7 @@
 use tally_model::{Operation, Outcome};
 use tally_workloads::Stream;
 
-use super::operands::operand;
+use super::operands::write_operand;
 use super::residue::Residue;
 use super::shape::{FixedExpression, MAX_FANOUT, Shape, Terms};
 
@@ -129,7 +129,7 @@ fn write_tree(terms: &Terms, tree: TreeShape, stream: &mut Stream, out: &mut Str
         } else if index > 0 && operation == Operation::Div {
             write_divisor(terms, stream, out)
         } else {
-            operand(terms.values, terms.decimals, stream, out)
+            write_operand(terms.values, terms.decimals, stream, out)
         };
     }
     out.push(')');
@@ -157,14 +157,14 @@ fn write_chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String
     for _ in 0..length {
         out.push('(');
     }
-    operand(terms.values, terms.decimals, stream, out);
+    write_operand(terms.values, terms.decimals, stream, out);
     for _ in 0..length {
         let operation = terms.operations.draw(stream);
         out.push(operation.symbol());
         if operation == Operation::Div {
             write_divisor(terms, stream, out);
         } else {
-            operand(terms.values, terms.decimals, stream, out);
+            write_operand(terms.values, terms.decimals, stream, out);
         }
         out.push(')');
     }
@@ -174,7 +174,7 @@ fn write_chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String
 /// for that.
 fn write_divisor(terms: &Terms, stream: &mut Stream, out: &mut String) -> Residue {
     let start = out.len();
-    let value = operand(terms.values, terms.decimals, stream, out);
+    let value = write_operand(terms.values, terms.decimals, stream, out);
     if !value.is_zero() {
         return value;
     }
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn divisors_are_never_zero() {
         let terms = Terms {
-            operations: OperationWeights::even(&[Operation::Div]),
+            operations: OperationWeights::uniform(&[Operation::Div]),
             values: ValueRange { min: 0, max: 1 },
             decimals: Decimals(0),
         };

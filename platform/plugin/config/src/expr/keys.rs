@@ -308,7 +308,7 @@ fn read_operation(
     place: &tally_config::Place,
     diagnostics: &mut Diagnostics,
 ) -> Option<Operation> {
-    Operation::from_text(text).or_else(|| {
+    Operation::from_symbol_or_name(text).or_else(|| {
         diagnostics
             .at(
                 place,

@@ -37,8 +37,7 @@ pub(crate) struct OperationWeights(pub [u32; 4]);
 
 impl OperationWeights {
     /// The same weight for each of these.
-    #[deprecated = "uniform"]
-    pub(crate) fn even(operations: &[Operation]) -> Self {
+    pub(crate) fn uniform(operations: &[Operation]) -> Self {
         let mut weights = [0; 4];
         for operation in operations {
             weights[operation.index()] = 1;
@@ -47,8 +46,7 @@ impl OperationWeights {
     }
 
     /// The weight of an operation.
-    #[deprecated = "weight_of"]
-    pub(crate) const fn of(&self, operation: Operation) -> u32 {
+    pub(crate) const fn weight_of(&self, operation: Operation) -> u32 {
         self.0[operation.index()]
     }
 
@@ -56,7 +54,7 @@ impl OperationWeights {
         let total = self.0.iter().map(|weight| u64::from(*weight)).sum();
         let mut ticket = stream.below(total);
         for operation in Operation::ALL {
-            let weight = u64::from(self.of(operation));
+            let weight = u64::from(self.weight_of(operation));
             if ticket < weight {
                 return operation;
             }
@@ -68,8 +66,7 @@ impl OperationWeights {
 }
 
 /// Writes one operand and returns its value. Negative ones are in parentheses: `3-(-5)`.
-#[deprecated = "write_operand"]
-pub(crate) fn operand(
+pub(crate) fn write_operand(
     range: ValueRange,
     decimals: Decimals,
     stream: &mut Stream,
@@ -147,7 +144,7 @@ mod tests {
         let mut stream = Stream::new(1, "l", "t");
         for _ in 0..2_000 {
             let mut text = String::new();
-            let residue = operand(range, Decimals(3), &mut stream, &mut text);
+            let residue = write_operand(range, Decimals(3), &mut stream, &mut text);
             let bare = text.trim_matches(|c| c == '(' || c == ')');
             let thousandths = (bare.parse::<f64>().unwrap() * 1000.0).round() as i64;
             assert!(

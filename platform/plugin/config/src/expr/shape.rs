@@ -29,7 +29,7 @@ pub(crate) struct Terms {
 impl Default for Terms {
     fn default() -> Self {
         Self {
-            operations: OperationWeights::even(&Operation::ALL),
+            operations: OperationWeights::uniform(&Operation::ALL),
             values: ValueRange { min: 1, max: 99 },
             decimals: Decimals(0),
         }
@@ -101,19 +101,18 @@ pub(crate) enum Shape {
 
 impl Shape {
     /// Whether an expression of this shape may have this operator; true for a list.
-    #[deprecated = "may_use_operator"]
-    pub(crate) fn may_have(&self, operator: Operation) -> bool {
+    pub(crate) fn may_use_operator(&self, operator: Operation) -> bool {
         match self {
             // A division by a parenthesis that is 0 becomes a sum.
             Self::Tree { terms, .. }
-                if operator == Operation::Add && terms.operations.of(Operation::Div) > 0 =>
+                if operator == Operation::Add && terms.operations.weight_of(Operation::Div) > 0 =>
             {
                 true
             }
             Self::Flat { terms } | Self::Tree { terms, .. } | Self::Chained { terms, .. } => {
-                terms.operations.of(operator) > 0
+                terms.operations.weight_of(operator) > 0
             }
-            Self::Mixed { parts } => parts.iter().any(|part| part.shape.may_have(operator)),
+            Self::Mixed { parts } => parts.iter().any(|part| part.shape.may_use_operator(operator)),
             Self::Fixed { .. } => true,
         }
     }

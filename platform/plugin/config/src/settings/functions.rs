@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use tally_config::{Diagnostics, Field, FromValue, Reader, Table};
-use tally_model::function::{MAX_SYNTHETIC_FUNCTIONS, NAME_RULE, is_name};
+use tally_model::function::{MAX_SYNTHETIC_FUNCTIONS, NAME_RULE, is_function_name};
 use tally_model::{PlatformConfig, Work};
 
 use super::work::{self, ServiceTime};
@@ -16,7 +16,7 @@ pub(super) enum Declared {
 
 impl FromValue for Declared {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        if !is_name(field.name) {
+        if !is_function_name(field.name) {
             let message = format!("`{}` is not a valid function name", field.name.escape_debug());
             diagnostics
                 .at(&field.node.place, "F0301", message)

@@ -48,8 +48,7 @@ pub(super) fn verifier(keys: &TrialKeys) -> Option<Verifier> {
 }
 
 /// Whether answers of this platform must come with certificates.
-#[deprecated = "requires_certificates"]
-pub(super) fn certifies(keys: Option<&TrialKeys>) -> bool {
+pub(super) fn requires_certificates(keys: Option<&TrialKeys>) -> bool {
     keys.is_some_and(|keys| keys.config.protocol != Protocol::None)
 }
 
@@ -289,7 +288,7 @@ pub(super) fn audit(
         let mut auditor = Auditor {
             oracle,
             verifier: keys.and_then(verifier),
-            requires_certificates: certifies(keys),
+            requires_certificates: requires_certificates(keys),
             found: AuditResult::default(),
             current_answer: (0, None),
         };

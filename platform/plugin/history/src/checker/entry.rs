@@ -15,8 +15,7 @@ impl Id {
     }
 
     /// The low 64 bits, which are compared first in the search for shared ids.
-    #[deprecated = "low_bits"]
-    pub(crate) fn low(self) -> u64 {
+    pub(crate) fn low_bits(self) -> u64 {
         self.request_id().0 as u64
     }
 }
@@ -58,18 +57,15 @@ pub(crate) struct Entry {
     /// The number of the request in the plan.
     pub(crate) n: u64,
     /// The id that the platform gave the request.
-    #[deprecated = "id_bytes"]
-    pub(crate) key: Option<Id>,
+    pub(crate) id_bytes: Option<Id>,
     pub(crate) outcome: Option<OutcomeDigest>,
     /// When the platform computed the answer, by its own clock.
-    #[deprecated = "stored_at"]
-    pub(crate) folded: Option<u64>,
+    pub(crate) stored_at: Option<u64>,
     pub(crate) fate: RequestOutcome,
     /// When the request was due, in nanoseconds since the trial began. Its answer is not older than this.
     pub(crate) intended: u64,
     /// Whether the request was sent at all.
-    #[deprecated = "was_sent"]
-    pub(crate) sent: bool,
+    pub(crate) was_sent: bool,
     /// The answer is a value, so that all of its tasks must be there.
     pub(crate) is_value: bool,
     /// The expression has operations, so that there must be tasks.
@@ -80,12 +76,12 @@ impl Entry {
     pub(crate) fn of(op: &Operation) -> Self {
         Self {
             n: op.n,
-            key: op.id.map(|id| Id(id.0.to_be_bytes())),
+            id_bytes: op.id.map(|id| Id(id.0.to_be_bytes())),
             outcome: op.outcome.as_ref().map(OutcomeDigest::of),
-            folded: op.folded,
+            stored_at: op.folded,
             fate: op.fate,
             intended: op.intended,
-            sent: op.sent.is_some() || op.attempts > 0,
+            was_sent: op.sent.is_some() || op.attempts > 0,
             is_value: matches!(op.outcome, Some(Outcome::Value(_) | Outcome::Text(_))),
             needs_tasks: has_tasks(&op.expression),
         }
@@ -93,7 +89,7 @@ impl Entry {
 
     /// Its id.
     pub(crate) fn id(&self) -> Option<RequestId> {
-        self.key.map(Id::request_id)
+        self.id_bytes.map(Id::request_id)
     }
 }
 
@@ -112,8 +108,7 @@ pub(crate) struct LaterRead {
     pub(crate) at: u64,
     pub(crate) sight: Sight,
     pub(crate) outcome: Option<OutcomeDigest>,
-    #[deprecated = "stored_at"]
-    pub(crate) folded: Option<u64>,
+    pub(crate) stored_at: Option<u64>,
 }
 
 impl LaterRead {
@@ -123,7 +118,7 @@ impl LaterRead {
             at: read.at,
             sight: read.sight,
             outcome: read.outcome.as_ref().map(OutcomeDigest::of),
-            folded: read.folded,
+            stored_at: read.folded,
         }
     }
 }

@@ -45,14 +45,14 @@ impl PlatformChecker {
     fn check_repeated_lines(&mut self, lines: &[Entry]) {
         for pair in lines.windows(2) {
             let (a, b) = (pair[0], pair[1]);
-            if a.key != b.key {
+            if a.id_bytes != b.id_bytes {
                 self.duplicated.note_id(a.n, a.id(), || {
                     format!("also recorded with the id {}", format_id(b.id()))
                 });
             } else if known_to_differ(a.outcome, b.outcome) {
                 self.conflicting
                     .note_id(a.n, a.id(), || "two lines with different outcomes".into());
-            } else if known_to_differ(a.folded, b.folded) {
+            } else if known_to_differ(a.stored_at, b.stored_at) {
                 self.duplicated
                     .note_id(a.n, a.id(), || "two lines with different outcome records".into());
             } else {
@@ -66,11 +66,11 @@ impl PlatformChecker {
         let mut ids: Vec<(u64, u32)> = entries
             .iter()
             .zip(0_u32..)
-            .filter_map(|(entry, index)| Some((entry.key?.low(), index)))
+            .filter_map(|(entry, index)| Some((entry.id_bytes?.low_bits(), index)))
             .collect();
         let id_and_number = |index: u32| {
             let entry = &entries[index as usize];
-            (entry.key, entry.n)
+            (entry.id_bytes, entry.n)
         };
         // Sorting half of each id with its position takes a third of the memory of whole ids and numbers.
         ids.sort_unstable_by(|(low_bits, index), (other_low_bits, other_index)| {
@@ -95,7 +95,7 @@ impl PlatformChecker {
 
     /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
     fn check_reads(&mut self, entry: &Entry, reads: &[LaterRead]) {
-        let (mut first_outcome, mut first_stored_at) = (entry.outcome, entry.folded);
+        let (mut first_outcome, mut first_stored_at) = (entry.outcome, entry.stored_at);
         for read in reads {
             let time_label = || format!("at {} ms", read.at / 1_000_000);
             let Some(outcome) = read.outcome else {
@@ -108,7 +108,7 @@ impl PlatformChecker {
                 }
                 continue;
             };
-            if entry.fate == RequestOutcome::Fail || !entry.sent {
+            if entry.fate == RequestOutcome::Fail || !entry.was_sent {
                 let detail = || {
                     format!(
                         "{}: an outcome for a request that was refused or never sent",
@@ -126,12 +126,12 @@ impl PlatformChecker {
                         format!("{}: the answer has changed", time_label())
                     });
                 }
-            } else if known_to_differ(first_stored_at, read.folded) {
+            } else if known_to_differ(first_stored_at, read.stored_at) {
                 let detail = || format!("{}: the same outcome in a second outcome record", time_label());
                 self.duplicated.note_id(entry.n, entry.id(), detail);
             }
             first_outcome = first_outcome.or(Some(outcome));
-            first_stored_at = first_stored_at.or(read.folded);
+            first_stored_at = first_stored_at.or(read.stored_at);
         }
     }
 

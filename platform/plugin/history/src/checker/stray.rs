@@ -34,8 +34,7 @@ pub(crate) struct Strays {
 
 impl Strays {
     /// An answer under an id that no request is known to have.
-    #[deprecated = "record_answer"]
-    pub(crate) fn answer(&mut self, stray: &Stray) {
+    pub(crate) fn record_answer(&mut self, stray: &Stray) {
         let is_platform_failure =
             matches!(&stray.outcome, Outcome::Error(failure) if !failure.is_deterministic());
         self.answers.entry(stray.id).or_default().push(Answer {
@@ -47,8 +46,7 @@ impl Strays {
     }
 
     /// A request of unknown outcome, by its correct answer.
-    #[deprecated = "record_unknown_request"]
-    pub(crate) fn unknown(&mut self, correct: &Outcome) {
+    pub(crate) fn record_unknown_request(&mut self, correct: &Outcome) {
         *self
             .unmatched_requests
             .entry(OutcomeDigest::of(correct))

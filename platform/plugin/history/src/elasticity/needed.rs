@@ -12,13 +12,11 @@ use super::StepCurve;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServedTask {
     /// When it was ready.
-    #[deprecated = "ready_at"]
-    pub ready: u64,
+    pub ready_at: u64,
     /// How long a set worked on it.
     pub service_time: u64,
     /// From ready to answered.
-    #[deprecated = "response_time"]
-    pub response: u64,
+    pub response_time: u64,
 }
 
 /// Share of the tasks of a window that may be late, in percent.
@@ -28,7 +26,7 @@ const MAX_LATE_PERCENT: usize = 5;
 /// the window in which it was ready.
 pub fn violations(tasks: &[ServedTask], window: u64, objective: u64) -> f64 {
     let late = judge_windows(
-        tasks.iter().map(|task| (task.ready, task.response)),
+        tasks.iter().map(|task| (task.ready_at, task.response_time)),
         window,
         objective,
     );
@@ -74,9 +72,9 @@ fn simulate_queue(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u
     let mut set_free_times: BinaryHeap<Reverse<u64>> = (0..sets).map(|_| Reverse(0)).collect();
     let serve_task = |task: &ServedTask| {
         let Reverse(free_at) = set_free_times.pop().unwrap_or(Reverse(0));
-        let end = free_at.max(task.ready) + task.service_time;
+        let end = free_at.max(task.ready_at) + task.service_time;
         set_free_times.push(Reverse(end));
-        (task.ready, end - task.ready + overhead)
+        (task.ready_at, end - task.ready_at + overhead)
     };
     tasks.iter().map(serve_task).collect()
 }
@@ -103,9 +101,9 @@ mod tests {
     /// Tasks of 10 ms each: one every 10 ms for a second, then four every 10 ms for a second.
     fn tasks() -> Vec<ServedTask> {
         let task = |ready: u64, response: u64| ServedTask {
-            ready: ready * MILLI,
+            ready_at: ready * MILLI,
             service_time: 10 * MILLI,
-            response: response * MILLI,
+            response_time: response * MILLI,
         };
         let quiet = (0..100).map(|n| task(n * 10, 11));
         let busy = (0..400).map(|n| task(1_000 + n / 4 * 10, if n < 30 { 200 } else { 12 }));

@@ -18,8 +18,7 @@ pub struct LayerTrace {
     /// The desired number of sets.
     pub desired: StepCurve,
     /// The interval that is scored.
-    #[deprecated = "scored_interval"]
-    pub time: (u64, u64),
+    pub scored_interval: (u64, u64),
 }
 
 /// The criteria for the scores, in nanoseconds.
@@ -68,14 +67,13 @@ impl LayerTrace {
 impl Scores {
     /// Scores a layer.
     pub fn of(layer: &LayerTrace, criteria: &Criteria) -> Self {
-        Self::against(layer, &layer.demand(criteria), criteria)
+        Self::with_demand(layer, &layer.demand(criteria), criteria)
     }
 
     /// Scores a layer whose demand is known.
-    #[deprecated = "with_demand"]
-    pub fn against(layer: &LayerTrace, demand: &StepCurve, criteria: &Criteria) -> Self {
-        let (from, to) = layer.time;
-        let is_scored = |task: &&ServedTask| (from..to).contains(&task.ready);
+    pub fn with_demand(layer: &LayerTrace, demand: &StepCurve, criteria: &Criteria) -> Self {
+        let (from, to) = layer.scored_interval;
+        let is_scored = |task: &&ServedTask| (from..to).contains(&task.ready_at);
         let tasks: Vec<ServedTask> = layer.tasks.iter().filter(is_scored).copied().collect();
         let Criteria {
             objective, window, ..
@@ -111,7 +109,7 @@ impl Scores {
 
 /// The smallest response that 99 % of the tasks do not exceed, in seconds; 0 without tasks.
 fn p99_seconds(tasks: &[ServedTask]) -> f64 {
-    let mut responses: Vec<u64> = tasks.iter().map(|task| task.response).collect();
+    let mut responses: Vec<u64> = tasks.iter().map(|task| task.response_time).collect();
     responses.sort_unstable();
     let rank = (responses.len() * 99).div_ceil(100);
     let p99 = rank.checked_sub(1).and_then(|rank| responses.get(rank));
@@ -127,9 +125,9 @@ mod tests {
     fn layer_scores_match_a_worked_example() {
         const SECOND: u64 = 1_000_000_000;
         let task = |n: u64| ServedTask {
-            ready: n * SECOND,
+            ready_at: n * SECOND,
             service_time: SECOND / 2,
-            response: SECOND * (n + 1) / 10,
+            response_time: SECOND * (n + 1) / 10,
         };
         let two: StepCurve = [(0, 2.0)].into_iter().collect();
         let layer = LayerTrace {
@@ -137,7 +135,7 @@ mod tests {
             supply: two.clone(),
             existing: two.clone(),
             desired: two,
-            time: (0, 10 * SECOND),
+            scored_interval: (0, 10 * SECOND),
         };
         let criteria = Criteria {
             objective: SECOND * 9 / 10,

@@ -11,7 +11,7 @@ fn set(number: u32) -> SetId {
 }
 
 fn layer(at: u64, step: Step) -> Observation {
-    Observation::new(Instant::from_nanos(at), step).with_operation(ADD)
+    Observation::new(Instant::from_nanos(at), step).with_layer(ADD)
 }
 
 fn decision(at: u64, sets: u32) -> Observation {

@@ -39,8 +39,7 @@ impl Number {
     }
 
     /// A big number, or an overflow if it exceeds `BIT_LIMIT`.
-    #[deprecated = "checked_big"]
-    pub(super) fn big(number: BigRational) -> Value {
+    pub(super) fn checked_big(number: BigRational) -> Value {
         if number.numer().bits() > BIT_LIMIT || number.denom().bits() > BIT_LIMIT {
             Err(Failure::Overflow)
         } else {
@@ -49,8 +48,7 @@ impl Number {
     }
 
     /// The decimal number `whole.fraction`, if it has at most 18 digits and so fits into machine words.
-    #[deprecated = "from_short_decimal"]
-    pub(super) fn short(whole: &str, fraction: &str) -> Option<Self> {
+    pub(super) fn from_short_decimal(whole: &str, fraction: &str) -> Option<Self> {
         if whole.len() + fraction.len() > 18 {
             return None;
         }
@@ -93,7 +91,7 @@ impl Number {
             return Ok(number);
         }
         let (left, right) = (left.to_big(), right.to_big());
-        Self::big(match operation {
+        Self::checked_big(match operation {
             Operation::Add => left + right,
             Operation::Sub => left - right,
             Operation::Mul => left * right,
@@ -168,7 +166,7 @@ mod tests {
             let ten = BigInt::from(10).pow(fraction.len() as u32);
             let digits: BigInt = format!("{whole}{fraction}").parse().unwrap();
             let expected = BigRational::new(digits, ten).to_string();
-            prop_assert_eq!(Number::short(&whole, &fraction).unwrap().to_string(), expected);
+            prop_assert_eq!(Number::from_short_decimal(&whole, &fraction).unwrap().to_string(), expected);
         }
     }
 }

@@ -20,8 +20,7 @@ pub(crate) struct TaskTimes {
     pub(crate) index: u16,
     pub(crate) layer: Layer,
     /// It was the whole expression (`dispatch = whole`).
-    #[deprecated = "is_whole_expression"]
-    pub(crate) whole: bool,
+    pub(crate) is_whole_expression: bool,
     pub(crate) ready: u64,
     pub(crate) dispatched: u64,
     pub(crate) done: u64,
@@ -29,14 +28,12 @@ pub(crate) struct TaskTimes {
 
 impl TaskTimes {
     /// From when the operands are known until dispatch to a worker.
-    #[deprecated = "queue_wait"]
-    pub(crate) const fn wait(&self) -> u64 {
+    pub(crate) const fn queue_wait(&self) -> u64 {
         self.dispatched.saturating_sub(self.ready)
     }
 
     /// From dispatch to the certified answer.
-    #[deprecated = "service_time"]
-    pub(crate) const fn service(&self) -> u64 {
+    pub(crate) const fn service_time(&self) -> u64 {
         self.done.saturating_sub(self.dispatched)
     }
 }
@@ -100,7 +97,7 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
         tasks.push(TaskTimes {
             index: index.parse().ok()?,
             layer: Layer::from_name(layer)?,
-            whole,
+            is_whole_expression: whole,
             ready,
             dispatched,
             done,
@@ -164,7 +161,7 @@ impl ParsedTask {
         TaskTimes {
             index: self.job.task.index,
             layer: self.job.operation,
-            whole: self.job.expression.is_some(),
+            is_whole_expression: self.job.expression.is_some(),
             ready: self.ready,
             dispatched: self.dispatched,
             done: self.done,

@@ -25,13 +25,13 @@ impl Waits {
         let intended = head.intended?;
         // With `dispatch = whole`, the entire expression is a single task.
         if let [only_task] = tasks
-            && only_task.whole
+            && only_task.is_whole_expression
         {
             return Some(Self {
                 intended,
-                queue_wait: only_task.wait(),
+                queue_wait: only_task.queue_wait(),
                 dag_wait: only_task.done.saturating_sub(only_task.ready),
-                critical_path: only_task.service(),
+                critical_path: only_task.service_time(),
             });
         }
 
@@ -60,7 +60,7 @@ impl Waits {
                 .iter()
                 .filter_map(|operand| chain_times.get(usize::from(*operand)));
             let longest_chain = operand_chains.max().copied().unwrap_or(0);
-            chain_times.push(longest_chain.saturating_add(task.service()));
+            chain_times.push(longest_chain.saturating_add(task.service_time()));
         }
 
         let first_ready = tasks.iter().map(|task| task.ready).min()?;
@@ -87,7 +87,7 @@ fn total_queue_wait(tasks: &[TaskTimes], dependencies: &[super::dependencies::Op
     let mut task_index = tasks.len() - 1;
     let mut sum = 0_u64;
     loop {
-        sum = sum.saturating_add(tasks.get(task_index)?.wait());
+        sum = sum.saturating_add(tasks.get(task_index)?.queue_wait());
         let operand_indices = dependencies
             .get(task_index)?
             .iter()
@@ -118,7 +118,7 @@ mod tests {
             .map(|[index, ready, dispatched, done]| TaskTimes {
                 index: *index as u16,
                 layer: Layer::Add,
-                whole,
+                is_whole_expression: whole,
                 ready: *ready,
                 dispatched: *dispatched,
                 done: *done,

@@ -211,7 +211,7 @@ fn statement(set: SetId, epoch: u32, member: u8, root: &[u8; 32]) -> Vec<u8> {
 
 fn leaf(job: &[u8; 32], outcome: &Outcome) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new_derive_key("tally consensus v1 leaf");
-    for part in [&job[..], &outcome.canonical()] {
+    for part in [&job[..], &outcome.canonical_bytes()] {
         hasher.update(&(part.len() as u32).to_be_bytes());
         hasher.update(part);
     }

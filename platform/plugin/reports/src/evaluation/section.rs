@@ -28,8 +28,7 @@ pub struct SecondBaseline {
     /// What it is, for a reader who knows no arms: `scaling to zero`.
     pub name: &'static str,
     /// The keys of the metrics that are compared.
-    #[deprecated = "metric_keys"]
-    pub numbers: &'static [&'static str],
+    pub metric_keys: &'static [&'static str],
 }
 
 /// Where trials run.
@@ -59,11 +58,9 @@ pub struct EvaluationSection {
     /// What was run, and what the baseline is.
     pub method: String,
     /// The keys of the metrics that it shows.
-    #[deprecated = "metric_keys"]
-    pub numbers: &'static [&'static str],
+    pub metric_keys: &'static [&'static str],
     /// How many of those, from the first, are in the summary.
-    #[deprecated = "summary_metric_count"]
-    pub summarized: usize,
+    pub summary_metric_count: usize,
     /// Its results.
     pub comparison: Comparison,
     /// Where it ran.
@@ -75,8 +72,7 @@ pub struct EvaluationSection {
     /// The runs of its arms: the baseline, the platform's arm of the summary, then the others.
     pub arms: Vec<Arm>,
     /// A link to its own page.
-    #[deprecated = "page_link"]
-    pub page: Option<String>,
+    pub page_link: Option<String>,
 }
 
 impl EvaluationSection {
@@ -84,10 +80,10 @@ impl EvaluationSection {
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
         let mut rows = self.rows(
             PLATFORM_ARM,
-            &self.numbers[..self.summarized],
+            &self.metric_keys[..self.summary_metric_count],
             &format!("{}: ", self.title),
         );
-        if self.summarized > 0
+        if self.summary_metric_count > 0
             && let Some(second) = self.second_baseline
         {
             rows.extend(self.against_second_baseline().iter().filter_map(|metric| {
@@ -104,7 +100,7 @@ impl EvaluationSection {
 
     /// The platform's metrics beside those of the second baseline; none if there is no such baseline.
     fn against_second_baseline(&self) -> Vec<MetricResult> {
-        let keys = self.second_baseline.map_or(&[][..], |second| second.numbers);
+        let keys = self.second_baseline.map_or(&[][..], |second| second.metric_keys);
         let paired = |metric: &MetricResult| {
             let values = [SECOND_BASELINE_ARM, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
             MetricResult {
@@ -131,10 +127,14 @@ impl EvaluationSection {
         let mut sentences = vec![format!("{}:", self.title)];
         if let Some(recovery) = self.recoveries.first() {
             sentences.extend(recovery.finding(self.situation, self.baseline));
-        } else if let Some(metric) = self.numbers.first().and_then(|key| self.comparison.metric(key)) {
+        } else if let Some(metric) = self
+            .metric_keys
+            .first()
+            .and_then(|key| self.comparison.metric(key))
+        {
             sentences.push(metric_sentence(self.situation, metric, self.baseline));
         }
-        if self.numbers.contains(&POD_SECONDS) {
+        if self.metric_keys.contains(&POD_SECONDS) {
             sentences.extend(self.comparison.metric(POD_SECONDS).map(cost_sentence));
         }
 
@@ -147,7 +147,7 @@ impl EvaluationSection {
                 }
             }));
         }
-        by_sentence(&sentences.join(" "))
+        text_split_by_sentence(&sentences.join(" "))
     }
 
     /// The files beside the Markdown, each with its name.
@@ -273,7 +273,7 @@ impl EvaluationSection {
     }
 
     pub(super) fn write(&self, doc: &mut Document) {
-        doc.paragraph(by_sentence(&self.method));
+        doc.paragraph(text_split_by_sentence(&self.method));
         doc.table(self.settings_table());
 
         doc.chart(|| overview_chart(&self.arms, PLUGINS));
@@ -293,8 +293,12 @@ impl EvaluationSection {
         }
 
         for (index, arm) in self.arms.iter().enumerate().skip(PLATFORM_ARM) {
-            let already_in_summary = if index == PLATFORM_ARM { self.summarized } else { 0 };
-            let rows = self.rows(index, &self.numbers[already_in_summary..], "");
+            let already_in_summary = if index == PLATFORM_ARM {
+                self.summary_metric_count
+            } else {
+                0
+            };
+            let rows = self.rows(index, &self.metric_keys[already_in_summary..], "");
             doc.table(Comparison::differences_table(
                 &self.arms[BASELINE_ARM].label,
                 &arm.label,
@@ -306,7 +310,7 @@ impl EvaluationSection {
         }
 
         // A section that is in the summary has these rows there.
-        if self.summarized == 0 && self.second_baseline.is_some() {
+        if self.summary_metric_count == 0 && self.second_baseline.is_some() {
             let metrics = self.against_second_baseline();
             let rows = metrics
                 .iter()
@@ -322,7 +326,7 @@ impl EvaluationSection {
         doc.paragraph(format!(
             "{} of each arm. {}",
             unit::plural(trials.unwrap_or(0), "trial"),
-            tally_reports::safety(&self.comparison)
+            tally_reports::safety_sentence(&self.comparison)
         ));
         for note in &self.comparison.notes {
             doc.paragraph(note);
@@ -332,10 +336,11 @@ impl EvaluationSection {
                 .then_code(format!("{}.csv", self.name))
                 .then("."),
         );
-        if self.page.is_some() {
-            doc.note(
-                Text::default().then_link("All metrics and trials of this comparison", self.page.clone()),
-            );
+        if self.page_link.is_some() {
+            doc.note(Text::default().then_link(
+                "All metrics and trials of this comparison",
+                self.page_link.clone(),
+            ));
         }
     }
 }
@@ -346,8 +351,7 @@ fn is_lower(value: f64, other: f64) -> bool {
 }
 
 /// Builds a paragraph with one span per sentence, because rendering truncates any single long span.
-#[deprecated = "text_split_by_sentence"]
-pub(super) fn by_sentence(text: &str) -> Text {
+pub(super) fn text_split_by_sentence(text: &str) -> Text {
     text.split_inclusive(". ").fold(Text::default(), Text::then)
 }
 

@@ -11,14 +11,13 @@ use tally_history::HpaCondition;
 use tally_model::Instant;
 use tally_platform_history::HpaLine;
 use tally_scaling::hpa::replay::{Decided, Live, Reconcile, replay};
-use tally_scaling::hpa::{Compat, ConditionType, ExternalObject, Metric, Scale, Selector, milli};
+use tally_scaling::hpa::{Compat, ConditionType, ExternalObject, Metric, Scale, Selector, parse_milli};
 
 use super::{LiveAutoscaler, LiveReconcile};
 use recording::{Object, RecordedReconcile, Recording, Status};
 
 /// Compares every autoscaler of a record with the model.
-#[deprecated = "compare_with_model"]
-pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
+pub fn compare_with_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
     let recording = Recording::of(lines);
     let replay_autoscaler = |object: &Object<'_>| {
         let replayed = replay_object(&recording, object);
@@ -41,7 +40,7 @@ fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<L
             Compat::NAMES
         )
     })?;
-    if object.changed {
+    if object.has_spec_changed {
         return Err("its spec was changed while it was recorded".to_owned());
     }
     let external = ExternalObject::read(object.spec, compat)?;
@@ -61,7 +60,7 @@ fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<L
 
 /// Times count from `start`, the first reconcile, because the model's clock cannot be negative.
 fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
-    let reading = match recorded.read {
+    let reading = match recorded.metric_value {
         // The model takes thousandths, as Kubernetes does. They represent every queue depth exactly.
         Some(value) => Ok(vec![(value * 1000.0).round() as i64]),
         None => Err("it was not answered".to_owned()),
@@ -69,13 +68,13 @@ fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, star
     Reconcile {
         at: Instant::from_nanos((recorded.at - start).unsigned_abs()),
         scale: Scale {
-            spec: recorded.desired,
-            status: recorded.current,
+            requested: recorded.desired,
+            existing: recorded.current,
             ready: recorded.ready,
             selector: Selector::Valid,
         },
         metrics: vec![Metric::External {
-            target: external.wanted,
+            target: external.metric_target,
             reading,
         }],
         live: recorded.status.map(live_decision),
@@ -85,7 +84,7 @@ fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, star
 fn live_decision(status: &Status<'_>) -> Live {
     let average = |metric: &serde_json::Value| {
         let average = metric["external"]["current"]["averageValue"].as_str();
-        average.and_then(|text| milli(text).ok())
+        average.and_then(|text| parse_milli(text).ok())
     };
     let condition = |recorded: &HpaCondition| {
         let kind = ConditionType::ALL
@@ -118,7 +117,7 @@ fn to_live_reconcile(recorded: &RecordedReconcile<'_>, decided: Decided) -> Live
     };
     LiveReconcile {
         at: recorded.at,
-        read: recorded.read,
+        read: recorded.metric_value,
         desired: recorded.desired,
         current: recorded.current,
         live: recorded

@@ -3,7 +3,7 @@
 use tally_reports::chart::{self, Arrangement, Axis, Chart, LegendEntry, Line, Row, Rows, Style};
 use tally_reports::{Detail, Document, Error, Estimate, Layout, Options, Table, Text, named_row, unit};
 
-use super::{COST, MEASURES, MISSED, PolicyArm, PolicyCase, PolicyComparison, PolicyRow, RATIO};
+use super::{COST, COST_RATIO, MEASURES, MISSED, PolicyArm, PolicyCase, PolicyComparison, PolicyRow};
 use crate::simulation_error::{CLUSTER_ERROR, LOCAL_ERROR};
 
 const TITLE: &str = "Scaling policies on the same arrivals";
@@ -57,7 +57,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     ));
 
     let overall_rows = comparison.rows();
-    let charted_cases = doc.charted(MAX_CHARTED_CASES);
+    let charted_cases = doc.chart_limit(MAX_CHARTED_CASES);
     // With one case, this table repeats the next, but a page needs it for its chart.
     let detail = if comparison.cases.len() > 1 {
         Detail::Summary
@@ -173,21 +173,21 @@ fn scores_chart(policies: &[PolicyRow]) -> Result<Chart, Error> {
             rows: &rows(MISSED),
             x: [&missed_axis, &missed_axis],
             shaded: None,
-            upright: None,
+            vertical_line: None,
         }
         .panel("Windows in which the target was missed, %")?,
     ];
 
-    let ratios = values(RATIO);
+    let ratios = values(COST_RATIO);
     if !ratios.is_empty() {
         let [wide_axis, narrow_axis] =
             [false, true].map(|narrow| Axis::factors(ratios.iter().copied(), narrow));
         panels.push(
             Rows {
-                rows: &rows(RATIO),
+                rows: &rows(COST_RATIO),
                 x: [&wide_axis, &narrow_axis],
                 shaded: None,
-                upright: Some(1.0),
+                vertical_line: Some(1.0),
             }
             .panel("Cost, as a multiple of the ideal")?,
         );

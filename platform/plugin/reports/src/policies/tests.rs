@@ -107,7 +107,7 @@ fn sentences_and_tables_have_the_same_numbers() {
     ];
     let rows = comparison.rows();
     assert_eq!(rows[0].median(MISSED), Some(4.0));
-    assert_eq!(rows[0].median(RATIO), Some(1.2));
+    assert_eq!(rows[0].median(COST_RATIO), Some(1.2));
     let sentences = comparison.sentences().join("\n");
     assert!(
         sentences.contains(

@@ -35,7 +35,7 @@ fn sample(n: u64, seconds: u64) -> Sample {
 /// One scale-up of a layer from 1 to `sets` sets, and back.
 fn push_scale_up(operation: Layer, sets: u32, seconds: u64, events: &mut Vec<Observation>) {
     let at = |share: f64| Instant::from_nanos((seconds as f64 * share * 1e9) as u64);
-    let layer = |share: f64, step: Step| Observation::new(at(share), step).with_operation(operation);
+    let layer = |share: f64, step: Step| Observation::new(at(share), step).with_layer(operation);
     let decision = |share: f64, sets: u32| layer(share, Step::Decision).with_value(f64::from(sets));
     events.push(decision(0.0, 1));
     events.push(layer(0.25, Step::Onset));

@@ -58,7 +58,7 @@ fn driver(plan: &Arc<Plan>, agents: u32, share: Share) -> LoadDriver {
         target: ([127, 0, 0, 1], 9).into(),
         tag: "run".into(),
         trial: 1,
-        agents,
+        agent_count: agents,
     };
     LoadDriver::new(plan, address, share).unwrap()
 }
@@ -141,8 +141,8 @@ fn recorded(plan: &Arc<Plan>, events: &[Event]) -> Vec<Operation> {
     let recorder = Recorder::new(writer.clone(), lookup, None);
     for event in events {
         match Event::decode(&event.encode()).unwrap() {
-            Event::Sent(sent) => recorder.sent(&sent),
-            Event::Answer(answer) => recorder.answer(&answer),
+            Event::Sent(sent) => recorder.record_sent(&sent),
+            Event::Answer(answer) => recorder.record_delivery(&answer),
             Event::Missed(dropped) => panic!("{dropped}"),
         }
     }

@@ -4,9 +4,9 @@
 //! autoscaler. The manifests for each are an overlay in deploy/.
 
 use tally_model::{HpaMetric, PlatformConfig, Scaler};
-use tally_platform_cluster::{Sets, WORKERS};
+use tally_platform_cluster::{Sets, WORKERS_NAMESPACE};
 
-use super::objects::{namespaces, release_metrics_api, require_free_metrics_api};
+use super::objects::{platform_namespaces, release_metrics_api, require_free_metrics_api};
 use super::{ClusterTarget, DEFAULT_OVERLAY, Deploy, TALLY_SELECTOR, kubectl};
 use tally_core::Context;
 
@@ -43,8 +43,7 @@ impl Arm {
     ///
     /// # Errors
     /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
-    #[deprecated = "check_prerequisites"]
-    pub(super) fn check(self, target: &ClusterTarget) -> Result<(), String> {
+    pub(super) fn check_prerequisites(self, target: &ClusterTarget) -> Result<(), String> {
         match self {
             Self::Own | Self::Kubelet => Ok(()),
             Self::HpaCpu => require_resource_metrics(&target.context),
@@ -54,8 +53,7 @@ impl Arm {
 
     /// Unregisters the metrics adapter of `hpa-queue`. Left registered without a pod, it would block the deletion of
     /// every namespace of the cluster.
-    #[deprecated = "release_metrics_adapter"]
-    pub(crate) fn release(self, target: &ClusterTarget) -> Result<(), String> {
+    pub(crate) fn release_metrics_adapter(self, target: &ClusterTarget) -> Result<(), String> {
         if self != Self::HpaQueue {
             return Ok(());
         }
@@ -95,7 +93,7 @@ impl Arm {
 
 fn require_resource_metrics(context: &str) -> Result<(), String> {
     let get = ["get", "apiservices", "--output=jsonpath={.items[*].spec.group}"];
-    let groups = kubectl(context).args(get).quiet()?;
+    let groups = kubectl(context).args(get).run_quietly()?;
     if groups.split_whitespace().any(|group| group == "metrics.k8s.io") {
         return Ok(());
     }
@@ -113,22 +111,25 @@ impl Deploy {
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    #[deprecated = "set_up_arm"]
-    pub fn arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
+    pub fn set_up_arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
         let overlay = arm.overlay();
         if annotation(target, OVERLAY_ANNOTATION)? == overlay {
             return Ok(());
         }
 
         // If the namespace is somebody else's, `apply` refuses.
-        if namespaces(&target.context)?.contains(&format!("namespace/{WORKERS}")) {
+        if platform_namespaces(&target.context)?.contains(&format!("namespace/{WORKERS_NAMESPACE}")) {
             let stale = [
                 "deployments,horizontalpodautoscalers",
                 "--selector",
                 TALLY_SELECTOR,
             ];
-            let delete =
-                kubectl(&target.context).args(["--namespace", WORKERS, "delete", "--ignore-not-found"]);
+            let delete = kubectl(&target.context).args([
+                "--namespace",
+                WORKERS_NAMESPACE,
+                "delete",
+                "--ignore-not-found",
+            ]);
             delete.args(stale).run(cx)?;
             release_metrics_api(&target.context)?;
         }
@@ -141,8 +142,8 @@ impl Deploy {
 /// Sets an annotation of the workers' namespace.
 pub(super) fn annotate(target: &ClusterTarget, key: &str, value: &str) -> Result<(), String> {
     let pair = format!("{key}={value}");
-    let annotate = ["annotate", "--overwrite", "namespace", WORKERS, &pair];
-    kubectl(&target.context).args(annotate).quiet().map(|_| ())
+    let annotate = ["annotate", "--overwrite", "namespace", WORKERS_NAMESPACE, &pair];
+    kubectl(&target.context).args(annotate).run_quietly().map(|_| ())
 }
 
 /// An annotation of the workers' namespace; empty if it or the namespace does not exist.
@@ -152,10 +153,10 @@ pub(super) fn annotation(target: &ClusterTarget, key: &str) -> Result<String, St
     let get = [
         "get",
         "namespace",
-        WORKERS,
+        WORKERS_NAMESPACE,
         "--ignore-not-found",
         "--output",
         &path,
     ];
-    kubectl(&target.context).args(get).quiet()
+    kubectl(&target.context).args(get).run_quietly()
 }

@@ -50,8 +50,7 @@ impl Bundle {
     }
 
     /// Where the files are unpacked: in the state directory, because kind's nodes mount one of the folders.
-    #[deprecated = "unpack_directory"]
-    pub(super) fn dir(&self) -> PathBuf {
+    pub(super) fn unpack_directory(&self) -> PathBuf {
         let mut hasher = DefaultHasher::new();
         self.files.hash(&mut hasher);
         let name = format!("deploy-{:016x}", hasher.finish());
@@ -100,6 +99,6 @@ mod tests {
         bundle.unpack(&dir).unwrap();
         assert_eq!(file("base/a.yaml").ino(), first);
         assert_eq!(fs::read_dir(state.path().join("new")).unwrap().count(), 1);
-        assert_ne!(bundle.dir(), Bundle::default().dir());
+        assert_ne!(bundle.unpack_directory(), Bundle::default().unpack_directory());
     }
 }

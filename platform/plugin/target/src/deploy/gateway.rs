@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tally_platform_cluster::{NODE_PORT, SYSTEM};
+use tally_platform_cluster::{NODE_PORT, SYSTEM_NAMESPACE};
 
 use super::script::Script;
 use super::{ClusterTarget, kubectl};
@@ -13,14 +13,14 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
         return Ok(target.gateway);
     }
     // Rootless Docker and Docker Desktop do not route the addresses of nodes.
-    if let Some(cluster) = &target.kind {
+    if let Some(cluster) = &target.kind_cluster {
         return Ok(published_address(cluster));
     }
 
     // The node port must be the gateway's, or the load could hit somebody else's Service.
     let output = "--output=jsonpath={.spec.ports[*].nodePort}";
-    let get = ["get", "service/gateway", "--namespace", SYSTEM, output];
-    let ports = kubectl(&target.context).args(get).quiet()?;
+    let get = ["get", "service/gateway", "--namespace", SYSTEM_NAMESPACE, output];
+    let ports = kubectl(&target.context).args(get).run_quietly()?;
     if ports.split_whitespace().any(|port| port.parse() == Ok(NODE_PORT)) {
         return Ok(None);
     }
@@ -35,7 +35,7 @@ fn published_address(cluster: &str) -> Option<SocketAddr> {
     let port = format!("{NODE_PORT}/tcp");
     let bindings = Script::new("docker".into())
         .args(["port", &node, &port])
-        .quiet()
+        .run_quietly()
         .ok()?;
     first_binding(&bindings)
 }

@@ -1,7 +1,7 @@
 //! Tells the platform's objects on a cluster from everybody else's, and removes them.
 
 use tally_core::Context;
-use tally_platform_cluster::SYSTEM;
+use tally_platform_cluster::SYSTEM_NAMESPACE;
 
 use super::{TALLY_SELECTOR, kubectl};
 
@@ -26,11 +26,11 @@ fn metrics_api(context: &str) -> Result<MetricsApi, String> {
     let output = "--output=jsonpath={.spec.service.namespace}/{.spec.service.name}";
     let service = kubectl(context)
         .args(["get", METRICS_API, "--ignore-not-found", output])
-        .quiet()?;
+        .run_quietly()?;
 
     Ok(match service.split_once('/') {
         None => MetricsApi::Absent,
-        Some((SYSTEM, "metrics")) => MetricsApi::Ours,
+        Some((SYSTEM_NAMESPACE, "metrics")) => MetricsApi::Ours,
         Some(_) => MetricsApi::Foreign(service),
     })
 }
@@ -51,20 +51,19 @@ pub(super) fn release_metrics_api(context: &str) -> Result<(), String> {
     if metrics_api(context)? == MetricsApi::Ours {
         kubectl(context)
             .args(["delete", METRICS_API, "--ignore-not-found"])
-            .quiet()?;
+            .run_quietly()?;
     }
     Ok(())
 }
 
 fn list(context: &str, query: &[&str]) -> Result<Vec<String>, String> {
     let get = kubectl(context).args(["get", "--output=name", "--ignore-not-found"]);
-    let names = get.args(query.iter().copied()).quiet()?;
+    let names = get.args(query.iter().copied()).run_quietly()?;
     Ok(names.split_whitespace().map(str::to_owned).collect())
 }
 
 /// The platform's namespaces, as `namespace/name`.
-#[deprecated = "platform_namespaces"]
-pub(super) fn namespaces(context: &str) -> Result<Vec<String>, String> {
+pub(super) fn platform_namespaces(context: &str) -> Result<Vec<String>, String> {
     let selector = format!("{TALLY_SELECTOR},{NAMESPACE_LABEL}");
     list(context, &["namespaces", "--selector", &selector])
 }
@@ -73,9 +72,8 @@ pub(super) fn namespaces(context: &str) -> Result<Vec<String>, String> {
 ///
 /// # Errors
 /// If the cluster cannot be queried.
-#[deprecated = "cluster_scoped_objects"]
-pub fn leftovers(context: &str) -> Result<Vec<String>, String> {
-    let mut objects = namespaces(context)?;
+pub fn cluster_scoped_objects(context: &str) -> Result<Vec<String>, String> {
+    let mut objects = platform_namespaces(context)?;
     if metrics_api(context)? == MetricsApi::Ours {
         objects.push(METRICS_API.to_owned());
     }
@@ -97,7 +95,7 @@ pub fn leftovers(context: &str) -> Result<Vec<String>, String> {
 pub fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
     release_metrics_api(context)?;
 
-    let objects = leftovers(context)?;
+    let objects = cluster_scoped_objects(context)?;
     if objects.is_empty() {
         return Ok(());
     }

@@ -42,8 +42,7 @@ impl Script {
     }
 
     /// Runs it and returns its standard output.
-    #[deprecated = "run_quietly"]
-    pub(super) fn quiet(self) -> Result<String, String> {
+    pub(super) fn run_quietly(self) -> Result<String, String> {
         self.execute(&mut |_| {})
     }
 
@@ -102,7 +101,7 @@ mod tests {
     use super::*;
 
     fn shell(script: &str) -> Result<String, String> {
-        Script::new("sh".into()).args(["-c", script]).quiet()
+        Script::new("sh".into()).args(["-c", script]).run_quietly()
     }
 
     /// The output of a program is returned; the last lines of a failed one are in the error, with its exit code.
@@ -111,6 +110,6 @@ mod tests {
         assert_eq!(shell("echo yes; echo no >&2").unwrap(), "yes\n");
         let error = shell("echo a reason >&2; exit 5").unwrap_err();
         assert!(error.contains("a reason") && error.contains('5'), "{error}");
-        assert!(Script::new("/nonexistent".into()).quiet().is_err());
+        assert!(Script::new("/nonexistent".into()).run_quietly().is_err());
     }
 }

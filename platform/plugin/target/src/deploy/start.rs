@@ -10,7 +10,9 @@ use tally_core::Context;
 use tally_platform_cluster::{Options, Platform, timing_for_pods};
 
 use super::arm::{OVERLAY_ANNOTATION, annotate, annotation};
-use super::{Arm, ClusterTarget, Deploy, current_exe, find_deploy_directory, gateway, leftovers};
+use super::{
+    Arm, ClusterTarget, Deploy, cluster_scoped_objects, current_exe, find_deploy_directory, gateway,
+};
 use crate::ready::wait_until_ready;
 use crate::world::Cluster;
 
@@ -31,9 +33,10 @@ pub const INSTALL_WITH_ROLES: &str =
 pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, String> {
     let is_checkout =
         find_deploy_directory()?.is_some_and(|deploy| deploy.join("../harness/cli/Cargo.toml").is_file());
-    let is_installed = || !rebuild && leftovers(&target.context).is_ok_and(|found| !found.is_empty());
+    let is_installed =
+        || !rebuild && cluster_scoped_objects(&target.context).is_ok_and(|found| !found.is_empty());
     // Images are only made for kind.
-    Ok(target.kind.is_none() || target.bundle.has_roles || is_checkout || is_installed())
+    Ok(target.kind_cluster.is_none() || target.bundle.has_roles || is_checkout || is_installed())
 }
 
 /// Size and modification time of the running binary.
@@ -58,28 +61,28 @@ pub fn install(
     cx: &dyn Context,
 ) -> Result<(), String> {
     let deploy = Deploy::locate(target.bundle)?;
-    if let Some(kind_cluster) = &target.kind {
-        deploy.cluster(kind_cluster, cx)?;
+    if let Some(kind_cluster) = &target.kind_cluster {
+        deploy.ensure_cluster(kind_cluster, cx)?;
     }
     for arm in arms {
-        arm.check(target)?;
+        arm.check_prerequisites(target)?;
     }
 
-    let Some(kind_cluster) = &target.kind else {
-        return deploy.arm(target, Arm::Own, cx);
+    let Some(kind_cluster) = &target.kind_cluster else {
+        return deploy.set_up_arm(target, Arm::Own, cx);
     };
     let (stamp, installed_stamp) = (program_stamp()?, annotation(target, PROGRAM_ANNOTATION)?);
     // Only a binary with the roles goes into the image; otherwise the image is built from a checkout.
     let has_binary_changed = target.bundle.has_roles && installed_stamp != stamp;
-    if rebuild || has_binary_changed || leftovers(&target.context)?.is_empty() {
-        deploy.images(kind_cluster, build, cx)?;
+    if rebuild || has_binary_changed || cluster_scoped_objects(&target.context)?.is_empty() {
+        deploy.provide_images(kind_cluster, build, cx)?;
     }
 
     if has_binary_changed && !annotation(target, OVERLAY_ANNOTATION)?.is_empty() {
         // Another binary may have carried other manifests. Clearing the annotation has them applied again.
         annotate(target, OVERLAY_ANNOTATION, "")?;
     }
-    deploy.arm(target, Arm::Own, cx)?;
+    deploy.set_up_arm(target, Arm::Own, cx)?;
     if has_binary_changed {
         annotate(target, PROGRAM_ANNOTATION, &stamp)?;
     }
@@ -105,7 +108,7 @@ pub fn start(
             .collect();
         cx.event(&format!("waits of pods, which share CPUs: {}", waits.join(", ")));
     }
-    Deploy::locate(target.bundle)?.arm(target, arm, cx)?;
+    Deploy::locate(target.bundle)?.set_up_arm(target, arm, cx)?;
     let options = Options {
         context: target.context.clone(),
         sets: arm.sets(&platform),

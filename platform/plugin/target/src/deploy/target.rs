@@ -14,8 +14,7 @@ pub struct ClusterTarget {
     /// The context of the kubeconfig.
     pub context: String,
     /// The name of the kind cluster behind it, if it is one.
-    #[deprecated = "kind_cluster"]
-    pub kind: Option<String>,
+    pub kind_cluster: Option<String>,
     /// The gateway's address, if it was given.
     pub gateway: Option<SocketAddr>,
     /// The deployment files embedded in the running binary.
@@ -62,7 +61,7 @@ pub fn resolve(target: &str, flags: &Flags, bundle: Bundle) -> Result<Option<Clu
     }
     Ok(Some(ClusterTarget {
         context,
-        kind,
+        kind_cluster: kind,
         gateway: flags.gateway,
         bundle,
     }))
@@ -91,7 +90,7 @@ mod tests {
             .unwrap()
             .unwrap();
         assert_eq!(
-            (kind.context.as_str(), kind.kind.as_deref()),
+            (kind.context.as_str(), kind.kind_cluster.as_deref()),
             ("kind-a", Some("a"))
         );
         for (target, context, any) in [
@@ -106,7 +105,7 @@ mod tests {
             );
         }
         let prod = resolve("kube", &flags_with(Some("prod"), true)).unwrap().unwrap();
-        assert_eq!(prod.kind, None);
+        assert_eq!(prod.kind_cluster, None);
         assert_eq!(resolve("local", &flags_with(None, false)), Ok(None));
     }
 }

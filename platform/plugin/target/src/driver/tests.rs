@@ -35,7 +35,7 @@ fn driver(loads: &str) -> LoadDriver {
         target: "127.0.0.1:1".parse().unwrap(),
         tag: "desk".into(),
         trial: 1,
-        agents: 0,
+        agent_count: 0,
     };
     LoadDriver::new(&plan, address, Share::ALL).unwrap()
 }

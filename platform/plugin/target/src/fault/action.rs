@@ -136,8 +136,7 @@ impl Action {
 
 impl MessageFault {
     /// Lets the `victims` of a partition still reach each other.
-    #[deprecated = "keep_victims_connected"]
-    pub fn spare(&mut self, victims: &[Victim]) {
+    pub fn keep_victims_connected(&mut self, victims: &[Victim]) {
         if let Self::Network {
             network,
             is_partition: true,

@@ -18,11 +18,11 @@ use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_kubernetes_target::Outage;
 use tally_model::FaultType;
-use tally_platform_cluster::{Operator, PodSummary, SYSTEM, WORKERS};
+use tally_platform_cluster::{Operator, PodSummary, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
 
-use super::victims::{Selection, Victim, await_replacement, current_sets};
+use super::victims::{Selection, Victim, current_sets, poll_replacement};
 use process::{container, process, spawn_detached};
-use successor::{describe, has_address, serves, successor};
+use successor::{describe_successor, has_address, is_in_ready_set, take_successor};
 
 pub(super) use members::ClusterMembers;
 
@@ -99,7 +99,7 @@ impl<'a> ClusterFault<'a> {
         };
         let pods = self.operator.pods().into_iter();
         let targets: Vec<PodVictim> = pods
-            .filter(|pod| pod.namespace == SYSTEM && pod.ready && is_selected(pod))
+            .filter(|pod| pod.namespace == SYSTEM_NAMESPACE && pod.ready && is_selected(pod))
             .map(|pod| PodVictim { pod, member: None })
             .collect();
         if targets.is_empty() {
@@ -116,7 +116,7 @@ impl<'a> ClusterFault<'a> {
         let is_match =
             |pod: &PodSummary, victim: &Victim| pod.name == victim.pod || has_address(pod, &victim.address);
         let with_pod = |victim: Victim| {
-            let mut workers = pods.iter().filter(|pod| pod.namespace == WORKERS);
+            let mut workers = pods.iter().filter(|pod| pod.namespace == WORKERS_NAMESPACE);
             let pod = workers.find(|pod| is_match(pod, &victim)).cloned();
             let pod = pod.ok_or_else(|| {
                 let Victim { pod, address, .. } = &victim;
@@ -134,7 +134,7 @@ impl<'a> ClusterFault<'a> {
     fn kill(&self, pod: &PodSummary) -> Result<(), FaultError> {
         container(pod)
             .kill()
-            .or_else(|_| self.operator.delete(pod, Some(0)))
+            .or_else(|_| self.operator.delete_pod(pod, Some(0)))
             .map_err(FaultError::of)
     }
 
@@ -172,7 +172,7 @@ impl<'a> ClusterFault<'a> {
     /// Evidence that every victim has recovered; `None` until then. Paused processes are resumed here.
     fn check_recovery(&mut self) -> Result<Option<String>, FaultError> {
         if self.action == PodAction::Corrupt {
-            return Ok(self.corrupted.recovery());
+            return Ok(self.corrupted.recovery_evidence());
         }
         if self.action == PodAction::Pause {
             let state = |resumed_count| {
@@ -202,16 +202,16 @@ impl<'a> ClusterFault<'a> {
         for target in &self.targets {
             let recovery = match &target.member {
                 // `pod.node` is a position in a set, not a Kubernetes node. The platform replaces such pods itself.
-                Some(victim) if target.pod.node.is_some() => await_replacement(self.gateway, victim)?,
+                Some(victim) if target.pod.node.is_some() => poll_replacement(self.gateway, victim)?,
                 // Other pods are replaced by their kubelet or Deployment.
-                Some(_) => match successor(&mut pods, &target.pod, &self.existing_uids) {
-                    Some(replacement) if serves(&current_sets(self.gateway)?, &replacement) => {
-                        Some(describe(&replacement))
+                Some(_) => match take_successor(&mut pods, &target.pod, &self.existing_uids) {
+                    Some(replacement) if is_in_ready_set(&current_sets(self.gateway)?, &replacement) => {
+                        Some(describe_successor(&replacement))
                     }
                     _ => None,
                 },
-                None => successor(&mut pods, &target.pod, &self.existing_uids)
-                    .map(|replacement| describe(&replacement)),
+                None => take_successor(&mut pods, &target.pod, &self.existing_uids)
+                    .map(|replacement| describe_successor(&replacement)),
             };
             match recovery {
                 Some(recovery) => evidence.push(recovery),
@@ -229,8 +229,11 @@ fn loss_evidence(pods: &[PodSummary], before: &PodSummary) -> Option<String> {
         .find(|pod| pod.namespace == before.namespace && pod.name == before.name && pod.uid == before.uid);
     match current {
         None => Some(format!("pod {} is deleted", before.name)),
-        Some(pod) if pod.restarts > before.restarts || (!pod.running && !pod.ended.is_empty()) => {
-            Some(format!("the container of {} ended: {}", pod.name, pod.ended))
+        Some(pod) if pod.restarts > before.restarts || (!pod.running && !pod.last_termination.is_empty()) => {
+            Some(format!(
+                "the container of {} ended: {}",
+                pod.name, pod.last_termination
+            ))
         }
         Some(pod) if pod.gone => Some(format!("pod {} is being deleted", pod.name)),
         Some(_) => None,
@@ -267,9 +270,9 @@ impl Fault for ClusterFault<'_> {
         match self.action {
             PodAction::Kill => pods.try_for_each(|pod| self.kill(pod)),
             PodAction::Pause => pods.try_for_each(|pod| self.pause(pod)),
-            PodAction::Corrupt => pods.try_for_each(|pod| self.corrupted.add(pod, self.injection)),
+            PodAction::Corrupt => pods.try_for_each(|pod| self.corrupted.corrupt(pod, self.injection)),
             PodAction::Delete => {
-                pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(FaultError::of))
+                pods.try_for_each(|pod| self.operator.delete_pod(pod, None).map_err(FaultError::of))
             }
             PodAction::KillNode => {
                 let node = self.node_to_kill.as_ref().ok_or("it was not set up")?;
@@ -284,7 +287,7 @@ impl Fault for ClusterFault<'_> {
         let evidence = if let Some(node) = &self.node_to_kill {
             format!("node {node} does not run")
         } else if self.action == PodAction::Corrupt {
-            self.corrupted.effect()
+            self.corrupted.effect_evidence()
         } else if self.action == PodAction::Pause {
             self.describe_processes(|_| Ok("is stopped"))?
         } else {
@@ -297,7 +300,7 @@ impl Fault for ClusterFault<'_> {
                 evidence_by_pod.map(|evidence_by_pod| evidence_by_pod.join(", "))
             };
             self.operator
-                .wait(EFFECT_TIMEOUT, "the effect", all_lost)
+                .wait_for_pods(EFFECT_TIMEOUT, "the effect", all_lost)
                 .map_err(FaultError::of)?
         };
         Ok(self.injection.effect(evidence))
@@ -334,7 +337,7 @@ mod tests {
     fn pod(uid: &str, restarts: u32) -> PodSummary {
         PodSummary {
             name: "scheduler-x".into(),
-            namespace: SYSTEM.into(),
+            namespace: SYSTEM_NAMESPACE.into(),
             uid: uid.into(),
             component: "scheduler".into(),
             ready: true,

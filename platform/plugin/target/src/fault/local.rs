@@ -14,7 +14,7 @@ use tally_supervisor::{Process, has_name};
 
 use super::action::Signal;
 use super::member::Members;
-use super::victims::{Selection, Victim, await_replacement, current_sets};
+use super::victims::{Selection, Victim, current_sets, poll_replacement};
 
 /// Timeout for observing the effect.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -139,7 +139,7 @@ impl<'a> LocalFault<'a> {
         }
         let mut evidence = Vec::new();
         for (victim, _) in &self.victims {
-            match await_replacement(self.supervisor.gateway, victim)? {
+            match poll_replacement(self.supervisor.gateway, victim)? {
                 Some(text) => evidence.push(text),
                 None => return Ok(None),
             }
@@ -271,7 +271,7 @@ fn exit_reason(status: &LocalStatus, victim: &Victim, process: u32) -> Option<St
             .find(|pod_status| pod_status.pod.name == victim.pod)
     };
     let reason = pod_status
-        .map(|pod_status| pod_status.ended.clone())
+        .map(|pod_status| pod_status.exit_reason.clone())
         .unwrap_or_default();
     Some(if reason.is_empty() {
         "reaped".to_owned()

@@ -174,7 +174,7 @@ impl<'a, M: Members> MemberFault<'a, M> {
 impl<M: Members> Fault for MemberFault<'_, M> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         self.victims = self.selection.choose(&self.members.sets()?)?;
-        self.fault.spare(&self.victims);
+        self.fault.keep_victims_connected(&self.victims);
         let names: Vec<String> = self
             .victims
             .iter()

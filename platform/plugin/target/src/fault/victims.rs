@@ -31,8 +31,7 @@ pub struct Victim {
     /// Its address in the set's record; empty for the control plane.
     pub address: String,
     /// The highest set number of the victim's layer when it was chosen. A set with a higher one is new.
-    #[deprecated = "highest_set_number"]
-    pub newest: u32,
+    pub highest_set_number: u32,
 }
 
 /// The newest record of every set that the gateway knows.
@@ -48,8 +47,7 @@ pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultE
 
 /// Checks once for evidence that `victim` was replaced, and sleeps briefly if there is none: frequent reads of all
 /// records would slow the repair down. The sleep does not affect recovery times, which come from the platform's events.
-#[deprecated = "poll_replacement"]
-pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<Option<String>, FaultError> {
+pub(super) fn poll_replacement(gateway: SocketAddr, victim: &Victim) -> Result<Option<String>, FaultError> {
     const PAUSE: Duration = Duration::from_millis(100);
     let evidence = replacement_evidence(&current_sets(gateway)?, victim);
     if evidence.is_none() {
@@ -85,7 +83,7 @@ impl Selection {
         let count = match injection.selector.pick {
             Pick::One => 1,
             // As many members as a set tolerates losing, but at least one.
-            Pick::Minority => usize::from(platform.faulty()).max(1).min(max_sets),
+            Pick::Minority => usize::from(platform.max_faulty()).max(1).min(max_sets),
             Pick::Majority => Pick::Majority.victim_count(platform.replicas.into()),
             Pick::All => max_sets * usize::from(platform.replicas).max(1),
         };
@@ -133,7 +131,7 @@ impl Selection {
                     incarnation: 0,
                     pod,
                     address: String::new(),
-                    newest: 0,
+                    highest_set_number: 0,
                 }]);
             }
             FaultType::Worker => MemberRole::Worker,
@@ -178,7 +176,7 @@ impl Selection {
                     incarnation: member.incarnation,
                     pod: format!("{name}-{}", member.incarnation),
                     address: member.address.clone(),
-                    newest: highest_set_number(set.id.layer, sets),
+                    highest_set_number: highest_set_number(set.id.layer, sets),
                 });
             }
             if victims.len() == self.count {
@@ -231,7 +229,7 @@ pub(super) fn replacement_evidence(sets: &[SetRecord], victim: &Victim) -> Optio
         }
         let new_set = sets.iter().find(|other| {
             other.id.layer == set.id.layer
-                && other.id.number > victim.newest
+                && other.id.number > victim.highest_set_number
                 && other.state == SetState::Ready
         })?;
         return Some(format!("{} was made in the place of {}", new_set.id, set.id));

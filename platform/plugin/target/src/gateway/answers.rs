@@ -279,8 +279,7 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
 }
 
 /// The id in the gateway's response to an accepted request, as a number for the generator.
-#[deprecated = "accepted_request_id"]
-pub(crate) fn ticket(status: u16, body: &[u8]) -> Option<u128> {
+pub(crate) fn accepted_request_id(status: u16, body: &[u8]) -> Option<u128> {
     if status != 202 {
         return None;
     }

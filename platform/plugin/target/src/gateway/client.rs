@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tally_model::function::Variables;
 use thiserror::Error;
 
-use super::submission::{Submission, serialise, serialise_get};
+use super::submission::{Submission, serialise_get, serialise_submission};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_millis(500);
@@ -74,23 +74,21 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
-    #[deprecated = "change_function"]
-    pub fn change(
+    pub fn change_function(
         &mut self,
         method: &str,
         path: &str,
         token: Option<&str>,
         body: &[u8],
     ) -> Result<Reply, ClientError> {
-        self.change_with_variables(method, path, token, &Variables::default(), body)
+        self.change_function_with_variables(method, path, token, &Variables::default(), body)
     }
 
-    /// As [`Self::change`], and sends the function's `variables` as headers.
+    /// As [`Self::change_function`], and sends the function's `variables` as headers.
     ///
     /// # Errors
     /// See [`ClientError`].
-    #[deprecated = "change_function_with_variables"]
-    pub fn change_with_variables(
+    pub fn change_function_with_variables(
         &mut self,
         method: &str,
         path: &str,
@@ -133,7 +131,7 @@ impl Client {
     /// The last [`ClientError`]: whether the request was accepted is then unknown.
     pub fn submit(&mut self, submission: &Submission<'_>, timeout: Duration) -> Result<Reply, ClientError> {
         let mut request = Vec::new();
-        serialise(submission, &mut request);
+        serialise_submission(submission, &mut request);
         let deadline = Instant::now() + timeout;
         let mut backoff = INITIAL_BACKOFF;
         loop {

@@ -21,8 +21,7 @@ pub struct Submission<'a> {
 /// Appends `POST /v1/expressions` for `submission` to `out`.
 ///
 /// Characters that would end a header are dropped from key and tag: a header must not be able to smuggle another.
-#[deprecated = "serialise_submission"]
-pub fn serialise(submission: &Submission<'_>, out: &mut Vec<u8>) {
+pub fn serialise_submission(submission: &Submission<'_>, out: &mut Vec<u8>) {
     // The extra bytes are for the JSON around the expression.
     let mut body = Vec::with_capacity(submission.expression.len() + 18);
     body.extend_from_slice(b"{\"expression\":\"");

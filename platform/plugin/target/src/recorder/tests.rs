@@ -42,7 +42,7 @@ impl Fixture {
     }
 
     pub(crate) fn sent(&self, n: u64, status: u16, id: Option<u128>, error: Option<SendError>) {
-        self.recorder.sent(&Sent {
+        self.recorder.record_sent(&Sent {
             n,
             intended_ns: 5,
             sent_ns: Some(5),
@@ -68,7 +68,7 @@ impl Fixture {
             detail: None,
             output: None,
         };
-        self.recorder.answer(&Answer {
+        self.recorder.record_delivery(&Answer {
             id: RequestId(id),
             at_ns: 9,
             json: serde_json::to_vec(&message).unwrap(),

@@ -104,7 +104,7 @@ fn resubmission_stops_when_the_platform_is_overloaded() {
         target,
         tag: "desk".into(),
         trial: 1,
-        agents: 0,
+        agent_count: 0,
     };
     let mut rereader = Rereader::new(target, &fixture.recorder, &Silent(|| 0, || false));
     rereader.resubmit_unresolved(&address);

@@ -8,7 +8,7 @@ use tally_agents::{AgentHosts, attach, wall};
 use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_model::{Layer, Observation, Step};
-use tally_platform_cluster::{Agents, LOAD, LiveFact, Platform, SYSTEM};
+use tally_platform_cluster::{Agents, LOAD_NAMESPACE, LiveFact, Platform, SYSTEM_NAMESPACE};
 use tally_platform_history::HpaLine;
 
 use super::{MemoryUsage, StartedPlatform, World, hpa};
@@ -20,11 +20,11 @@ pub(crate) struct Cluster(pub(crate) Platform);
 
 impl World for Cluster {
     fn http(&self) -> SocketAddr {
-        self.0.http()
+        self.0.gateway()
     }
 
     fn cluster(&self) -> String {
-        self.0.cluster().to_owned()
+        self.0.id().to_owned()
     }
 
     fn deploy_token(&self) -> Option<String> {
@@ -36,7 +36,7 @@ impl World for Cluster {
     }
 
     fn logs(&self) -> String {
-        format!("`kubectl -n {SYSTEM} logs deployment/scheduler` and the like")
+        format!("`kubectl -n {SYSTEM_NAMESPACE} logs deployment/scheduler` and the like")
     }
 
     /// Leaves out the responses of the metrics adapter, which are part of `autoscalers`.
@@ -47,7 +47,7 @@ impl World for Cluster {
     }
 
     fn autoscalers(&self, trial_start: u64) -> Vec<HpaLine> {
-        let changes = self.0.operator().live();
+        let changes = self.0.operator().scaling_changes();
         let has_autoscaler = changes
             .iter()
             .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)));
@@ -55,7 +55,7 @@ impl World for Cluster {
             return Vec::new();
         }
         // Without the version, decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
-        let version = self.0.operator().version().unwrap_or_else(|error| {
+        let version = self.0.operator().server_version().unwrap_or_else(|error| {
             tracing::warn!(%error, "the version of the API server is not known");
             String::new()
         });
@@ -76,7 +76,7 @@ impl World for Cluster {
     fn agent_hosts(&self, count: u32, time_limit: Duration) -> Result<AgentHosts, String> {
         let agents =
             Agents::start(self.0.operator(), count, time_limit).map_err(|error| error.to_string())?;
-        let attach_command = |pod: &String| attach(self.0.operator().context(), LOAD, pod);
+        let attach_command = |pod: &String| attach(self.0.operator().context(), LOAD_NAMESPACE, pod);
         Ok(AgentHosts {
             commands: agents.pods().iter().map(attach_command).collect(),
             addresses: vec![agents.gateway()],
@@ -87,7 +87,7 @@ impl World for Cluster {
     fn capabilities<'a>(&'a self, experiment: &'a Experiment) -> Capabilities<'a> {
         let faults = PlatformFaults {
             site: Site::Cluster(Arc::clone(self.0.operator())),
-            gateway: self.0.http(),
+            gateway: self.0.gateway(),
             experiment,
             observations: Box::new(|| self.observations()),
         };

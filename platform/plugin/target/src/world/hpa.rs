@@ -6,7 +6,7 @@ use serde_json::Value;
 use tally_history::HpaCondition;
 use tally_model::{Instant, Layer, Observation, Step};
 use tally_platform_cluster::{AutoscalerSummary, LiveFact};
-use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
+use tally_platform_history::{HPA_SETTLE_TIME, HpaFact, HpaLine};
 
 /// Every line in the order of time, without metrics so recent that their effect may not be known. `trial_start` and
 /// `now` are in wall-clock nanoseconds.
@@ -42,7 +42,7 @@ pub(super) fn lines(
         }
     }
 
-    let is_settled = |observation: &&Observation| (observation.at + HPA_SETTLES).as_nanos() <= now;
+    let is_settled = |observation: &&Observation| (observation.at + HPA_SETTLE_TIME).as_nanos() <= now;
     lines.extend(
         observations
             .iter()
@@ -80,7 +80,7 @@ fn autoscaler_facts(autoscaler: AutoscalerSummary, last_specs: &mut BTreeMap<Str
         current: autoscaler.current,
         metrics: autoscaler.metrics,
         conditions: conditions.collect(),
-        last_scale: autoscaler.last_scale,
+        last_scale: autoscaler.last_scale_time,
     });
     facts
 }
@@ -122,7 +122,7 @@ mod tests {
         let begin = Instant::ZERO + Duration::from_mins(10);
         let served = |seconds| {
             Observation::new(begin + Duration::from_secs(seconds), Step::MetricServed)
-                .with_operation(Layer::Mul)
+                .with_layer(Layer::Mul)
                 .with_value(9.0)
         };
         let observations = [
@@ -130,7 +130,7 @@ mod tests {
             served(2),
             served(10).with_metric("tally_layer_depth"),
         ];
-        let now = begin + Duration::from_secs(9) + HPA_SETTLES;
+        let now = begin + Duration::from_secs(9) + HPA_SETTLE_TIME;
         let facts = lines(
             "v1.33.0".to_owned(),
             Vec::new(),

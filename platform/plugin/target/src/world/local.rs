@@ -73,7 +73,7 @@ fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
         usage.control_plane_peak = Process::read(pid).map_or(0, |stats| stats.peak_resident_bytes());
         // Its parent is the supervisor, which starts and reaps every process.
         usage.cpu_time = Process::read(pid).map(|stats| {
-            Process::family(stats.parent)
+            Process::with_descendants(stats.parent)
                 .iter()
                 .flat_map(Process::cpu_times)
                 .sum()
@@ -84,8 +84,8 @@ fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
         .iter()
         .filter(|occupant| occupant.pod.phase == PodPhase::Running);
     for pid in running.filter_map(|occupant| occupant.pod.process) {
-        usage.member = usage
-            .member
+        usage.largest_member = usage
+            .largest_member
             .max(Process::read(pid).map_or(0, |stats| stats.resident_bytes()));
         usage.member_peak = usage
             .member_peak
@@ -99,8 +99,7 @@ fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
 pub(crate) struct OwnedPlatform {
     pub platform: Platform,
     /// The folder with its store, logs and observations.
-    #[deprecated = "data_directory"]
-    pub data: PathBuf,
+    pub data_directory: PathBuf,
 }
 
 impl StartedPlatform for OwnedPlatform {
@@ -116,7 +115,7 @@ impl StartedPlatform for OwnedPlatform {
 
     fn stop(self: Box<Self>) -> Result<(), String> {
         let stopped = self.platform.stop().map_err(|error| error.to_string());
-        remove_store(&self.data);
+        remove_store(&self.data_directory);
         stopped
     }
 }

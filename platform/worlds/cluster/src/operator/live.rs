@@ -11,7 +11,7 @@ use tally_platform_kubernetes::{ApiClient, AutoscalerSummary, Autoscalers, Deplo
 use tally_ports::Clock;
 use tally_runtime::SystemClock;
 
-use super::{Shared, WORKERS, platform_selector};
+use super::{Shared, WORKERS_NAMESPACE, platform_selector};
 
 /// Most facts kept: enough for days of four autoscalers that decide every 15 s.
 const FACTS_MAX: usize = 200_000;
@@ -50,11 +50,11 @@ impl Observed {
 /// Records the sizes of Deployments.
 pub(crate) async fn watch_deployments(api: ApiClient, shared: Arc<Shared>) {
     let clock = SystemClock::start();
-    let mut facts = api.watch_deployments(WORKERS, &platform_selector());
+    let mut facts = api.watch_deployments(WORKERS_NAMESPACE, &platform_selector());
     while let Some(changes) = facts.next().await {
         for change in changes {
             if let Change::Applied(fact) = change {
-                shared.with(|view| {
+                shared.with_view(|view| {
                     view.observed_facts
                         .record(clock.now(), LiveFact::Deployment(fact));
                 });
@@ -77,13 +77,13 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
                     if let Some(layer) = layer_above_target(&new_observations) {
                         new_observations.extend(observe_sample_age(&autoscalers, layer, now).await);
                     }
-                    shared.with(|view| {
+                    shared.with_view(|view| {
                         view.observations.extend(new_observations);
                         view.autoscalers.insert(fact.name.clone(), fact.clone());
                         view.observed_facts.record(now, LiveFact::Autoscaler(fact));
                     });
                 }
-                Change::Deleted(fact) => shared.with(|view| {
+                Change::Deleted(fact) => shared.with_view(|view| {
                     view.autoscalers.remove(&fact.name);
                     view.observed_facts.forget(&fact.name);
                 }),
@@ -104,11 +104,11 @@ fn layer_above_target(new_observations: &[Observation]) -> Option<Layer> {
 /// The age of the sample on which an autoscaler acted at `now`; none if it is unknown.
 async fn observe_sample_age(autoscalers: &Autoscalers, layer: Layer, now: Instant) -> Option<Observation> {
     let sampled_at = autoscalers
-        .sampled(layer)
+        .oldest_sample_time(layer)
         .await
         .inspect_err(|error| tracing::debug!(%error, "the age of a sample is not known"));
     let age_seconds = age_seconds(&sampled_at.ok()??, now)?;
-    let sampled = Observation::new(now, Step::MetricSampled).with_operation(layer);
+    let sampled = Observation::new(now, Step::MetricSampled).with_layer(layer);
     Some(sampled.with_value(age_seconds))
 }
 
@@ -133,11 +133,7 @@ impl LastStates {
         let Some(layer) = fact.operation.as_deref().and_then(Layer::from_name) else {
             return Vec::new();
         };
-        let observe = |step, value| {
-            Observation::new(now, step)
-                .with_operation(layer)
-                .with_value(value)
-        };
+        let observe = |step, value| Observation::new(now, step).with_layer(layer).with_value(value);
         let mut new_observations = Vec::new();
         let percent_above_target = fact
             .utilization()
@@ -186,9 +182,9 @@ mod tests {
             spec: json!({ "metrics": of("target", json!(50)) }),
             metrics: percent.map_or(Value::Null, |percent| of("current", json!(percent))),
             conditions: Vec::new(),
-            last_scale: None,
-            active: Some(true),
-            why: String::new(),
+            last_scale_time: None,
+            is_scaling_active: Some(true),
+            scaling_active_reason: String::new(),
         }
     }
 

@@ -10,7 +10,7 @@ use tally_platform_kubernetes::{Autoscaler, DeploymentCopy, Metric, OPERATION};
 use tally_process::Error;
 
 use super::{Options, Sets};
-use crate::operator::{Operator, WORKERS, platform_selector};
+use crate::operator::{Operator, WORKERS_NAMESPACE, platform_selector};
 
 /// How long an autoscaler may take until it reads its metric. It syncs every 15 s, an API that did not answer is tried again
 /// after up to 30 s, and metrics of new pods come after a minute.
@@ -29,7 +29,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) 
         Sets::Deployed(pods) => pods,
     };
 
-    operator.autoscalers(async |autoscalers| autoscalers.delete_all().await)?;
+    operator.call_autoscaler_api(async |autoscalers| autoscalers.delete_all().await)?;
     for layer in options.platform.initial_layers() {
         let name = scale(operator, layer, pods, options.cpu_request())?;
         let Some(metric) = metric(options.sets, layer) else {
@@ -50,7 +50,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) 
             up_window: options.platform.scaling.hpa.up_window,
             down_window: options.platform.scaling.hpa.down_window,
         };
-        operator.autoscalers(async |autoscalers| autoscalers.apply(&autoscaler).await.map(|_| ()))?;
+        operator.call_autoscaler_api(async |autoscalers| autoscalers.apply(&autoscaler).await.map(|_| ()))?;
     }
     Ok(())
 }
@@ -79,15 +79,15 @@ fn scale(operator: &Operator, layer: Layer, pods: u32, cpu_millis: Option<u32>) 
             pods,
             cpu_millis,
         };
-        operator.call(async |api| api.copy_deployment(WORKERS, &copy).await)?;
+        operator.call_api(async |api| api.copy_deployment(WORKERS_NAMESPACE, &copy).await)?;
         return Ok(name);
     }
 
     let selector = format!("{},{OPERATION}={layer}", platform_selector());
-    let scaled = operator.call(async |api| api.scale(WORKERS, &selector, pods).await)?;
+    let scaled = operator.call_api(async |api| api.scale(WORKERS_NAMESPACE, &selector, pods).await)?;
     if !scaled.contains(&name) {
         return Err(Error::Start(format!(
-            "there is no Deployment {name} in {WORKERS}: apply an overlay scaling-hpa-* first"
+            "there is no Deployment {name} in {WORKERS_NAMESPACE}: apply an overlay scaling-hpa-* first"
         )));
     }
     Ok(name)
@@ -104,7 +104,7 @@ impl Options {
     fn cpu_request(&self) -> Option<u32> {
         match self.sets {
             Sets::ScaledByCpu(_) => None,
-            _ => Some(self.platform.member_requests().cpu_millis),
+            _ => Some(self.platform.member_resource_requests().cpu_millis),
         }
     }
 }
@@ -141,16 +141,16 @@ pub(crate) fn await_autoscalers(operator: &Operator, options: &Options) -> Resul
     let all_active = operator.wait_autoscalers(SCALING_ACTIVE_TIMEOUT, |autoscalers| {
         layers.iter().all(|layer| {
             autoscalers.iter().any(|autoscaler| {
-                autoscaler.operation.as_ref() == Some(layer) && autoscaler.active == Some(true)
+                autoscaler.operation.as_ref() == Some(layer) && autoscaler.is_scaling_active == Some(true)
             })
         })
     });
     all_active.map_err(|autoscalers| {
         let inactive = autoscalers
             .iter()
-            .filter(|autoscaler| autoscaler.active != Some(true));
+            .filter(|autoscaler| autoscaler.is_scaling_active != Some(true));
         let reported: Vec<String> = inactive
-            .map(|autoscaler| format!("{} ({})", autoscaler.name, autoscaler.why))
+            .map(|autoscaler| format!("{} ({})", autoscaler.name, autoscaler.scaling_active_reason))
             .collect();
         Error::Start(format!(
             "not every HorizontalPodAutoscaler reads its metric after {SCALING_ACTIVE_TIMEOUT:?}: {}",

@@ -30,7 +30,7 @@ pub(crate) fn start<W: World>(context: &RoleContext<W>, api: ApiClient, namespac
     tasks.spawn(async move {
         let shutdown = context.shutdown.clone();
         let work = async {
-            let mut pods = api.watch_pods_of(&namespace, &format!("{PART_OF}={PLATFORM},{COMPONENT}=worker"));
+            let mut pods = api.watch_pods_in(&namespace, &format!("{PART_OF}={PLATFORM},{COMPONENT}=worker"));
             let mut reconciler = Reconciler::new(port);
             load(&context, &mut reconciler).await;
             while let Some(changes) = pods.next().await {

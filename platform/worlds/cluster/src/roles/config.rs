@@ -12,8 +12,7 @@ use crate::Role;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoreConfig {
     /// Our own queue server; none for Amazon's, by region.
-    #[deprecated = "queue_url"]
-    pub queue: Option<String>,
+    pub queue_url: Option<String>,
     /// The prefix of every queue's name.
     pub queue_prefix: String,
     /// Amazon's region.
@@ -21,8 +20,7 @@ pub(crate) struct StoreConfig {
     /// A PEM file of certificate authorities for Amazon's endpoints, because the image has none.
     pub ca_bundle: Option<String>,
     /// etcd's client address.
-    #[deprecated = "etcd_url"]
-    pub etcd: String,
+    pub etcd_url: String,
 }
 
 /// The settings of the fleet (the cluster service), the role that creates worker pods.
@@ -31,13 +29,11 @@ pub(crate) struct FleetConfig {
     /// Where worker pods go.
     pub namespace: String,
     /// The file with the pod template.
-    #[deprecated = "template_path"]
-    pub template: String,
+    pub template_path: String,
     /// Their image; none for the template's.
     pub image: Option<String>,
     /// Kubernetes creates the pods, by Deployments; this service only records them.
-    #[deprecated = "adopts_pods"]
-    pub adopt: bool,
+    pub adopts_pods: bool,
 }
 
 /// The settings of one pod.
@@ -46,8 +42,7 @@ pub(crate) struct Config {
     /// The platform.
     pub platform: PlatformConfig,
     /// Its name: 16 bytes that are part of everything signed.
-    #[deprecated = "platform_id"]
-    pub cluster: [u8; 16],
+    pub platform_id: [u8; 16],
     /// Where gRPC is served.
     pub grpc: SocketAddr,
     /// Where the gateway is served.
@@ -206,29 +201,29 @@ impl Config {
         let metrics = reader.address("TALLY_METRICS", all_interfaces(6443));
 
         let stores = StoreConfig {
-            queue: reader.optional("TALLY_QUEUE_URL"),
+            queue_url: reader.optional("TALLY_QUEUE_URL"),
             queue_prefix: reader.text("TALLY_QUEUE_PREFIX", "tally-"),
             region: reader.text("AWS_REGION", "us-east-1"),
             ca_bundle: reader.optional("TALLY_CA_BUNDLE"),
-            etcd: reader.text("TALLY_ETCD_URL", ""),
+            etcd_url: reader.text("TALLY_ETCD_URL", ""),
         };
-        if stores.etcd.is_empty() && !role.is_node() {
+        if stores.etcd_url.is_empty() && !role.is_node() {
             let problem = "TALLY_ETCD_URL is not set: expected etcd's address, http://etcd:2379";
             reader.problems.push(problem.to_owned());
         }
 
         let fleet = FleetConfig {
             namespace: reader.text("TALLY_WORKER_NAMESPACE", "tally-workers"),
-            template: reader.text("TALLY_POD_TEMPLATE", "/etc/tally-pod/pod.json"),
+            template_path: reader.text("TALLY_POD_TEMPLATE", "/etc/tally-pod/pod.json"),
             image: reader.optional("TALLY_IMAGE"),
-            adopt: reader.adopts_pods(),
+            adopts_pods: reader.adopts_pods(),
         };
         let fleet_address = reader.text("TALLY_FLEET", "fleet.tally-system.svc:7000");
 
         match (platform, cluster) {
             (Some(platform), Some(cluster)) if reader.problems.is_empty() => Ok(Self {
                 platform,
-                cluster,
+                platform_id: cluster,
                 grpc,
                 http,
                 health,
@@ -282,9 +277,9 @@ mod tests {
         ]);
         let config = Config::from_env(Role::Scheduler, &env).unwrap();
         assert_eq!(config.platform, PlatformConfig::default());
-        assert_eq!(config.cluster[15], 15);
+        assert_eq!(config.platform_id[15], 15);
         assert_eq!(config.grpc.to_string(), "0.0.0.0:7000");
-        assert_eq!(config.stores.queue, None);
+        assert_eq!(config.stores.queue_url, None);
         assert_eq!(config.stores.ca_bundle.as_deref(), Some("/etc/authorities.pem"));
         assert_eq!(config.node, None);
     }

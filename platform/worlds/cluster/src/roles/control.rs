@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 use super::config::Config;
 use super::ports::{Pods, Stores};
 use super::recording::HISTORY_PREFIX;
-use super::serving::{Ready, bind, grpc, serve_grpc};
+use super::serving::{Ready, bind, router_with_health, serve_grpc};
 use super::{adopt, hints, metrics};
 use crate::Role;
 
@@ -36,12 +36,12 @@ const OWNER_CONFIG_MAP: &str = "tally-config";
 pub(crate) async fn run(role: Role, config: Config) -> Result<(), Error> {
     let (ready, shutdown) = (Ready::default(), CancellationToken::new());
     ready
-        .serve(config.health, config.platform.limits, &shutdown)
+        .serve_probes(config.health, config.platform.limits, &shutdown)
         .await?;
     let ended = tokio::select! {
         started = start(role, &config, &shutdown) => match started {
             Ok(()) => {
-                ready.set();
+                ready.mark_ready();
                 until_terminated_or_failed(&shutdown).await
             }
             Err(error) => Err(error),
@@ -58,7 +58,7 @@ async fn start(role: Role, config: &Config, shutdown: &CancellationToken) -> Res
     let stores = Stores::connect(
         &config.stores,
         &config.platform,
-        config.cluster,
+        config.platform_id,
         prune_old_platforms,
     )
     .await?;
@@ -95,11 +95,11 @@ impl ControlPlane<'_> {
         let context = RoleContext {
             depths: Arc::default(),
             platform: self.config.platform.clone(),
-            cluster: self.config.cluster,
+            cluster: self.config.platform_id,
             ports: Ports {
                 queue: Arc::clone(&self.stores.queue),
                 metadata: Arc::clone(&self.stores.metadata),
-                joint: None,
+                atomic_put_send: None,
                 cluster: Arc::new(cluster),
             },
             clock,
@@ -128,7 +128,7 @@ impl ControlPlane<'_> {
     async fn start_gateway(&self) -> Result<(), Error> {
         let status = Arc::new(Status::new(
             self.config.platform.clone(),
-            self.config.cluster,
+            self.config.platform_id,
             History::in_memory(),
         ));
         let clock = SystemClock::start();
@@ -151,7 +151,7 @@ impl ControlPlane<'_> {
         let listener = bind(self.config.http).await?;
         let shutdown = self.shutdown.clone().cancelled_owned();
         context.tasks.spawn(tally_http::serve(listener, handle, shutdown));
-        serve_grpc(grpc(), self.config.grpc, self.shutdown).await
+        serve_grpc(router_with_health(), self.config.grpc, self.shutdown).await
     }
 
     async fn start_scheduler(&self) -> Result<(), Error> {
@@ -171,7 +171,7 @@ impl ControlPlane<'_> {
             trigger_receiver,
             hints::start_publisher(&context),
         );
-        let router = grpc().add_service(SchedulerServer::service(trigger_sender));
+        let router = router_with_health().add_service(SchedulerServer::service(trigger_sender));
         serve_grpc(router, self.config.grpc, self.shutdown).await
     }
 
@@ -181,23 +181,23 @@ impl ControlPlane<'_> {
         let context = self.client_context(Role::Fleet, to_standard_output())?;
         let (namespace, port) = (self.config.fleet.namespace.clone(), self.config.grpc.port());
         adopt::start(&context, ApiClient::new(client), namespace, port);
-        serve_grpc(grpc(), self.config.grpc, self.shutdown).await
+        serve_grpc(router_with_health(), self.config.grpc, self.shutdown).await
     }
 
     async fn start_fleet(&self) -> Result<(), Error> {
-        if self.config.fleet.adopt {
+        if self.config.fleet.adopts_pods {
             return self.start_adopting_fleet().await;
         }
         let fleet_config = &self.config.fleet;
-        let text = std::fs::read_to_string(&fleet_config.template).map_err(Error::system(format!(
+        let text = std::fs::read_to_string(&fleet_config.template_path).map_err(Error::system(format!(
             "cannot read the pod template {}",
-            fleet_config.template
+            fleet_config.template_path
         )))?;
         let settings = Settings {
             namespace: fleet_config.namespace.clone(),
             template: Template::parse(&text, fleet_config.image.as_deref())
                 .map_err(start_error)?
-                .with_min_cpu(self.config.platform.member_requests().cpu_millis),
+                .with_min_cpu(self.config.platform.member_resource_requests().cpu_millis),
             owner: Some(OWNER_CONFIG_MAP.to_owned()),
             port: self.config.grpc.port(),
         };
@@ -218,14 +218,15 @@ impl ControlPlane<'_> {
         // Pods read their configuration from mounted files, so none is passed on. The store keeps every set record, so
         // the callback has nothing to do.
         fleet::start(&context, String::new(), |_| {});
-        let router = grpc().add_service(ClusterServer::service(Arc::clone(&context.ports.cluster)));
+        let router =
+            router_with_health().add_service(ClusterServer::service(Arc::clone(&context.ports.cluster)));
         serve_grpc(router, self.config.grpc, self.shutdown).await
     }
 
     async fn start_admin(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Admin, to_standard_output())?;
         hints::forward_lost_peers(&context, admin::start(&context));
-        serve_grpc(grpc(), self.config.grpc, self.shutdown).await
+        serve_grpc(router_with_health(), self.config.grpc, self.shutdown).await
     }
 
     async fn start_metrics(&self) -> Result<(), Error> {
@@ -236,7 +237,7 @@ impl ControlPlane<'_> {
     async fn start_autoscaler(&self) -> Result<(), Error> {
         let context = self.client_context(Role::Autoscaler, to_standard_output())?;
         hints::forward_arrivals(&context, autoscaler::start(&context));
-        serve_grpc(grpc(), self.config.grpc, self.shutdown).await
+        serve_grpc(router_with_health(), self.config.grpc, self.shutdown).await
     }
 }
 

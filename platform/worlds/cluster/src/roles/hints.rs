@@ -59,17 +59,17 @@ pub(crate) fn start_publisher<W: World>(context: &RoleContext<W>) -> Hints {
     context.tasks.spawn(publish_layers(context.clone(), changes));
     context.tasks.spawn(publish_lost(context.clone(), lost_nodes));
     Hints {
-        enqueued: Box::new(move |layer: Layer, count| {
+        on_enqueued: Box::new(move |layer: Layer, count| {
             arrivals_sender.send_modify(|state| state.layers[layer].arrivals += count);
         }),
-        depth: Box::new(move |layer: Layer, depth: Depth| {
+        on_depth: Box::new(move |layer: Layer, depth: Depth| {
             depths_sender.send_modify(|state| {
                 let counters = &mut state.layers[layer];
                 counters.visible = depth.visible;
                 counters.in_flight = depth.in_flight;
             });
         }),
-        lost: Box::new(move |node| {
+        on_peer_lost: Box::new(move |node| {
             let _ = lost.try_send(node);
         }),
     }

@@ -118,7 +118,7 @@ impl<W: World> Adapter<W> {
     /// Records every response: these and the current scale are the only inputs of a live autoscaler.
     fn observe_response(&self, metric: &str, layer: Layer, answer: &Result<String, String>) {
         let observation = Observation::new(self.context.clock.now(), Step::MetricServed)
-            .with_operation(layer)
+            .with_layer(layer)
             .with_metric(metric);
         self.context.observe(&match answer {
             Ok(quantity) => match parse_quantity(quantity) {
@@ -138,7 +138,7 @@ impl<W: World> Adapter<W> {
         };
         if is_above && !was_above {
             let observation =
-                Observation::new(self.context.clock.now(), Step::MetricVisible).with_operation(layer);
+                Observation::new(self.context.clock.now(), Step::MetricVisible).with_layer(layer);
             self.context.observe(
                 &observation
                     .with_value(depth as f64)

@@ -17,11 +17,11 @@ pub(crate) async fn run(config: Config) -> Result<(), Error> {
     let start_delay = config.platform.scaling.start_delay.unwrap_or_default();
 
     let (ready, shutdown) = (Ready::default(), CancellationToken::new());
-    ready.serve(config.health, limits, &shutdown).await?;
+    ready.serve_probes(config.health, limits, &shutdown).await?;
     tokio::time::sleep(start_delay).await;
     let listener = bind(config.grpc).await?;
     // From here on, the worst case for a call is to wait in the listen backlog.
-    ready.set();
+    ready.mark_ready();
     let ((node, incarnation), listener) = match config.node {
         Some(identity) => (identity, listener),
         None => tokio::select! {
@@ -33,7 +33,7 @@ pub(crate) async fn run(config: Config) -> Result<(), Error> {
         node,
         incarnation,
         platform: config.platform,
-        cluster: config.cluster,
+        cluster: config.platform_id,
         secret: None,
         observer: Arc::new(move |observation| log.record(observation)),
     };

@@ -82,9 +82,9 @@ impl Stores {
 /// are set once.
 fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, cluster_name: &str) -> SqsConfig {
     // Without an endpoint, the queues are Amazon's.
-    let is_self_hosted = config.queue.is_some();
+    let is_self_hosted = config.queue_url.is_some();
     SqsConfig {
-        endpoint: config.queue.clone(),
+        endpoint: config.queue_url.clone(),
         region: config.region.clone(),
         prefix: if is_self_hosted {
             format!("{}{}-", config.queue_prefix, &cluster_name[..8])
@@ -108,7 +108,7 @@ fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, cluster_name: &st
 /// Every platform has keys of its own.
 fn etcd_config(config: &StoreConfig, cluster_name: &str) -> EtcdConfig {
     EtcdConfig {
-        endpoints: vec![config.etcd.clone()],
+        endpoints: vec![config.etcd_url.clone()],
         prefix: format!("{ETCD_ROOT}{cluster_name}/"),
         timeout: ETCD_TIMEOUT,
     }

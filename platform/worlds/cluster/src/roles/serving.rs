@@ -20,8 +20,7 @@ pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
 }
 
 /// A server with the gRPC health service.
-#[deprecated = "router_with_health"]
-pub(crate) fn grpc() -> Router {
+pub(crate) fn router_with_health() -> Router {
     let (_, health) = tonic_health::server::health_reporter();
     tonic::transport::Server::builder().add_service(health)
 }
@@ -47,14 +46,12 @@ pub(crate) async fn serve_grpc(
 pub(crate) struct Ready(Arc<AtomicBool>);
 
 impl Ready {
-    #[deprecated = "mark_ready"]
-    pub(crate) fn set(&self) {
+    pub(crate) fn mark_ready(&self) {
         self.0.store(true, Ordering::Release);
     }
 
     /// Serves the probe endpoints until shutdown, within `limits` but with few connections.
-    #[deprecated = "serve_probes"]
-    pub(crate) async fn serve(
+    pub(crate) async fn serve_probes(
         &self,
         address: SocketAddr,
         limits: Limits,

@@ -10,8 +10,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tally_model::{PlatformConfig, Protocol, Suite};
 
-use super::{Error, system};
-use crate::private::{append_to, create_folder};
+use super::{Error, system_error};
+use crate::private::{create_folder, open_private_for_append};
 
 /// Name of the file in a data directory.
 const SETTINGS_FILE: &str = "made-with.json";
@@ -76,12 +76,12 @@ impl MadeWith {
                 if !was_used {
                     return self
                         .persist(data)
-                        .map_err(system(format!("cannot write {}", file.display())));
+                        .map_err(system_error(format!("cannot write {}", file.display())));
                 }
                 // A platform ran here with unknown settings, which counts as a mismatch.
                 None
             }
-            Err(error) => return Err(system(format!("cannot read {}", file.display()))(error)),
+            Err(error) => return Err(system_error(format!("cannot read {}", file.display()))(error)),
         };
 
         if made == Some(self) {
@@ -99,7 +99,7 @@ impl MadeWith {
         let temp_path = data.join(format!("{SETTINGS_FILE}.new"));
         // Left over from an interrupted write.
         let _ignored = fs::remove_file(&temp_path);
-        let mut file = append_to(&temp_path)?;
+        let mut file = open_private_for_append(&temp_path)?;
         file.write_all(&serde_json::to_vec(&self)?)?;
         file.sync_all()?;
         fs::rename(temp_path, data.join(SETTINGS_FILE))?;

@@ -105,7 +105,7 @@ impl SupervisorService {
         let not_running =
             || Status::failed_precondition(format!("`{pod}` does not run, so nothing can be done to it"));
         if pod == CONTROL_PLANE_POD {
-            return self.control_plane.process().ok_or_else(not_running);
+            return self.control_plane.process_id().ok_or_else(not_running);
         }
         let found = self
             .processes
@@ -178,11 +178,11 @@ impl Supervisor for SupervisorService {
     async fn status(&self, _: Request<ListRequest>) -> Result<Response<SupervisorStatus>, Status> {
         let pods = self
             .processes
-            .all()
+            .pods_with_exit_reasons()
             .into_iter()
             .map(|(pod, exit_reason)| pod_to_wire(&pod, exit_reason))
             .collect();
-        let (control_plane, exit_reason) = self.control_plane.pod();
+        let (control_plane, exit_reason) = self.control_plane.pod_with_exit_reason();
         Ok(Response::new(SupervisorStatus {
             pods,
             control_plane: Some(pod_to_wire(&control_plane, exit_reason)),

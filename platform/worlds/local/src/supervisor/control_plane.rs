@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::announce::Announcement;
 use crate::config::ControlPlaneConfig;
-use crate::disk_and_clock::{DiskFaultSpec, FaultNotice, wall_clock};
+use crate::disk_and_clock::{DiskFaultSpec, FaultNotice, wall_clock_nanos};
 
 /// A control plane that exits sooner than this is restarted with exponential backoff.
 const MIN_STABLE_UPTIME: Duration = Duration::from_secs(2);
@@ -83,8 +83,7 @@ impl ControlPlane {
     }
 
     /// Waits until the control plane has reported the addresses on which it listens.
-    #[deprecated = "wait_for_announcement"]
-    pub(super) async fn announced(&self) -> Announcement {
+    pub(super) async fn wait_for_announcement(&self) -> Announcement {
         let mut state = self.shared.state.subscribe();
         loop {
             let announcement = state.borrow_and_update().announcement.clone();
@@ -99,14 +98,12 @@ impl ControlPlane {
     }
 
     /// Its process id, if it is running.
-    #[deprecated = "process_id"]
-    pub(super) fn process(&self) -> Option<u32> {
+    pub(super) fn process_id(&self) -> Option<u32> {
         self.shared.state.borrow().process
     }
 
     /// The control plane as a pod, and how its last process ended. The incarnation counts its starts from 0.
-    #[deprecated = "pod_with_exit_reason"]
-    pub(super) fn pod(&self) -> (Pod, String) {
+    pub(super) fn pod_with_exit_reason(&self) -> (Pod, String) {
         let state = self.shared.state.borrow().clone();
         let phase = match (&state.process, &state.announcement) {
             (Some(_), Some(_)) => PodPhase::Running,
@@ -148,7 +145,7 @@ impl ControlPlane {
     }
 
     fn kill(&self) {
-        if let Some(process) = self.process() {
+        if let Some(process) = self.process_id() {
             signal(process, Signal::KILL);
         }
     }
@@ -172,7 +169,8 @@ impl ControlPlane {
             }
             Ok(FaultNotice::Durable) => vitals.durable += 1,
             Ok(FaultNotice::Clock(child_clock)) => {
-                vitals.clock_millis = (i128::from(child_clock) - i128::from(wall_clock())) as i64 / 1_000_000;
+                vitals.clock_millis =
+                    (i128::from(child_clock) - i128::from(wall_clock_nanos())) as i64 / 1_000_000;
             }
             Err(error) => tracing::warn!(%error, line, "the control plane sent an unknown message"),
         }
@@ -180,7 +178,7 @@ impl ControlPlane {
 
     /// Terminates it and waits until it is gone. Cancel the shutdown token first, or it is restarted.
     pub(super) async fn stop(&self) {
-        if let Some(process) = self.process() {
+        if let Some(process) = self.process_id() {
             // A paused process cannot handle SIGTERM.
             signal(process, Signal::CONT);
             signal(process, Signal::TERM);
@@ -194,7 +192,7 @@ impl ControlPlane {
         while !self.shared.shutdown.is_cancelled() {
             let started = Instant::now();
             let fault = *disk.borrow_and_update();
-            config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::until(fault, until));
+            config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::lasting_until(fault, until));
             let clock = *lock(&self.shared.clock_fault);
             config.clock = match clock {
                 Some((millis, until)) if until > started => millis,
@@ -246,7 +244,7 @@ impl ControlPlane {
         let mut announcement = None;
         loop {
             tokio::select! {
-                line = process.line() => match line {
+                line = process.next_line() => match line {
                     Some(line) => match serde_json::from_str::<Announcement>(&line) {
                         Ok(announced) => {
                             self.shared.state.send_modify(|state| state.announcement = Some(announced.clone()));
@@ -275,7 +273,7 @@ impl ControlPlane {
 
     /// Passes a fault of the disk on.
     async fn send_disk_fault(&self, process: &mut AsyncChild, disk: Option<(DiskFault, Instant)>) {
-        let Some(spec) = disk.and_then(|(fault, until)| DiskFaultSpec::until(fault, until)) else {
+        let Some(spec) = disk.and_then(|(fault, until)| DiskFaultSpec::lasting_until(fault, until)) else {
             return;
         };
         // A process that has died gets the fault when it is restarted.
@@ -288,13 +286,13 @@ impl ControlPlane {
     async fn wait_for_exit(&self, process: &mut AsyncChild) -> String {
         let id = process.id;
         tokio::select! {
-            exit_reason = process.exited() => return exit_reason,
+            exit_reason = process.wait_for_exit() => return exit_reason,
             () = self.shared.shutdown.cancelled() => {}
         }
-        if let Ok(exit_reason) = tokio::time::timeout(SHUTDOWN_GRACE, process.exited()).await {
+        if let Ok(exit_reason) = tokio::time::timeout(SHUTDOWN_GRACE, process.wait_for_exit()).await {
             return exit_reason;
         }
         signal(id, Signal::KILL);
-        process.exited().await
+        process.wait_for_exit().await
     }
 }

@@ -134,7 +134,7 @@ mod tests {
         }
 
         let mut predecessor = process.clone();
-        predecessor.started -= 1;
+        predecessor.start_ticks -= 1;
         let stays_stopped = [&predecessor, &process].map(|victim| {
             end_fault(Kind::Pause, victim);
             is_stopped()

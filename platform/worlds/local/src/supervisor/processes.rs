@@ -85,8 +85,7 @@ impl Processes {
     }
 
     /// Every pod, with how it ended.
-    #[deprecated = "pods_with_exit_reasons"]
-    pub(super) fn all(&self) -> Vec<(Pod, String)> {
+    pub(super) fn pods_with_exit_reasons(&self) -> Vec<(Pod, String)> {
         self.with_table(|table| {
             table
                 .pods
@@ -168,14 +167,14 @@ impl Processes {
 
     /// Follows a pod's process: it is running once it announces its address, and gone once it exits.
     async fn follow_process(self, name: String, mut process: AsyncChild) {
-        let line = process.line().await.unwrap_or_default();
+        let line = process.next_line().await.unwrap_or_default();
         if let Ok(announcement) = serde_json::from_str::<Announcement>(&line) {
             self.update_pod(&name, |entry| {
                 entry.pod.phase = PodPhase::Running;
                 entry.pod.address = Some(announcement.grpc.to_string());
             });
         }
-        let ended = process.exited().await;
+        let ended = process.wait_for_exit().await;
         tracing::info!(pod = name, ended, "a pod is gone");
         self.update_pod(&name, |entry| {
             entry.pod.phase = PodPhase::Gone;
@@ -369,6 +368,6 @@ mod tests {
         assert!(requested.is_pending(), "{requested:?}");
         // The child is this test program, which may end before it has read its line. Then the pod is removed.
         let changed = tokio::time::timeout(Duration::from_secs(20), changes.recv()).await;
-        assert!(changed.is_ok() || processes.all().is_empty());
+        assert!(changed.is_ok() || processes.pods_with_exit_reasons().is_empty());
     }
 }

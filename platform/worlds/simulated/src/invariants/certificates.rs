@@ -36,9 +36,12 @@ impl Invariant for Certificates {
         if state.config.replicas_per_set() == 0 {
             return Ok(());
         }
-        let mut verifier =
-            Verifier::with_epochs(state.cluster, state.config.clone(), state.history.len().max(1));
-        for record in state.history {
+        let mut verifier = Verifier::with_epochs(
+            state.cluster,
+            state.config.clone(),
+            state.set_history.len().max(1),
+        );
+        for record in state.set_history {
             // A record of a set that is being made describes no membership yet.
             let _incomplete = verifier.learn(record);
         }

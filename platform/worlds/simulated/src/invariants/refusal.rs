@@ -30,10 +30,10 @@ impl Invariant for Refusal {
     }
 
     fn on_run_end(&mut self, state: &FinalState<'_>) -> CheckResult {
-        if state.stored > self.possibly_accepted {
+        if state.stored_answers > self.possibly_accepted {
             return Err(format!(
                 "{} answers are stored, and only {} requests were not refused",
-                state.stored, self.possibly_accepted
+                state.stored_answers, self.possibly_accepted
             ));
         }
         Ok(())

@@ -54,7 +54,7 @@ impl SwarmCase {
     fn draw_faults(&mut self, rng: &mut ChaCha8Rng) {
         // Each kind of fault is used in a run or not. Many faults of few kinds find more bugs than few faults of many
         // kinds.
-        let tolerates_lies = self.config.faulty() > 0 && self.config.protocol != Protocol::None;
+        let tolerates_lies = self.config.max_faulty() > 0 && self.config.protocol != Protocol::None;
         if chance(rng, 40) {
             let count = rng.random_range(1..6);
             self.add_faults(rng, count, |rng| FaultKind::Kill(rng.random()));
@@ -98,7 +98,7 @@ impl SwarmCase {
             self.add_faults(rng, count, |rng| FaultKind::Lie(rng.random(), draw_lie(rng)));
         }
 
-        scenario::add(self, rng);
+        scenario::add_random_scenarios(self, rng);
         self.add_extra_faults(
             &mut ChaCha8Rng::seed_from_u64(self.seed ^ EXTRA_FAULTS_SALT),
             tolerates_lies,
@@ -118,7 +118,7 @@ impl SwarmCase {
             });
         }
         if chance(rng, 20) {
-            scenario::set_clock(self, rng);
+            scenario::add_wall_clock_jumps(self, rng);
         }
         if tolerates_lies && chance(rng, 15) {
             self.add_faults(rng, 1, |rng| FaultKind::Lie(rng.random(), Lie::Giant));

@@ -141,7 +141,7 @@ impl World {
                 Some((_, node)) => {
                     self.isolate(node, directions);
                     if directions != BOTH_DIRECTIONS && self.open_requests() > 0 {
-                        self.hit(Sometimes::OneWayCut);
+                        self.count_coverage(Sometimes::OneWayCut);
                     }
                     Undo::Heal(node)
                 }
@@ -149,13 +149,13 @@ impl World {
             },
             FaultKind::Clog(selector) => match select_victim(self, selector, any_node) {
                 Some((_, node)) => {
-                    self.clog(node, true);
+                    self.set_clogged(node, true);
                     Undo::Unclog(node)
                 }
                 None => Undo::Nothing,
             },
             FaultKind::Links(conditions) => {
-                self.link().conditions = conditions;
+                self.link_mut().conditions = conditions;
                 Undo::Links
             }
             FaultKind::Ports(conditions) => {
@@ -183,8 +183,10 @@ impl World {
                 }
             }
             Clock::Control => self.step_control_clock(by),
-            Clock::Wall if millis < 0 => self.set_wall_clock(self.wall_clock().saturating_sub(by)),
-            Clock::Wall => self.set_wall_clock(self.wall_clock() + by),
+            Clock::Wall if millis < 0 => {
+                self.set_wall_clock_offset(self.wall_clock_offset().saturating_sub(by));
+            }
+            Clock::Wall => self.set_wall_clock_offset(self.wall_clock_offset() + by),
         }
     }
 
@@ -193,10 +195,10 @@ impl World {
         let others: Vec<NodeId> = self.pods().map(|pod| pod.node).chain([NodeId::Control]).collect();
         for other in others.into_iter().filter(|other| *other != node) {
             if directions & OUTBOUND != 0 {
-                self.cut(node, other, true);
+                self.set_link_cut(node, other, true);
             }
             if directions & INBOUND != 0 {
-                self.cut(other, node, true);
+                self.set_link_cut(other, node, true);
             }
         }
     }
@@ -217,11 +219,11 @@ impl World {
         let lying_replicas = self
             .pods
             .iter()
-            .filter(|pod| pod.alive && pod.liar.is_some() && pod.node.set() == node.set())
+            .filter(|pod| pod.alive && pod.byzantine.is_some() && pod.node.set() == node.set())
             .filter(|pod| matches!(pod.node, NodeId::Replica(..)))
             .count();
         // The limit f applies to replicas only.
-        if lying_replicas < usize::from(self.config.faulty()) || matches!(node, NodeId::Worker(_)) {
+        if lying_replicas < usize::from(self.config.max_faulty()) || matches!(node, NodeId::Worker(_)) {
             let _gone = self.corrupt(&name, lie);
         }
     }
@@ -236,15 +238,15 @@ impl World {
             }
             Undo::ResumeControl => self.resume_control(),
             Undo::Heal(node) => {
-                self.link().repair_node(node);
+                self.link_mut().repair_node(node);
                 if self.open_requests() > 0 {
-                    self.hit(Sometimes::PartitionHealed);
+                    self.count_coverage(Sometimes::PartitionHealed);
                 }
             }
-            Undo::Unclog(node) => self.clog(node, false),
+            Undo::Unclog(node) => self.set_clogged(node, false),
             Undo::Links => {
                 let fault_free = LinkConditions::with_delay(self.costs.hop);
-                self.link().conditions = fault_free;
+                self.link_mut().conditions = fault_free;
             }
             Undo::Ports => self.set_port_faults(PortFaults::default()),
         }

@@ -43,18 +43,15 @@ pub struct Report {
     /// The coverage counters.
     pub coverage: Coverage,
     /// Equal for equal seeds.
-    #[deprecated = "trace_hash"]
-    pub trace: String,
+    pub trace_hash: String,
     /// The events delivered to all state machines, and to the platform's own.
     pub work: Work,
     /// The most packets that honest members and the control plane sent within one second.
     pub peak_packet_rate: u32,
     /// Virtual time that passed.
-    #[deprecated = "simulated_time"]
-    pub simulated: Duration,
+    pub simulated_time: Duration,
     /// One line per event, if asked for.
-    #[deprecated = "trace_lines"]
-    pub lines: Vec<String>,
+    pub trace_lines: Vec<String>,
 }
 
 /// Runs a case. With `lines`, the report has one line per event.
@@ -62,9 +59,9 @@ pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
     let _signature_cache_guard = SharedSignatureCache::begin();
     let options = Options {
         oracle: Some(oracle),
-        joint: case.joint(),
-        wall: WALL_CLOCK_OFFSET,
-        lines,
+        shares_database: case.joint(),
+        wall_offset: WALL_CLOCK_OFFSET,
+        keep_trace_lines: lines,
         ..Options::new(case.config.clone(), case.seed)
     };
     let mut world = match World::new(options) {
@@ -99,11 +96,11 @@ pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
         seed: case.seed,
         violation,
         coverage: world.coverage().cloned().unwrap_or_default(),
-        trace: world.trace_hash(),
+        trace_hash: world.trace_hash(),
         work: world.work(),
         peak_packet_rate: world.peak_packet_rate(),
-        simulated: world.now().since(Instant::ZERO),
-        lines: world.take_lines(),
+        simulated_time: world.now().since(Instant::ZERO),
+        trace_lines: world.take_lines(),
     }
 }
 
@@ -133,11 +130,11 @@ fn setup_failure(case: &SwarmCase, detail: String) -> Report {
         seed: case.seed,
         violation: Some(internal_violation(Instant::ZERO, &detail)),
         coverage: Coverage::default(),
-        trace: String::new(),
+        trace_hash: String::new(),
         work: Work::default(),
         peak_packet_rate: 0,
-        simulated: Duration::ZERO,
-        lines: Vec::new(),
+        simulated_time: Duration::ZERO,
+        trace_lines: Vec::new(),
     }
 }
 
@@ -214,8 +211,8 @@ fn timeline(case: &SwarmCase) -> Timeline {
     Timeline {
         schedule: Box::new(schedule.into_iter()),
         users: Vec::new(),
-        closed_end: Duration::ZERO,
-        drain: every * case.requests as u32,
+        closed_loop_end: Duration::ZERO,
+        drain_start: every * case.requests as u32,
         tag: format!("seed-{}", case.seed),
         timeout: Duration::from_mins(1),
     }

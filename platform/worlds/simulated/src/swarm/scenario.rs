@@ -15,8 +15,7 @@ use crate::state::PortFaults;
 const SCENARIO_PERCENT: u32 = 15;
 
 /// Adds some scenarios at random. Each may change the platform's settings so that it can occur.
-#[deprecated = "add_random_scenarios"]
-pub(super) fn add(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+pub(super) fn add_random_scenarios(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     if chance(rng, SCENARIO_PERCENT) {
         add_swizzle_clog(case, rng);
     }
@@ -123,8 +122,7 @@ pub(super) fn crash_while_accepting(case: &mut SwarmCase, rng: &mut ChaCha8Rng) 
 }
 
 /// The wall clock is set back or forward, by a moment or by more than any timeout, and processes are restarted afterwards.
-#[deprecated = "add_wall_clock_jumps"]
-pub(super) fn set_clock(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+pub(super) fn add_wall_clock_jumps(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(1..4) {
         // Each doubling from 8 ms to about nine minutes is equally likely.
         let power_of_two = 1 << rng.random_range(3..19_u32);

@@ -22,7 +22,7 @@ fn only_sequence_numbers_between_the_watermarks_are_accepted() {
     let mut replicas = replicas();
     let mut replica = receiver();
     let window = replica.settings.window;
-    replica.log.advance(STABLE);
+    replica.log.raise_low_watermark(STABLE);
     for (sequence, accepted) in [
         (STABLE - 1, false),
         (STABLE, false),
@@ -122,16 +122,16 @@ fn unsolicited_batches_are_rejected() {
         deliver(&mut replica, 0, batches(1)).0,
         Err(Refusal::UnknownSequence)
     );
-    let contents = known.batch.contents(Suite::Modern);
+    let contents = known.batch.request_digests(Suite::Modern);
     let digest = known.batch.digest(Suite::Modern, &contents);
     assert!(replica.batches.get(digest).is_none());
-    replica.log.entry(1).committed = Some(digest);
+    replica.log.entry(1).committed_digest = Some(digest);
     assert_eq!(
         deliver(&mut replica, 0, batches(MAX_MISSING_BATCHES + 1)).0,
         Err(Refusal::OutOfBounds)
     );
     assert_eq!(deliver(&mut replica, 0, batches(1)).0, Ok(()));
-    assert_eq!(replica.executed(), 1);
+    assert_eq!(replica.last_executed(), 1);
     let oversized = Body::Status(Status {
         member: 1,
         executed: 0,
@@ -154,11 +154,18 @@ fn every_byte_of_a_state_is_certified() {
         unreachable!("built as a PRE-PREPARE")
     };
     let (suite, batch) = (Suite::Modern, known.batch);
-    let contents = batch.contents(suite);
+    let contents = batch.request_digests(suite);
     let digest = batch.digest(suite, &contents);
     let mut execution = replicas[0].execution.clone();
     let first = execution.snapshot();
-    execution.apply(suite, digest, &StoredBatch { batch, contents });
+    execution.apply(
+        suite,
+        digest,
+        &StoredBatch {
+            batch,
+            request_digests: contents,
+        },
+    );
     let snapshot = execution.snapshot();
     assert!(snapshot.len() > first.len() + 80, "it has the client table");
     let restored = Execution::restore(&snapshot);
@@ -197,7 +204,7 @@ fn stored_votes_are_bounded_per_member() {
         }
     }
     let kept = |member| {
-        let votes = replica.checkpoints.own_after(member, 0).into_iter();
+        let votes = replica.checkpoints.own_votes_after(member, 0).into_iter();
         votes.map(|vote| vote.sequence).collect::<Vec<_>>()
     };
     assert_eq!((kept(1), kept(3)), ((13..=20).collect(), vec![1]));

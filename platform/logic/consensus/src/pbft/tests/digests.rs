@@ -75,7 +75,7 @@ fn distinct_batches_have_distinct_digests() {
     ];
     let digests: BTreeSet<Digest> = batches
         .iter()
-        .map(|batch| batch.digest(Suite::Modern, &batch.contents(Suite::Modern)))
+        .map(|batch| batch.digest(Suite::Modern, &batch.request_digests(Suite::Modern)))
         .collect();
     assert_eq!(digests.len(), batches.len());
 }
@@ -110,7 +110,7 @@ fn distinct_histories_have_distinct_digests() {
     let [one, two, last] = [1, 2, 3].map(|byte| Digest([byte; 32]));
     let nothing = StoredBatch {
         batch: Batch::default(),
-        contents: Vec::new(),
+        request_digests: Vec::new(),
     };
     let history = |digests: [Digest; 2]| {
         let mut execution = Execution::default();

@@ -79,15 +79,15 @@ fn the_next_epoch_waits_for_a_stable_final_checkpoint() {
         let next = with_replaced(Epoch(2), &[3]);
         replica.epochs.announce(membership(&next));
         let execution = &mut replica.execution;
-        (execution.epoch, execution.base, execution.executed) = (Epoch(2), end, end);
+        (execution.epoch, execution.epoch_start, execution.last_executed) = (Epoch(2), end, end);
         replica.checkpoints.snapshots.insert(end, (digest, vec![1]));
-        replica.adopt(stable(&replicas, sequence, digest));
+        replica.adopt_checkpoint(stable(&replicas, sequence, digest));
         // Nothing of this epoch is executed after its last batch.
-        replica.log.entry(end + 1).committed = Some(digest);
+        replica.log.entry(end + 1).committed_digest = Some(digest);
         replica.batches.insert(digest, Batch::default(), Vec::new());
         let known = replica.membership().unwrap();
-        replica.execute(&known, &mut Vec::new());
-        assert_eq!(replica.executed(), end);
+        replica.execute_committed(&known, &mut Vec::new());
+        assert_eq!(replica.last_executed(), end);
         assert_eq!(replica.enter_next_epoch(&known, &mut Vec::new()), enters);
         assert_eq!(replica.epoch(), Some(Epoch(if enters { 2 } else { 1 })));
         if enters {

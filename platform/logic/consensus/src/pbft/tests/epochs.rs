@@ -245,9 +245,9 @@ fn a_member_agrees_only_to_what_was_announced_to_it() {
     let mut primary = replicas.remove(0);
     primary.configure(Instant::ZERO, &two, &mut Vec::new()).unwrap();
     let known = primary.membership().unwrap();
-    assert_eq!(primary.epochs.proposal(&known, 0), None);
+    assert_eq!(primary.epochs.reconfig_to_propose(&known, 0), None);
     primary.configure(Instant::ZERO, &one, &mut Vec::new()).unwrap();
-    assert_eq!(primary.epochs.proposal(&known, 0), Some(good));
+    assert_eq!(primary.epochs.reconfig_to_propose(&known, 0), Some(good));
 }
 
 /// Replica 2 just before epoch 1 ends, with something in every part of its per-epoch state.
@@ -287,14 +287,14 @@ fn a_certified_state_of_the_next_epoch_clears_the_current_one() {
         );
     }
     let has_state = !replica.pending.is_empty() && !replica.future_votes.is_empty() && replica.log_len() > 0;
-    assert!(has_state && replica.changes.get(1).is_some());
+    assert!(has_state && replica.view_changes.get(1).is_some());
     let good = message(&next_replicas[0], 0, state);
     replica.handle(Instant::ZERO, NodeId::Replica(SET, 1), good, &mut Vec::new());
     assert_eq!(
         (replica.epoch(), replica.replica_status()),
         (Some(Epoch(2)), ReplicaStatus::Learner)
     );
-    let ahead = replica.checkpoints.ahead.take();
+    let ahead = replica.checkpoints.unreached_proof.take();
     assert_eq!(ahead.map(|proof| proof.epoch), Some(Epoch(2)));
     assert!(is_untouched(&replica));
     let again = Checkpoint {
@@ -303,7 +303,7 @@ fn a_certified_state_of_the_next_epoch_clears_the_current_one() {
         digest: Digest([7; 32]),
         signature: Signature::new(),
     };
-    assert!(replica.checkpoints.is_new(&again));
+    assert!(replica.checkpoints.is_new_vote(&again));
 }
 
 /// A new member does not vote until it has a state certified in its epoch, and then starts at the epoch's base. A replica whose
@@ -331,7 +331,7 @@ fn a_learner_votes_only_after_state_transfer() {
     assert_eq!(deliver(&mut replica, 0, ordered), (Ok(()), Vec::new()));
 
     let mut execution = next_replicas[0].execution.clone();
-    (execution.epoch, execution.base, execution.executed) = (Epoch(2), STABLE, STABLE);
+    (execution.epoch, execution.epoch_start, execution.last_executed) = (Epoch(2), STABLE, STABLE);
     execution.first_view = 3;
     let snapshot = execution.snapshot();
     let proof = stable(&next_replicas, STABLE, state_digest(Suite::Modern, &snapshot));
@@ -339,7 +339,11 @@ fn a_learner_votes_only_after_state_transfer() {
     assert_eq!(deliver(&mut replica, 0, state).0, Ok(()));
     assert_eq!(replica.replica_status(), ReplicaStatus::Voter);
     assert_eq!(
-        (replica.epochs.base(), replica.stable(), replica.view()),
+        (
+            replica.epochs.start_sequence(),
+            replica.low_watermark(),
+            replica.view()
+        ),
         (STABLE, STABLE, 3)
     );
 }

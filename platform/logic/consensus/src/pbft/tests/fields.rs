@@ -307,7 +307,7 @@ fn macs_fall_back_to_signatures_without_session_keys() {
         signer.derive_session_keys(&membership, index);
         signer
     };
-    let tag = signer(1).tag(RECEIVER, b"one");
+    let tag = signer(1).authenticate_for(RECEIVER, b"one");
     let mut signer = signer(RECEIVER);
     assert_eq!(signer.check_tag(&membership, 1, b"one", &tag), Ok(()));
     let wrong = Err(Refusal::Signature);

@@ -150,7 +150,10 @@ fn a_member_has_one_vote() {
     let entry = replica.log.get(1).unwrap();
     assert_eq!(entry.prepares.iter().count(), 1);
     assert_eq!(entry.commits.iter().count(), 1);
-    assert_eq!(replica.checkpoints.ahead, None, "two of one, and one of another");
+    assert_eq!(
+        replica.checkpoints.unreached_proof, None,
+        "two of one, and one of another"
+    );
     let mut replica = receiver();
     let conflict = Err(Refusal::Conflict);
     for (timestamp, want, votes) in [(1, Ok(()), 3), (2, conflict, 0), (1, Ok(()), 0)] {
@@ -163,7 +166,7 @@ fn a_member_has_one_vote() {
         let vote = signed(&mut replicas, 0, checkpoint(member, one));
         assert_eq!(deliver(&mut replica, 0, vote).0, Ok(()));
     }
-    assert!(replica.checkpoints.ahead.is_some());
+    assert!(replica.checkpoints.unreached_proof.is_some());
 }
 
 /// Only the worker's current incarnation is served, and a request is verified even if another one of its slot is pending.

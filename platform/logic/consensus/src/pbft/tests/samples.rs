@@ -188,15 +188,20 @@ pub(super) fn signed(replicas: &mut [Replica], view: u32, mut body: Body) -> Bod
     let membership = replicas[0].membership().unwrap();
     let scope = scope(&membership, view);
     let primary = (view % 4) as u8;
-    let mut tag =
-        |member: u8, statement: &[u8]| replicas[usize::from(member)].signer.tag(RECEIVER, statement);
+    let mut tag = |member: u8, statement: &[u8]| {
+        replicas[usize::from(member)]
+            .signer
+            .authenticate_for(RECEIVER, statement)
+    };
     match &mut body {
         Body::Request(it) => {
             let digest = RequestDigests::of(Suite::Modern, it).digest;
             it.signature = keys(WORKER).sign(&statement::request(&scope, digest));
         }
         Body::PrePrepare(it) => {
-            let digest = it.batch.digest(Suite::Modern, &it.batch.contents(Suite::Modern));
+            let digest = it
+                .batch
+                .digest(Suite::Modern, &it.batch.request_digests(Suite::Modern));
             it.signature = keys(primary).sign(&statement::pre_prepare(&scope, it.sequence, primary, digest));
         }
         Body::Prepare(it) => {
@@ -309,14 +314,17 @@ pub(super) fn deliver(replica: &mut Replica, view: u32, body: Body) -> (Result<(
 
 /// Whether no message has left a trace in the replica's state.
 pub(super) fn is_untouched(replica: &Replica) -> bool {
-    let nothing_buffered =
-        replica.pending.is_empty() && replica.future_votes.is_empty() && replica.checkpoints.ahead.is_none();
+    let nothing_buffered = replica.pending.is_empty()
+        && replica.future_votes.is_empty()
+        && replica.checkpoints.unreached_proof.is_none();
     let no_votes = (0..4).all(|member| {
-        replica.changes.get(member).is_none() && replica.checkpoints.own_after(member, 0).is_empty()
+        replica.view_changes.get(member).is_none()
+            && replica.checkpoints.own_votes_after(member, 0).is_empty()
     });
     nothing_buffered
         && no_votes
         && replica.log_len() == 0
-        && (replica.executed(), replica.stable()) == (replica.epochs.base(), replica.epochs.base())
-        && !replica.is_changing()
+        && (replica.last_executed(), replica.low_watermark())
+            == (replica.epochs.start_sequence(), replica.epochs.start_sequence())
+        && !replica.is_changing_view()
 }

@@ -80,15 +80,15 @@ fn only_the_highest_view_change_of_a_member_counts() {
         let body = for_view(member, view, change);
         assert_eq!(deliver(&mut replica, view, body).0, want, "{member} {view}");
         let kept = replica
-            .changes
+            .view_changes
             .get(1)
             .map(|change| (change.view, change.stable.is_some()));
         assert_eq!(kept, Some((5, false)));
-        assert_eq!((replica.view(), replica.is_changing()), (0, false));
+        assert_eq!((replica.view(), replica.is_changing_view()), (0, false));
     }
     // Two of four include a correct member, so the replica joins the lower of their two views.
     assert_eq!(deliver(&mut replica, 3, for_view(3, 3, &bare)).0, Ok(()));
-    assert_eq!((replica.view(), replica.is_changing()), (3, true));
+    assert_eq!((replica.view(), replica.is_changing_view()), (3, true));
 }
 
 /// A replica skips verifying a certificate only if it has its own for the same batch and view. The new primary verifies all
@@ -112,7 +112,7 @@ fn verification_is_skipped_only_for_certificates_in_the_log() {
         (u32::from(RECEIVER), forged(0, digest), Err(Refusal::Signature)),
     ] {
         let mut replica = receiver();
-        replica.log.entry(STABLE + 1).proof = Some(own.clone());
+        replica.log.entry(STABLE + 1).prepared_proof = Some(own.clone());
         let change = Body::ViewChange(ViewChange {
             view: target,
             prepared: [proof.clone()].into(),
@@ -167,9 +167,9 @@ fn a_new_view_is_accepted_once_and_never_lowers_the_view() {
     let mut replica = receiver();
     let open = |replica: &mut Replica, new: &NewView| deliver(replica, 1, Body::NewView(new.clone())).0;
     assert_eq!(open(&mut replica, &full), Ok(()));
-    assert_eq!((replica.view(), replica.stable()), (1, STABLE));
+    assert_eq!((replica.view(), replica.low_watermark()), (1, STABLE));
     let begins = stable(&replicas, STABLE, Digest([7; 32]));
-    assert_eq!(replica.checkpoints.ahead, Some(begins));
+    assert_eq!(replica.checkpoints.unreached_proof, Some(begins));
     assert_eq!(open(&mut replica, &full), Err(Refusal::OtherView));
     assert_eq!(open(&mut replica, &bare), Err(Refusal::OtherView));
     replica.view = View::entered(3);
@@ -199,18 +199,18 @@ fn certificates_and_decisions_outlive_their_view() {
         });
         entry.prepares.insert(1, (digest, Signature::new()));
         entry.commits.insert(1, digest);
-        (entry.prepared, entry.proof, entry.committed) = (true, proof, committed);
+        (entry.is_prepared, entry.prepared_proof, entry.committed_digest) = (true, proof, committed);
     }
     log.leave_view();
-    assert_eq!(*log.prepared(), [own]);
+    assert_eq!(*log.prepared_proofs(), [own]);
     let committed: Vec<_> = log
         .iter()
-        .map(|(sequence, entry)| (sequence, entry.committed))
+        .map(|(sequence, entry)| (sequence, entry.committed_digest))
         .collect();
     assert_eq!(committed, [(1, None), (2, Some(digest))]);
     for (_, entry) in log.iter() {
         let votes = entry.prepares.iter().count() + entry.commits.iter().count();
-        assert_eq!((entry.digest(), votes, entry.prepared), (None, 0, false));
+        assert_eq!((entry.digest(), votes, entry.is_prepared), (None, 0, false));
     }
 }
 
@@ -221,17 +221,17 @@ fn a_reused_log_entry_starts_empty() {
     for sequence in 1..=4 {
         let entry = log.entry(sequence);
         entry.commits.insert(1, Digest([7; 32]));
-        entry.committed = Some(Digest([7; 32]));
+        entry.committed_digest = Some(Digest([7; 32]));
     }
-    log.advance(3);
+    log.raise_low_watermark(3);
     let sequences = |log: &Log| log.iter().map(|(sequence, _)| sequence).collect::<Vec<_>>();
     assert_eq!(sequences(&log), [4]);
     assert!(log.get(3).is_none() && log.get_mut(3).is_none());
     let entry = log.entry(7);
-    assert_eq!((entry.committed, entry.commits.is_empty()), (None, true));
+    assert_eq!((entry.committed_digest, entry.commits.is_empty()), (None, true));
     assert_eq!(sequences(&log), [4, 7], "no entries in between");
-    log.advance(100);
-    assert_eq!((log.low(), sequences(&log)), (100, Vec::new()));
+    log.raise_low_watermark(100);
+    assert_eq!((log.low_watermark(), sequences(&log)), (100, Vec::new()));
 }
 
 /// The primary of a view orders nothing in it before it has sent NEW-VIEW.

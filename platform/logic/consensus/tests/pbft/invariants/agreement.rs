@@ -11,7 +11,7 @@ pub struct Agreement(BTreeMap<u64, (Digest, Digest)>);
 
 impl Invariant for Agreement {
     fn step(&mut self, context: &StepContext<'_>, _out: &[Outgoing]) -> Result<(), String> {
-        for done in context.instance.replica.recent() {
+        for done in context.instance.replica.recently_executed() {
             let claimed = (done.digest, done.history);
             let known = *self.0.entry(done.sequence).or_insert(claimed);
             if known != claimed {

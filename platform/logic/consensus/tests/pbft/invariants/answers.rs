@@ -19,7 +19,7 @@ impl Answers {
         let mut answers = Self {
             verifier: Verifier::new(CLUSTER, config.clone()),
             answered: BTreeSet::new(),
-            votes: config.faulty() + 1,
+            votes: config.max_faulty() + 1,
         };
         answers.learn(record);
         answers

@@ -15,8 +15,8 @@ pub struct Monotone {
 impl Invariant for Monotone {
     fn step(&mut self, context: &StepContext<'_>, _out: &[Outgoing]) -> Result<(), String> {
         let replica = &context.instance.replica;
-        let low = self.low.insert(context.number, replica.stable());
-        if low.is_some_and(|low| low > replica.stable()) {
+        let low = self.low.insert(context.number, replica.low_watermark());
+        if low.is_some_and(|low| low > replica.low_watermark()) {
             return Err(format!(
                 "replica {} lowered its watermark",
                 context.instance.index

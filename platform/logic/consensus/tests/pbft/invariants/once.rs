@@ -17,7 +17,7 @@ pub struct Once {
 
 impl Invariant for Once {
     fn step(&mut self, context: &StepContext<'_>, _out: &[Outgoing]) -> Result<(), String> {
-        for done in context.instance.replica.recent() {
+        for done in context.instance.replica.recently_executed() {
             for (request, outcomes) in done.requests.iter().zip(&done.outcomes) {
                 let claimed = (done.sequence, outcomes.clone());
                 let known = self.sequences.entry(*request).or_insert_with(|| claimed.clone());

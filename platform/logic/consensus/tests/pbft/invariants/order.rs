@@ -15,7 +15,7 @@ pub struct Order {
 impl Invariant for Order {
     fn step(&mut self, context: &StepContext<'_>, _out: &[Outgoing]) -> Result<(), String> {
         let replica = &context.instance.replica;
-        let executed = replica.executed();
+        let executed = replica.last_executed();
         let last = self.last.insert(context.number, executed);
         if last == Some(executed) {
             return Ok(());
@@ -26,7 +26,7 @@ impl Invariant for Order {
                 context.instance.index
             ));
         }
-        let sequences: Vec<u64> = replica.recent().map(|done| done.sequence).collect();
+        let sequences: Vec<u64> = replica.recently_executed().map(|done| done.sequence).collect();
         if sequences.windows(2).any(|pair| pair[0] + 1 != pair[1]) {
             return Err(format!(
                 "replica {} left a gap in {sequences:?}",

@@ -27,7 +27,7 @@ impl Invariant for Recovery {
         let is_learner = replica.replica_status() == ReplicaStatus::Learner;
         let was_learner = self.learning.insert(context.number, is_learner) == Some(true);
         if was_learner && !is_learner {
-            self.checkpoint.insert(context.number, replica.stable());
+            self.checkpoint.insert(context.number, replica.low_watermark());
         }
         for sent in out {
             let tally_consensus::Body::Pbft(body) = &sent.message.body else {

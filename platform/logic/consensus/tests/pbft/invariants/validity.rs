@@ -24,7 +24,7 @@ impl Invariant for Validity {
     }
 
     fn step(&mut self, context: &StepContext<'_>, _out: &[Outgoing]) -> Result<(), String> {
-        for done in context.instance.replica.recent() {
+        for done in context.instance.replica.recently_executed() {
             for request in &done.requests {
                 if !self.0.contains(request) {
                     return Err(format!("executed {request:?}, which nobody asked for"));

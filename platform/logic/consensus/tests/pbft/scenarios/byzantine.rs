@@ -75,9 +75,12 @@ fn a_backup_that_the_primary_ignores_keeps_up() {
     world.submit(100);
     world.assert_answered_within(2_000);
     world.run(2_000);
-    let most = world.correct().map(|instance| instance.replica.executed()).max();
+    let most = world
+        .correct()
+        .map(|instance| instance.replica.last_executed())
+        .max();
     assert_eq!(
-        Some(world.instances[3].replica.executed()),
+        Some(world.instances[3].replica.last_executed()),
         most,
         "{}",
         world.describe()

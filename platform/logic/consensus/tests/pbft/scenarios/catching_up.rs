@@ -13,9 +13,9 @@ fn checkpoints_empty_the_log() {
     }
     world.run(1_000);
     for instance in world.correct() {
-        let executed = instance.replica.executed();
+        let executed = instance.replica.last_executed();
         assert!(executed > 300, "{executed}");
-        assert_eq!(instance.replica.stable(), executed / 32 * 32);
+        assert_eq!(instance.replica.low_watermark(), executed / 32 * 32);
         assert!(instance.replica.log_len() as u64 <= executed % 32);
     }
 }
@@ -30,14 +30,14 @@ fn a_replica_that_missed_a_window_gets_a_certified_state() {
             world.submit(8);
             world.assert_answered_within(1_000);
         }
-        assert_eq!(world.instances[2].replica.executed(), 0);
+        assert_eq!(world.instances[2].replica.last_executed(), 0);
         world.heal();
         world.submit(8);
         world.assert_answered_within(1_000);
         world.run(2_000);
         let digests: Vec<_> = world
             .correct()
-            .map(|instance| (instance.replica.executed(), instance.replica.state_digest()))
+            .map(|instance| (instance.replica.last_executed(), instance.replica.state_digest()))
             .collect();
         assert!(
             digests.windows(2).all(|pair| pair[0] == pair[1]),
@@ -64,14 +64,14 @@ fn state_transfer_includes_the_client_table() {
     world.submit(4);
     world.run(3_000);
     assert!(world.certified().is_empty());
-    let executed = world.instances[2].replica.executed();
+    let executed = world.instances[2].replica.last_executed();
     world.heal();
     for _ in 0..8 {
         world.submit(4);
         world.assert_answered_within(1_000);
     }
     world.run(2_000);
-    assert!(world.instances[3].replica.executed() > executed);
+    assert!(world.instances[3].replica.last_executed() > executed);
     let mut states = world.correct().map(|instance| instance.replica.state_digest());
     let first = states.next();
     assert!(states.all(|state| Some(state) == first), "{}", world.describe());
@@ -94,7 +94,7 @@ fn a_member_that_missed_a_view_change_follows() {
     assert!(
         world
             .correct()
-            .all(|instance| instance.replica.view() == 1 && !instance.replica.is_changing()),
+            .all(|instance| instance.replica.view() == 1 && !instance.replica.is_changing_view()),
         "{}",
         world.describe()
     );

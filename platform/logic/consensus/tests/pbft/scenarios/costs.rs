@@ -42,7 +42,7 @@ fn suite_and_batch_size_change_no_count() {
             let f = (n - 1) / 3;
             let config = config(suite, n as u8);
             let settings = Settings {
-                pipeline: 1,
+                max_batches_in_flight: 1,
                 ..Settings::of(&config)
             };
             let mut world = World::new(config, settings, 1);
@@ -50,7 +50,7 @@ fn suite_and_batch_size_change_no_count() {
             world.submit(2 + 64);
             world.run(200);
             assert_eq!(world.certified().len(), 66);
-            let batches = world.instances[0].replica.executed();
+            let batches = world.instances[0].replica.last_executed();
             let (client, replicas, sent) = spent(&world);
             assert_eq!((client.signed, client.verified), (3, 3 * (f + 1)), "{suite} {n}");
             let sum = |of: fn(&(SignatureCounts, Macs)) -> u64| replicas.iter().map(of).sum::<u64>();
@@ -78,7 +78,11 @@ fn a_checkpoint_costs_exactly_what_the_table_says() {
         world.submit(1);
         world.run(1_000);
         let after = spent(&world);
-        assert!(world.correct().all(|instance| instance.replica.stable() == 4));
+        assert!(
+            world
+                .correct()
+                .all(|instance| instance.replica.low_watermark() == 4)
+        );
         let sum = |replicas: &[(SignatureCounts, Macs)]| {
             let signed: u64 = replicas.iter().map(|spent| spent.0.signed).sum();
             let verified: u64 = replicas.iter().map(|spent| spent.0.verified).sum();
@@ -99,11 +103,11 @@ fn a_checkpoint_costs_exactly_what_the_table_says() {
 fn requests_in_one_batch_share_the_agreement() {
     let (n, f) = (4, 1);
     let mut world = World::full(4, 1);
-    world.settings.pipeline = 1;
+    world.settings.max_batches_in_flight = 1;
     world.conditions.delay = (100, 100);
     world.submit(200);
     world.run(5_000);
-    let batches = world.instances[0].replica.executed();
+    let batches = world.instances[0].replica.last_executed();
     let requests = tally_consensus::Client::effort(&world.client).signed;
     let (_, replicas, _) = spent(&world);
     let signed: u64 = replicas.iter().map(|spent| spent.0.signed).sum();

@@ -106,9 +106,9 @@ fn a_stalled_primary_joins_the_view_change() {
     }));
     world.submit(1);
     let limit = Duration::from_secs(5);
-    assert!(world.run_until(limit, |world| world.instances[2].replica.executed() == 1));
+    assert!(world.run_until(limit, |world| world.instances[2].replica.last_executed() == 1));
     world.crash(3);
-    assert!(world.run_until(limit, |world| world.instances[1].replica.is_changing()));
+    assert!(world.run_until(limit, |world| world.instances[1].replica.is_changing_view()));
     dropping.set(false);
     assert!(world.certified().is_empty(), "it is not in that state");
     world.assert_answered_within(10_000);

@@ -52,7 +52,7 @@ fn a_commit_in_a_later_view_overrides_an_earlier_prepare() {
         world.certified().len() == 4
             && world.instances[..3]
                 .iter()
-                .all(|instance| instance.replica.executed() > 0)
+                .all(|instance| instance.replica.last_executed() > 0)
     }));
     assert!(
         world.instances[..3]
@@ -72,7 +72,7 @@ fn a_commit_in_a_later_view_overrides_an_earlier_prepare() {
     let first = |number: usize| {
         world.instances[number]
             .replica
-            .recent()
+            .recently_executed()
             .next()
             .map(|done| done.digest)
     };
@@ -117,11 +117,16 @@ fn a_primary_that_forgets_what_was_prepared_is_not_followed() {
         }));
         world.submit(1);
         world.run(20);
-        assert_eq!(world.instances[3].replica.executed(), 1, "{}", world.describe());
+        assert_eq!(
+            world.instances[3].replica.last_executed(),
+            1,
+            "{}",
+            world.describe()
+        );
         world.submit(9);
         let followed = |world: &World| {
             let mut correct = world.correct();
-            correct.any(|instance| instance.replica.view() == 1 && !instance.replica.is_changing())
+            correct.any(|instance| instance.replica.view() == 1 && !instance.replica.is_changing_view())
         };
         world.run_until(Duration::from_secs(20), |world| {
             world.certified().len() == 10 || followed(world)

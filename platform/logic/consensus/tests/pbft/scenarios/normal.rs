@@ -22,7 +22,10 @@ fn everything_is_answered_and_the_view_stays() {
         world.run(60_000);
         for instance in world.correct() {
             assert_eq!(instance.replica.view(), 0);
-            assert_eq!(instance.replica.executed(), world.instances[0].replica.executed());
+            assert_eq!(
+                instance.replica.last_executed(),
+                world.instances[0].replica.last_executed()
+            );
         }
         assert!(
             !world

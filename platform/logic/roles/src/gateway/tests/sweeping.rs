@@ -76,7 +76,9 @@ fn a_sweep_removes_untracked_answers() {
     let late = Instant::from_nanos(u64::MAX / 2);
     let gateway = &mut world.gateway;
     for id in 0..1_000_000 {
-        gateway.retention.schedule(late, RequestId(id), &gateway.ledger);
+        gateway
+            .retention
+            .schedule_removal(late, RequestId(id), &gateway.ledger);
     }
     let searched = lists(&world);
     world.advance(RETENTION / 100 * 99);
@@ -130,7 +132,7 @@ fn a_sweep_sees_every_answer_once() {
             panic!("no page is asked for")
         };
         let page = keys.iter().filter(|key| key.starts_with(&prefix)).take(limit);
-        seen.extend(sweep.read(time, page.cloned().collect(), &ledger));
+        seen.extend(sweep.on_page(time, page.cloned().collect(), &ledger));
         pages += 1;
     }
     assert!(keys.iter().eq(&seen), "{} of {}", seen.len(), keys.len());

@@ -29,7 +29,7 @@ fn blamed(
     // A full worker is asked again every 200 ms, one that says nothing after 5 s.
     for _ in 0..160 {
         if answers {
-            bench.scheduler.silence.responded(set);
+            bench.scheduler.silence.reset(set);
         }
         bench.advance(Duration::from_millis(100));
         let mut assigned = Vec::new();

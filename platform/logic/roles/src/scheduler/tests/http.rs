@@ -158,7 +158,7 @@ fn a_call_is_out_of_time_only_once_it_can_have_run_for_so_long() {
 #[test]
 fn one_replica_cannot_end_a_call_for_its_time() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Direct);
-    let faulty = bench.scheduler.config.faulty();
+    let faulty = bench.scheduler.config.max_faulty();
     let set = bench.set_of(Layer::Call, 1, SetState::Ready, 2 * faulty + 1);
     deliver(&mut bench, 1, request(Headers::new(), 0));
     for index in 0..=2 * faulty {

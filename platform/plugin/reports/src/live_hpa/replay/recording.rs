@@ -6,11 +6,11 @@
 use serde_json::Value;
 use tally_history::HpaCondition;
 use tally_model::Layer;
-use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
+use tally_platform_history::{HPA_SETTLE_TIME, HpaFact, HpaLine};
 
 /// A status belongs to the metric reading before it if it came within this many nanoseconds; a later one belongs to a reconcile
 /// whose reading was not recorded.
-const SETTLE_NS: i64 = HPA_SETTLES.as_nanos() as i64;
+const SETTLE_NS: i64 = HPA_SETTLE_TIME.as_nanos() as i64;
 
 /// The lines of one file, by kind.
 #[derive(Debug, Default)]
@@ -31,8 +31,7 @@ pub(super) struct Object<'a> {
     pub(super) operation: Layer,
     pub(super) spec: &'a Value,
     /// Whether another spec was recorded later.
-    #[deprecated = "has_spec_changed"]
-    pub(super) changed: bool,
+    pub(super) has_spec_changed: bool,
 }
 
 #[derive(Debug)]
@@ -65,8 +64,7 @@ struct DeploymentSize<'a> {
 #[derive(Debug)]
 pub(super) struct RecordedReconcile<'a> {
     pub(super) at: i64,
-    #[deprecated = "metric_value"]
-    pub(super) read: Option<f64>,
+    pub(super) metric_value: Option<f64>,
     /// This and the next two are the Deployment's replica counts before the reconcile.
     pub(super) desired: i32,
     pub(super) current: i32,
@@ -91,13 +89,13 @@ impl<'a> Recording<'a> {
                 operation,
                 spec,
             } => match self.objects.iter_mut().find(|object| object.name == name) {
-                Some(known) => known.changed |= known.spec != spec,
+                Some(known) => known.has_spec_changed |= known.spec != spec,
                 None => self.objects.push(Object {
                     first_seen_at: at,
                     name,
                     operation: *operation,
                     spec,
-                    changed: false,
+                    has_spec_changed: false,
                 }),
             },
             HpaFact::Answer {
@@ -194,7 +192,7 @@ impl<'a> Recording<'a> {
                     let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
                     Some(RecordedReconcile {
                         at,
-                        read,
+                        metric_value: read,
                         desired,
                         current,
                         ready,

@@ -112,7 +112,7 @@ fn record() -> Vec<HpaLine> {
 /// Reconciles are found with or without a metric reading, with the state known at that time.
 #[test]
 fn reconciles_are_reconstructed_from_the_record() {
-    let all = against_model(&record());
+    let all = compare_with_model(&record());
     assert_eq!(all.len(), 1);
     assert_eq!(all[0].problem, "");
     let reported = |reconcile: &LiveReconcile| {
@@ -148,7 +148,7 @@ fn a_status_without_a_metric_reading_is_ignored() {
         average,
         &[("AbleToScale", "True/ScaleDownStabilized")],
     ));
-    let all = against_model(&lines);
+    let all = compare_with_model(&lines);
     assert_eq!(counts(&all[0]), [4, 0, 0], "{:?}", all[0].reconciles);
 }
 
@@ -163,7 +163,7 @@ fn a_difference_is_listed() {
             *desired = 2;
         }
     }
-    let all = against_model(&lines);
+    let all = compare_with_model(&lines);
     assert_eq!(counts(&all[0]), [3, 1, 0]);
     let found = all[0].reconciles[3].mismatches.clone().unwrap();
     assert_eq!(found, ["desiredReplicas: live 2, model 3"]);
@@ -174,13 +174,13 @@ fn a_difference_is_listed() {
 fn a_record_that_cannot_be_replayed_reports_the_reason() {
     let mut lines = record();
     lines[0].fact = HpaFact::Server("v1.24.1".to_owned());
-    assert!(against_model(&lines)[0].problem.contains("v1.24.1"));
+    assert!(compare_with_model(&lines)[0].problem.contains("v1.24.1"));
     let mut lines = record();
     let mut changed = object();
     if let HpaFact::Object { spec, .. } = &mut changed.fact {
         spec["maxReplicas"] = json!(7);
     }
     lines.push(changed);
-    assert!(against_model(&lines)[0].problem.contains("changed"));
-    assert_eq!(against_model(&[]), []);
+    assert!(compare_with_model(&lines)[0].problem.contains("changed"));
+    assert_eq!(compare_with_model(&[]), []);
 }

@@ -19,8 +19,7 @@ pub(super) struct Workers(Vec<(String, u32)>);
 
 impl Workers {
     /// Corrupts the worker in `pod`, and waits for its confirmation at once: the platform may replace it within moments.
-    #[deprecated = "corrupt"]
-    pub(super) fn add(&mut self, pod: &PodSummary, injection: Injection<'_>) -> Result<(), FaultError> {
+    pub(super) fn corrupt(&mut self, pod: &PodSummary, injection: Injection<'_>) -> Result<(), FaultError> {
         let container = container(pod);
         let process = process(pod)?;
         // After the sleep the process id may belong to another process, which the signal would terminate. So the script
@@ -40,14 +39,12 @@ impl Workers {
         Ok(())
     }
 
-    #[deprecated = "effect_evidence"]
-    pub(super) fn effect(&self) -> String {
+    pub(super) fn effect_evidence(&self) -> String {
         self.describe("confirmed that it lies")
     }
 
     /// Evidence that none of them lies any more.
-    #[deprecated = "recovery_evidence"]
-    pub(super) fn recovery(&self) -> Option<String> {
+    pub(super) fn recovery_evidence(&self) -> Option<String> {
         let is_over = self.0.iter().all(|(_, pid)| !has_name(*pid, CORRUPT_NAME));
         is_over.then(|| self.describe("has exited or is correct again"))
     }

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use tally_core::FaultError;
 use tally_local::{HarmCount, MemberHarm, inject_into_member};
 use tally_model::SetRecord;
-use tally_platform_cluster::{Operator, PodSummary, WORKERS};
+use tally_platform_cluster::{Operator, PodSummary, WORKERS_NAMESPACE};
 
 use super::super::member::Members;
 use super::super::victims::{Victim, current_sets};
@@ -102,7 +102,8 @@ impl Members for ClusterMembers<'_> {
         let pods = self.operator.pods();
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_match = |pod: &&PodSummary| {
-            pod.namespace == WORKERS && (pod.name == victim.pod || has_address(pod, &victim.address))
+            pod.namespace == WORKERS_NAMESPACE
+                && (pod.name == victim.pod || has_address(pod, &victim.address))
         };
         let pod = pods.iter().find(is_match).filter(|pod| !pod.gone);
         let pod = pod.ok_or_else(|| FaultError(format!("there is no pod {} any more", victim.pod)))?;

@@ -8,7 +8,7 @@ use tally_platform_cluster::PodSummary;
 
 pub(super) fn container(pod: &PodSummary) -> Container<'_> {
     Container {
-        id: pod.container.as_deref().unwrap_or_default(),
+        id: pod.container_id.as_deref().unwrap_or_default(),
         kind_node: pod.host.as_deref(),
     }
 }

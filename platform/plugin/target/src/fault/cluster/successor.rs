@@ -14,16 +14,14 @@ pub(super) fn has_address(pod: &PodSummary, address: &str) -> bool {
 }
 
 /// Whether tasks are sent to that pod.
-#[deprecated = "is_in_ready_set"]
-pub(super) fn serves(sets: &[SetRecord], pod: &PodSummary) -> bool {
+pub(super) fn is_in_ready_set(sets: &[SetRecord], pod: &PodSummary) -> bool {
     let mut ready = sets.iter().filter(|set| set.state == SetState::Ready);
     ready.any(|set| set.members().any(|member| has_address(pod, &member.address)))
 }
 
 /// Finds the ready replacement of `victim`: the same pod after a restart or, if that pod is gone, a pod of the same
 /// kind that is not in `existing_uids`. Removes it from `pods`, so that it cannot replace a second victim.
-#[deprecated = "take_successor"]
-pub(super) fn successor(
+pub(super) fn take_successor(
     pods: &mut Vec<PodSummary>,
     victim: &PodSummary,
     existing_uids: &BTreeSet<String>,
@@ -48,8 +46,7 @@ pub(super) fn successor(
 }
 
 /// Describes a successor for the fault log.
-#[deprecated = "describe_successor"]
-pub(super) fn describe(pod: &PodSummary) -> String {
+pub(super) fn describe_successor(pod: &PodSummary) -> String {
     format!(
         "{} serves as {} (restarts: {})",
         pod.name, pod.component, pod.restarts
@@ -74,7 +71,7 @@ mod tests {
 
     fn has_successor(pods: &[PodSummary]) -> bool {
         let existing_uids = BTreeSet::from(["a".to_owned(), "sibling".to_owned()]);
-        successor(&mut pods.to_vec(), &pod("a", 0), &existing_uids).is_some()
+        take_successor(&mut pods.to_vec(), &pod("a", 0), &existing_uids).is_some()
     }
 
     /// A pod is not its own successor. Neither is one that is not ready, is of another kind, or existed before.
@@ -101,8 +98,8 @@ mod tests {
     fn one_pod_cannot_replace_two() {
         let existing_uids = BTreeSet::from(["a".to_owned()]);
         let mut pods = vec![pod("b", 0)];
-        assert!(successor(&mut pods, &pod("a", 0), &existing_uids).is_some());
-        assert_eq!(successor(&mut pods, &pod("a", 0), &existing_uids), None);
+        assert!(take_successor(&mut pods, &pod("a", 0), &existing_uids).is_some());
+        assert_eq!(take_successor(&mut pods, &pod("a", 0), &existing_uids), None);
     }
 
     /// A pod is found by the address in its set's record, and takes tasks only while that set is ready.
