@@ -521,7 +521,7 @@ pub(crate) fn found(
 
 /// Whether the values that the check reads from this reply equal those that it read for an item that was never written.
 fn looks_unwritten(check: &ReadBackCheck, exchange: &Exchange) -> bool {
-    let absent = check.absent_operands.get();
+    let absent = check.unwritten_item_values.get();
     absent.is_some() && operands(check, exchange).as_ref() == absent
 }
 

@@ -55,7 +55,7 @@ impl Reader<'_> {
                 &captured,
                 UNWRITTEN_NUMBER,
                 |values, names_other_item| {
-                    if check.is_constant {
+                    if check.is_same_for_all_writes {
                         let detail = format!(
                             "the check `{}` cannot see a loss: it is the same for every write",
                             check.name
@@ -130,7 +130,10 @@ impl Reader<'_> {
             };
             let row: Vec<Cell> = values.row.iter().map(unwritten_cell).collect();
             let values = Values { row: &row, ..*values };
-            let has_key = check.item_names.iter().any(|name| matches!(name, Name::Row(_)));
+            let has_key = check
+                .item_placeholders
+                .iter()
+                .any(|name| matches!(name, Name::Row(_)));
             if has_key && check.request.bound.check(&values).is_ok() {
                 self.send_control(check, &values)
             } else {
@@ -166,7 +169,7 @@ impl Reader<'_> {
         let mut id = String::new();
         let unwritten_capture = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
-        let mut names_other_item = check.item_names.iter().any(|name| {
+        let mut names_other_item = check.item_placeholders.iter().any(|name| {
             matches!(name, Name::Id | Name::Number)
                 || (*name == Name::Captured && unwritten_capture.is_some())
         });

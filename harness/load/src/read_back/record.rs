@@ -38,7 +38,7 @@ impl Reader<'_> {
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
         let overwritten_in_scenario = scenario::is_overwritten(self.loads, write.position, check);
-        let is_shared = check.may_share_item && overwritten_in_scenario.is_none();
+        let is_shared = check.writes_may_share_item && overwritten_in_scenario.is_none();
         let overwritten = overwritten_in_scenario.unwrap_or_else(|| {
             is_shared
                 && pass

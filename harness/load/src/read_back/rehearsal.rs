@@ -197,7 +197,7 @@ impl<'a> Rehearsal<'a> {
         let mut item_exists = false;
         for witness in &mut self.witnesses {
             let check = witness.check;
-            if self.load.scenario.is_some() || !check.may_name_old_item() {
+            if self.load.scenario.is_some() || !check.item_may_predate_load() {
                 continue;
             }
             let found = loads.values(position, |values| {

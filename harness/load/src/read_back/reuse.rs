@@ -15,10 +15,10 @@ impl Reader<'_> {
     /// Records that the check proves nothing if two of the `found` writes got the same id, with a fault between them.
     /// If ids also repeat without a fault, the writes are upserts, and nothing is recorded.
     pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
-        let item_names = &pass.check.item_names;
+        let item_placeholders = &pass.check.item_placeholders;
         // Reuse hides a loss only if the check identifies the item by no value that Tally chose.
         if self.faults.is_empty()
-            || item_names
+            || item_placeholders
                 .iter()
                 .any(|name| matches!(name, Name::Id | Name::Number | Name::Row(_)))
         {
@@ -28,7 +28,7 @@ impl Reader<'_> {
         let mut assigned_ids = Spill::new(&self.recorder.writer.directory());
         for index in found.newest_first().rev() {
             let (write, captured) = self.recorder.acked(index);
-            let id = if item_names.contains(&Name::Captured) {
+            let id = if item_placeholders.contains(&Name::Captured) {
                 Some(captured.into())
             } else {
                 scenario::assigned_key(self.loads, write.position, pass.check)

@@ -3,6 +3,22 @@
 //!
 //! For example, `GET /orders/{{ id }}` reads back the *item* that `PUT /orders/{{ id }}` wrote. The placeholders that
 //! the check uses decide what its result can prove, so they are classified here, once for each load.
+//!
+//! A `Name` is a placeholder. Three of them are *unique*, which means that they tell the writes of a trial apart:
+//!
+//! - `id` (`Name::Id`), which Tally generates from the run, the trial and the request's number;
+//! - `n` (`Name::Number`), the request's number, which starts at 0 in every trial;
+//! - `captured` (`Name::Captured`), a value from the response to the write, such as a key that the service assigned.
+//!
+//! These examples, for a load without steps, show how the classes overlap. `row.*` is a column of the data file.
+//!
+//! | Request                        | Condition uses | Flags that are set                                |
+//! |--------------------------------|----------------|---------------------------------------------------|
+//! | `GET /orders/{{ id }}`         | `id`           | none                                              |
+//! | `GET /users/{{ row.user }}`    | `row.user`     | `writes_may_share_item`                           |
+//! | `GET /orders?q={{ row.user }}` | `id`           | `may_be_search`                                   |
+//! | `GET /orders`                  | `id`           | `may_be_search`, `is_listing`                     |
+//! | `GET /orders`                  | no placeholder | `writes_may_share_item`, `is_same_for_all_writes` |
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -18,7 +34,7 @@ use crate::protocol::PreparedRequest;
 pub(crate) struct ReadBackCheck {
     pub(crate) name: String,
     pub(crate) request: PreparedRequest,
-    /// The request as the experiment has it.
+    /// The request line as written in the experiment, such as `GET /orders/{{ id }}`.
     pub(crate) line: String,
     /// The condition that the response must meet.
     pub(crate) that: BoundCheck,
@@ -31,17 +47,17 @@ pub(crate) struct ReadBackCheck {
     pub(crate) on_all_nodes: bool,
     /// Whether the check has `atomic`, and so also reads back writes that got no response.
     pub(crate) is_atomic: bool,
-    /// The names by which its path or body selects the item.
-    pub(crate) item_names: Vec<Name>,
-    /// Whether the check uses none of `id`, `n` and `captured`. In a load without steps, a later write can then hide a lost
-    /// one.
-    pub(crate) may_share_item: bool,
-    /// Whether it is the same for all writes, and so says nothing about any of them.
-    pub(crate) is_constant: bool,
-    /// Whether its request does not name the item, so that it searches the same response for many writes.
+    /// The placeholders in the request's path and body, which select the item.
+    pub(crate) item_placeholders: Vec<Name>,
+    /// Whether the check uses no unique placeholder. In a load without steps, a later write to the same item can then
+    /// hide a lost one.
+    pub(crate) writes_may_share_item: bool,
+    /// Whether no placeholder of the check varies during a trial. Such a check cannot see a loss.
+    pub(crate) is_same_for_all_writes: bool,
+    /// Whether the check varies but its request does not select an item, so that one response lists many writes.
     pub(crate) is_listing: bool,
-    /// Whether the check compares a value of the item that its request does not send, and the request has none of `id`, `n`
-    /// and `captured`. The request may then return several items.
+    /// Whether the request may return several items: it has no unique placeholder, and the check compares a value that
+    /// the request does not send. It is treated as a listing once two items are seen to have the same request.
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
     pub(crate) needs_captured_value: bool,
@@ -49,29 +65,30 @@ pub(crate) struct ReadBackCheck {
     pub(crate) reads_content: bool,
     /// The headers that it reads, and that no response has had so far.
     pub(crate) unseen_headers: Mutex<Vec<String>>,
-    /// The values that the check reads for an unwritten item, if the service answers that with content, such as a total of
-    /// 0.
-    pub(crate) absent_operands: OnceLock<Vec<String>>,
+    /// What the check extracts from the response for an item that was never written, such as the 0 of `{"total": 0}`.
+    /// A failed read-back with the same values means that the item is gone, rather than changed.
+    pub(crate) unwritten_item_values: OnceLock<Vec<String>>,
     observed: Mutex<Observations>,
 }
 
 impl ReadBackCheck {
-    /// What it has been seen to detect.
+    /// Locks the record of what this check has been seen to detect.
     pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether its item may exist before the load does anything, because nothing in the item's name is new.
-    pub(crate) fn may_name_old_item(&self) -> bool {
+    /// Whether its item may exist before the load does anything, as `/orders/{{ n }}` may. `n` is unique only within
+    /// a trial: an earlier trial used the same numbers and rows. `id` and `captured` are taken to be new.
+    pub(crate) fn item_may_predate_load(&self) -> bool {
         let is_named_by_number_or_row = self
-            .item_names
+            .item_placeholders
             .iter()
             .any(|name| matches!(name, Name::Number | Name::Row(_)));
-        is_named_by_number_or_row && !self.needs_captured_value && !self.item_names.contains(&Name::Id)
+        is_named_by_number_or_row && !self.needs_captured_value && !self.item_placeholders.contains(&Name::Id)
     }
 
     /// Binds `check`; `None` if it is not a read-back, but a check of the load's own responses.
-    /// `is_per_iteration` says whether a name has its own value in each iteration.
+    /// `is_per_iteration` says whether a placeholder has its own value in each iteration.
     pub(super) fn bind(
         check: &tally_config::ServiceCheck,
         service: &Service,
@@ -84,7 +101,6 @@ impl ReadBackCheck {
             return Ok(None);
         };
 
-        let path_and_body = after.request.body.iter().chain([&after.request.path]);
         // Every second piece lies outside the condition's string literals.
         let mut unquoted = check.that.text().split(['\'', '"']).step_by(2);
         if after.request.line().starts_with("HEAD ")
@@ -98,9 +114,25 @@ impl ReadBackCheck {
             });
         }
 
+        let that = check.that.bind(scope)?;
+        let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
+
         let is_unique = |name: &Name| matches!(name, Name::Id | Name::Number | Name::Captured);
-        let is_fixed = |name: &Name| matches!(name, Name::Environment(_) | Name::Port(_) | Name::Folder);
-        let names: Vec<Name> = after
+        let is_fixed_for_trial =
+            |name: &Name| matches!(name, Name::Environment(_) | Name::Port(_) | Name::Folder);
+        // If a scenario declares a variable called `id`, `{{ id }}` means that variable instead of Tally's id.
+        let resolve = |name: &Name| name.shadowed_by(&scope.variables);
+
+        // Three lists, from narrow to wide: the path and body, the whole request, and the whole check.
+        let path_and_body = after.request.body.iter().chain([&after.request.path]);
+        let item_placeholders = path_and_body.flat_map(Template::names).map(resolve).collect();
+        let request_placeholders: Vec<Name> = after
+            .request
+            .templates()
+            .flat_map(Template::names)
+            .map(resolve)
+            .collect();
+        let all_placeholders: Vec<Name> = after
             .request
             .templates()
             .flat_map(Template::names)
@@ -109,35 +141,25 @@ impl ReadBackCheck {
             .chain(after.count.iter().flat_map(|count| count.names()))
             .collect();
 
-        let that = check.that.bind(scope)?;
-        let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
-        let request_names: Vec<Name> = (after.request.templates().flat_map(Template::names))
-            .map(|name| name.shadowed_by(&scope.variables))
-            .collect();
-        let is_constant = names.iter().all(is_fixed);
-        let is_compared_but_not_sent = |name: Name| is_per_iteration(&name) && !request_names.contains(&name);
-        let may_be_search = names
+        let is_same_for_all_writes = all_placeholders.iter().all(is_fixed_for_trial);
+        let compares_unsent_value = all_placeholders
             .iter()
-            .map(|name| name.shadowed_by(&scope.variables))
-            .any(is_compared_but_not_sent)
-            && !request_names.iter().any(is_unique);
+            .map(resolve)
+            .any(|name| is_per_iteration(&name) && !request_placeholders.contains(&name));
 
         Ok(Some(Self {
-            may_be_search,
+            may_be_search: compares_unsent_value && !request_placeholders.iter().any(is_unique),
             unseen_headers: that.headers().into(),
-            absent_operands: OnceLock::new(),
+            unwritten_item_values: OnceLock::new(),
             observed: Mutex::default(),
-            item_names: path_and_body
-                .flat_map(Template::names)
-                .map(|name| name.shadowed_by(&scope.variables))
-                .collect(),
-            is_constant,
-            is_listing: !is_constant && !request_names.iter().any(is_per_iteration),
-            needs_captured_value: request_names.contains(&Name::Captured),
+            item_placeholders,
+            is_same_for_all_writes,
+            is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
+            needs_captured_value: request_placeholders.contains(&Name::Captured),
             reads_content: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),
-            may_share_item: !names.iter().any(is_unique),
+            writes_may_share_item: !all_placeholders.iter().any(is_unique),
             name: check.name.clone(),
             on_all_nodes: after.on_all_nodes,
             is_atomic: after.atomic,

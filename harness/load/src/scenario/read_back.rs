@@ -161,7 +161,11 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
         .map(|set| set.variable)
         .chain(scenario.key_variables.iter().copied());
     candidates
-        .filter(|index| check.item_names.contains(&Name::Variable(names[*index].clone())))
+        .filter(|index| {
+            check
+                .item_placeholders
+                .contains(&Name::Variable(names[*index].clone()))
+        })
         .collect()
 }
 
@@ -216,7 +220,7 @@ fn has_login_changed_read(
             .zip(values.variables)
             .enumerate()
             .any(|(index, (name, current_value))| {
-                check.item_names.contains(&Name::Variable(name.clone()))
+                check.item_placeholders.contains(&Name::Variable(name.clone()))
                     && item
                         .versions
                         .iter()

@@ -11,11 +11,12 @@ use crate::fleet::Fleet;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The node whose network `guest` uses.
+/// The node whose network `guest` uses. `None` if it has its own, or uses one that is no node's, such as the host's.
 fn owner_of(fleet: &Fleet, guest: &Instance) -> Option<usize> {
     if !guest.shares_network {
         return None;
     }
+    // `sandbox` is the id of the container or pod that owns the network namespace, so a guest has that of its owner.
     fleet
         .instances()
         .iter()
@@ -38,37 +39,40 @@ pub(crate) async fn until_orphaned(fleet: &Fleet, node: usize) {
     }
 }
 
-/// Refuses a fault on one of `candidates` that would miss some of its links. The error is the problem and its remedy.
+/// Refuses a fault that could hit a guest or miss one of a guest's links. `possible_victims` are the nodes among which
+/// the fault chooses. The error is the problem and its remedy.
 pub(crate) fn check(
     fleet: &Fleet,
     fault: &NetworkFault,
-    candidates: &[String],
+    possible_victims: &[String],
 ) -> Result<(), (String, String)> {
     let instances = fleet.instances();
-    for (name, instance) in fleet
+    for (guest, instance) in fleet
         .names
         .iter()
         .zip(&instances)
         .filter(|(_, instance)| instance.shares_network)
     {
-        if candidates.contains(name) {
+        if possible_victims.contains(guest) {
             return Err((
-                format!("`{name}` has no network of its own, so the fault would hit others too"),
+                format!("`{guest}` has no network of its own, so the fault would hit others too"),
                 "give it one, or add `from = \"clients\"`".to_owned(),
             ));
         }
 
         let owner = owner_of(fleet, instance).map(|node| &fleet.names[node]);
-        if let Some(peer) = candidates
+        if let Some(peer) = possible_victims
             .iter()
-            .find_map(|victim| missed_peer(fleet, fault, victim, name, owner))
+            .find_map(|victim| missed_peer(fleet, fault, victim, guest, owner))
         {
-            let help = match owner.filter(|owner| *owner != peer) {
-                Some(owner) => format!("name `{owner}` with it, whose network it uses"),
-                None => "give it one, or list the other nodes in `from`".to_owned(),
+            // Naming the owner too puts both on the same side of the fault. That cannot help if the missed link is the
+            // one between the guest and its owner.
+            let help = match owner {
+                Some(owner) if owner != peer => format!("name `{owner}` with it, whose network it uses"),
+                _ => "give it one, or list the other nodes in `from`".to_owned(),
             };
             return Err((
-                format!("`{name}` has no network of its own, so the fault would miss its link to `{peer}`"),
+                format!("`{guest}` has no network of its own, so the fault would miss its link to `{peer}`"),
                 help,
             ));
         }
@@ -85,18 +89,22 @@ fn missed_peer<'a>(
     guest: &String,
     owner: Option<&String>,
 ) -> Option<&'a String> {
-    // The victim's own guest is meant to be cut off with it, unless `from` names that guest as the other side.
-    if owner == Some(victim) && fault.from.as_ref() != Some(guest) {
+    // The victim's own guest is meant to be cut off with it, unless the fault is limited to that guest's connections.
+    let is_limited_to_guest = fault.from.as_ref() == Some(guest);
+    if owner == Some(victim) && !is_limited_to_guest {
         return None;
     }
 
     // What the fault does to the connections that `node` opens to `peer`, and to those that `peer` opens to `node`.
+    // Each is `None` if the fault leaves those connections alone.
     let affected_directions = |node: &str, peer: &str| {
-        [(node, peer), (peer, node)].map(|(from, to)| fault.direction_on(from, to, |name| name == victim))
+        [(node, peer), (peer, node)]
+            .map(|(client, server)| fault.direction_on(client, server, |name| name == victim))
     };
     fleet.names.iter().filter(|peer| *peer != guest).find(|peer| {
-        let wanted = affected_directions(guest, peer);
-        let should_be_affected = wanted != [None, None];
-        should_be_affected && owner.is_none_or(|owner| affected_directions(owner, peer) != wanted)
+        let intended = affected_directions(guest, peer);
+        let should_be_affected = intended.iter().any(Option::is_some);
+        // Without an owner, the guest's packets have no node's address, so the fault cannot match them.
+        should_be_affected && owner.is_none_or(|owner| affected_directions(owner, peer) != intended)
     })
 }

@@ -138,7 +138,7 @@ impl Cluster {
         let connects_to_pods = !names.is_empty();
         let watch = ConfirmedWatch::new(connects_to_pods, move || watch_objects(api.clone(), &labels));
         *self.lanes() = Lanes::new(names, port);
-        self.server.spawn_address_check(watch::pods(
+        self.server.spawn_address_check(watch::report_pods(
             watch,
             owners,
             Arc::clone(&self.view),

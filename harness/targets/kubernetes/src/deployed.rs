@@ -305,7 +305,11 @@ impl Deployed {
         if let Some(entry) = self.route.entry.clone() {
             server.spawn_address_check(entry.until_lost(server.client.clone()));
         }
-        runtime.spawn(watch::sizes(server.workloads(name), name.name.clone(), view()));
+        runtime.spawn(watch::report_sizes(
+            server.workloads(name),
+            name.name.clone(),
+            view(),
+        ));
         let may_watch_events = self
             .cluster
             .permissions
@@ -313,7 +317,7 @@ impl Deployed {
             .filter(|permission| permission.resource == "events")
             .all(|permission| permission.allowed);
         if may_watch_events {
-            runtime.spawn(watch::images(
+            runtime.spawn(watch::report_image_pulls(
                 server.objects(&name.namespace, ["", "v1", "Event", "events"]),
                 view(),
             ));
@@ -322,7 +326,7 @@ impl Deployed {
             self.cluster.view.with(|state| state.expects_autoscaler = true);
             let samples = server.pod_metrics(&name.namespace);
             let autoscalers = server.autoscalers(&name.namespace);
-            runtime.spawn(watch::autoscalers(
+            runtime.spawn(watch::report_autoscaler(
                 autoscalers,
                 name.clone(),
                 samples,

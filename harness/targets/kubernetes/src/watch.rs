@@ -1,4 +1,10 @@
 //! Watches the workload, its pods and its autoscaler.
+//!
+//! Each `report_*` function is a loop that runs as a background task. It turns the changes of one kind of object into
+//! facts for the `View`, which holds the workload's current state.
+//!
+//! An autoscaler's *pressure* is the highest ratio of one of its metrics to that metric's target: 1.5 for 90 % of CPU
+//! with a target of 60 %. A *rise* is a status whose pressure is above 1 when that of the previous status was not.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,21 +30,25 @@ use crate::pods::{has_ended, state};
 use crate::pressure::pressure;
 use crate::view::View;
 
-/// Reports the workload's sizes to `view` until dropped.
-pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>) {
-    let mut states = watch_named(api, &name);
-    while let Some(changes) = states.next().await {
+/// Reports how many pods are desired, existing and ready, until dropped.
+pub(crate) async fn report_sizes(api: Api<DynamicObject>, name: String, view: Arc<View>) {
+    let mut watch = watch_named(api, &name);
+    while let Some(changes) = watch.next().await {
         for change in changes {
             let Change::Applied(object) = change else {
                 tracing::warn!(name, "the workload under test was deleted");
                 continue;
             };
             let (spec, status) = (&object.data["spec"], &object.data["status"]);
-            let number = |value: &Value, missing| value.as_u64().map_or(missing, |number| number as u32);
+            let count_or = |value: &Value, default| value.as_u64().map_or(default, |count| count as u32);
+            // Kubernetes defaults to one replica, and omits counts of 0 from the status.
+            let wanted = count_or(&spec["replicas"], 1);
+            let existing = count_or(&status["replicas"], 0);
+            let ready = count_or(&status["readyReplicas"], 0);
             let size = WorkloadFact::Size {
-                wanted: number(&spec["replicas"], 1),
-                there: number(&status["replicas"], 0),
-                ready: number(&status["readyReplicas"], 0),
+                wanted,
+                there: existing,
+                ready,
             };
             view.update(Instant::now(), [size]);
         }
@@ -47,7 +57,7 @@ pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>
 
 /// Reports the spec and status of whichever autoscaler currently scales the workload. `samples` are the pod metrics of
 /// `metrics.k8s.io`, selected by `labels`.
-pub(crate) async fn autoscalers(
+pub(crate) async fn report_autoscaler(
     api: Api<DynamicObject>,
     workload: WorkloadName,
     samples: Api<DynamicObject>,
@@ -56,7 +66,7 @@ pub(crate) async fn autoscalers(
 ) {
     let was_high = AtomicBool::new(false);
     let scales_workload = |object: &DynamicObject| scales(object, workload.kind.name(), &workload.name);
-    let rule = |object: &DynamicObject, spec| WorkloadFact::Rule {
+    let spec_fact = |object: &DynamicObject, spec| WorkloadFact::Rule {
         name: object.metadata.name.clone().unwrap_or_default(),
         spec,
     };
@@ -69,8 +79,9 @@ pub(crate) async fn autoscalers(
                 Change::Applied(object) if scales_workload(&object) => {
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
-                    // Fetched once per rise: these are the samples that the autoscaler has just read.
-                    let age = if detect_rise(pressure, &was_high) && uses_only_pod_samples(spec) {
+                    // At a rise, the pods' latest samples are those that the autoscaler has just read, so their age shows
+                    // how late it saw the load. They are not fetched again while the pressure stays high.
+                    let sample_age = if detect_rise(pressure, &was_high) && uses_only_pod_samples(spec) {
                         oldest_sample_age(&samples, &labels).await
                     } else {
                         None
@@ -79,15 +90,15 @@ pub(crate) async fn autoscalers(
                     let status_fact = WorkloadFact::Status {
                         desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
                         pressure,
-                        age,
+                        age: sample_age,
                         metrics: status["currentMetrics"].clone(),
                         conditions: conditions(status),
                     };
-                    view.update(received, [rule(&object, spec.clone()), status_fact]);
+                    view.update(received, [spec_fact(&object, spec.clone()), status_fact]);
                 }
                 Change::Deleted(object) if scales_workload(&object) => {
                     // A null spec records that the autoscaler is gone.
-                    view.update(received, [rule(&object, Value::Null)]);
+                    view.update(received, [spec_fact(&object, Value::Null)]);
                 }
                 Change::Applied(_) | Change::Deleted(_) => {}
             }
@@ -96,7 +107,7 @@ pub(crate) async fn autoscalers(
 }
 
 /// Reports when the kubelet has a pod's image. The kubelet also reports `Pulled` for a cached image.
-pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
+pub(crate) async fn report_image_pulls(events: Api<DynamicObject>, view: Arc<View>) {
     let config = watcher::Config::default().fields("reason=Pulled");
     let mut events = pin!(watcher(events, config).default_backoff());
     while let Some(event) = events.next().await {
@@ -161,12 +172,13 @@ impl PodOwners {
         let Some(workload) = &self.workload else {
             return true;
         };
-        let uid = workload.uid().unwrap_or_default();
+        let workload_uid = workload.uid().unwrap_or_default();
         let owners = pod.metadata.owner_references.iter().flatten();
         let Some(owner) = owners.into_iter().find(|owner| owner.controller == Some(true)) else {
             return false;
         };
-        if owner.uid == uid {
+        // A StatefulSet owns its pods directly, and a Deployment through a ReplicaSet.
+        if owner.uid == workload_uid {
             return true;
         }
         if let Some(known) = self.is_ours_by_uid.get(&owner.uid) {
@@ -179,18 +191,19 @@ impl PodOwners {
             return hash.is_some_and(|hash| owner.name == format!("{}-{hash}", workload.name_any()));
         };
         let mut owners = replica_set.metadata.owner_references.iter().flatten();
-        let is_ours = owners.any(|one| one.uid == uid);
+        let is_ours = owners.any(|reference| reference.uid == workload_uid);
         self.is_ours_by_uid.insert(owner.uid.clone(), is_ours);
         is_ours
     }
 }
 
-/// Reports the workload's pods to `view` and `lanes`. Returns why it no longer can.
-pub(crate) async fn pods(
+/// Reports the workload's pods to `view`, and to `node_lanes`, which tracks which pod currently acts as which node
+/// of the experiment. Returns only when the watch fails, with the reason.
+pub(crate) async fn report_pods(
     mut watch: ConfirmedWatch<impl Fn() -> Objects<Pod>>,
     mut owners: PodOwners,
     view: Arc<View>,
-    lanes: Arc<Mutex<Lanes>>,
+    node_lanes: Arc<Mutex<Lanes>>,
 ) -> String {
     loop {
         let changes = match watch.next().await {
@@ -204,7 +217,7 @@ pub(crate) async fn pods(
         for change in changes {
             let (Change::Applied(pod) | Change::Deleted(pod)) = &change;
             let uid = pod.uid().unwrap_or_default();
-            let is_known = view.with(|now| now.pods.contains_key(&uid));
+            let is_known = view.with(|workload| workload.pods.contains_key(&uid));
             match &change {
                 Change::Deleted(_) => facts.push(WorkloadFact::Gone { uid }),
                 Change::Applied(_) if has_ended(pod, jiff::Timestamp::now()) => {
@@ -222,7 +235,7 @@ pub(crate) async fn pods(
             workload_changes.push(change);
         }
 
-        lanes
+        node_lanes
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .apply(workload_changes);

@@ -3,6 +3,8 @@
 //! The report has a section for each topic, such as bursts or recovery. A topic compares several configurations, its
 //! arms. The venue is where they run: in the simulation, as local processes, or on a cluster.
 
+use std::path::Path;
+
 use crate::evaluation::{
     Remaining, Schedule, TOPICS, Topic, check_output_dir, format_estimate, venue_of, write_report_files,
 };
@@ -74,7 +76,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         );
         return Exit::Pass;
     }
-    let output_dir = args.into.as_deref().unwrap_or(schedule.root());
+    let output_dir = out_flag(args).unwrap_or(schedule.root());
     if let Err(exit) = check_output_dir(&topics, venue_of(target), output_dir, output) {
         return exit;
     }
@@ -86,26 +88,23 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return Exit::Environment;
     }
 
-    let unfinished_on_cluster = remaining
-        .iter()
-        .filter(|progress| progress.finished_trials < progress.trials && progress.venue == Venue::Cluster);
-    let arms: Vec<Arm> = unfinished_on_cluster
-        .flat_map(|progress| &progress.arms)
-        .map(|label| Arm::of_label(label))
-        .collect();
-    let cluster = if arms.is_empty() {
+    let cluster_arms = unfinished_cluster_arms(&remaining);
+    let cluster = if cluster_arms.is_empty() {
         None
     } else {
-        match install_for_runs(bundle, &args.target, &args.cluster, &arms, output) {
+        match install_for_runs(bundle, &args.target, &args.cluster, &cluster_arms, output) {
             Ok(cluster) => Some(cluster),
             Err(exit) => return exit,
         }
     };
+
+    // This launches the trials. `Arm::Own` is only a default: each arm gets a copy with its own value from `for_arm`.
     let platform = Platform {
         cluster: cluster.clone().map(|cluster| (cluster, Arm::Own)),
         ..Platform::at(target)
     };
     let settings = Settings {
+        // Flags such as `--context` are not in the experiment file, but are needed to repeat a trial.
         changes: args.cluster.flags(),
         ..platform.into_settings(&global.runs_dir)
     };
@@ -124,6 +123,21 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         sections,
     };
     write_report(&evaluation, output_dir, exit, output)
+}
+
+/// The directory that the user gave with `--out`.
+fn out_flag(args: &Evaluate) -> Option<&Path> {
+    args.into.as_deref()
+}
+
+/// The arms of the topics that still have trials to run on a cluster. Only these need to be installed.
+fn unfinished_cluster_arms(remaining: &[Remaining]) -> Vec<Arm> {
+    remaining
+        .iter()
+        .filter(|progress| progress.finished_trials < progress.trials && progress.venue == Venue::Cluster)
+        .flat_map(|progress| &progress.arms)
+        .map(|label| Arm::of_label(label))
+        .collect()
 }
 
 /// Prints what will run and how long it will take.
@@ -146,7 +160,7 @@ fn print_plan(remaining: &[Remaining], schedule: &Schedule, output: &Output) {
     });
 }
 
-fn write_report(evaluation: &Evaluation, output_dir: &std::path::Path, exit: Exit, output: &Output) -> Exit {
+fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: &Output) -> Exit {
     output.line(&format!("\n{}", evaluation_summary(evaluation)));
     if evaluation.venue == Venue::Simulation {
         output.line("Virtual time, with modelled baselines. To measure: tally evaluate --target kind");
@@ -162,13 +176,23 @@ fn write_report(evaluation: &Evaluation, output_dir: &std::path::Path, exit: Exi
         "report: {} (Markdown: README.md beside it)",
         page.display()
     ));
+    // The "lies" are the wrong results that the recovery topic makes a worker return. A baseline has no replicas to
+    // mask them, so they are expected there and do not affect the exit code.
     output.line(&format!(
         "{}  exit {}  (that of the worst trial, not counting the lies of a baseline)",
         exit.word(),
         exit.code()
     ));
-    let sections = evaluation.sections.iter();
-    let topics = sections.map(|section| json!({ "name": section.name, "comparison": section.comparison, "recovery": section.recoveries.first(), "recoveries": section.recoveries }));
+    // `recoveries` compares each later arm with the baseline. `recovery` repeats the first of those comparisons, for
+    // scripts that read this older key.
+    let topics = evaluation.sections.iter().map(|section| {
+        json!({
+            "name": section.name,
+            "comparison": section.comparison,
+            "recovery": section.recoveries.first(),
+            "recoveries": section.recoveries,
+        })
+    });
     output.document(&json!({ "exit_code": exit.code(), "page": page, "topics": topics.collect::<Value>() }));
     exit
 }
@@ -182,16 +206,14 @@ fn reproduction_command(args: &Evaluate) -> String {
     if let Some(trials) = args.trials {
         command.push_str(&format!(" --trials {trials}"));
     }
-    // One flag per topic. The report would not format a command with a comma as code, and a later call
-    // recognizes the report by that formatting.
+    // Write `--only a --only b`, because the report would not put a command with `a,b` in backticks. A later evaluation
+    // looks for the command in backticks to recognize README.md as a report that it may overwrite.
     for topic in &args.only {
         command.push_str(&format!(" --only {topic}"));
     }
-    // An absolute path means nothing to another reader.
+    // `--out` is left out if its path needs quoting, or is absolute and so means nothing on another machine.
     let is_shell_safe = |c: char| c.is_ascii_alphanumeric() || "/-_.".contains(c);
-    let output_dir = args
-        .into
-        .as_deref()
+    let output_dir = out_flag(args)
         .filter(|output_dir| output_dir.is_relative())
         .and_then(|output_dir| output_dir.to_str());
     if let Some(output_dir) = output_dir.filter(|output_dir| output_dir.chars().all(is_shell_safe)) {

@@ -227,7 +227,7 @@ impl<'a> Witness<'a> {
         if let Some(reply) = reply.filter(|reply| judge(reply) == Found::Changed)
             && let Some(absent) = operands(check, &reply).filter(|absent| !absent.is_empty())
         {
-            check.absent_operands.get_or_init(|| absent);
+            check.unwritten_item_values.get_or_init(|| absent);
         }
         Ok(())
     }
