@@ -1,6 +1,6 @@
 //! Phrases that several sections and charts share.
 
-use tally_history::{FaultRecord, RecordedKind, RecordedLink, has_enough_samples};
+use tally_history::{FaultRecord, RecordedKind, RecordedLink, has_enough_samples, window_name};
 
 use crate::table::Tone;
 use crate::unit;
@@ -17,11 +17,11 @@ pub(crate) const fn tone_and_word(held: Option<bool>) -> (Tone, &'static str) {
 /// The display name of a time window of a trial. The empty name stands for the whole measure phase.
 pub(crate) fn window_label(name: &str) -> String {
     match name {
-        "" | "always" | "measure" => "whole measurement".into(),
-        "steady" => "outside faults".into(),
-        "before" => "before the faults".into(),
-        "during" => "during faults".into(),
-        "after" => "after the faults".into(),
+        "" | window_name::ALWAYS | window_name::MEASURE => "whole measurement".into(),
+        window_name::STEADY => "outside faults".into(),
+        window_name::BEFORE => "before the faults".into(),
+        window_name::DURING => "during faults".into(),
+        window_name::AFTER => "after the faults".into(),
         // `during:crash` becomes `during crash`.
         _ => name.replacen(':', " ", 1),
     }

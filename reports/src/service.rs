@@ -215,9 +215,9 @@ pub(crate) fn validity_badge(validity: Validity) -> Text {
 /// What a checker examined, found and covered.
 fn checker_details(result: &CheckResult) -> String {
     let examined = match result.checker.as_str() {
-        "responses" => "responses checked",
-        "atomicity" => "interrupted writes read back",
-        "durability" => "acknowledged writes read back",
+        CheckResult::RESPONSES => "responses checked",
+        CheckResult::ATOMICITY => "interrupted writes read back",
+        CheckResult::DURABILITY => "acknowledged writes read back",
         _ => "operations examined",
     };
     format!(

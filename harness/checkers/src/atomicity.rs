@@ -82,7 +82,7 @@ impl Checker for Atomicity {
             let coverage = [("complete", Found::Kept), ("absent", Found::Gone)].map(|(name, found)| {
                 Coverage::optional(name, self.writes.get(&found).map_or(0, BTreeSet::len) as u64)
             });
-            let result = CheckResult::new("atomicity", &metrics, examined, violated, doubt);
+            let result = CheckResult::new(CheckResult::ATOMICITY, &metrics, examined, violated, doubt);
             return Ok(Some(result.covering(coverage.into())));
         }
 
@@ -92,7 +92,7 @@ impl Checker for Atomicity {
             "`atomic` was not tested, because no interrupted write was read back",
             remedy,
         );
-        let result = CheckResult::new("atomicity", &metrics, 0, false, Some(doubt));
+        let result = CheckResult::new(CheckResult::ATOMICITY, &metrics, 0, false, Some(doubt));
         Ok(Some(result.covering(vec![Coverage::required(
             "interrupted writes",
             0,

@@ -18,7 +18,7 @@ use crate::intermittent_reads::IntermittentReads;
 use crate::report::{Anomaly, CheckReport, Safety};
 
 /// The name of this checker in results and claims.
-pub const AVAILABILITY: &str = "availability";
+pub const AVAILABILITY: &str = CheckResult::AVAILABILITY;
 // The remedies that this checker suggests when it cannot tell.
 const LENGTHEN_MEASURE_PHASE: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
 const ALLOW_REQUESTS_AFTER_LOAD: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";

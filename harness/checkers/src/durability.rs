@@ -216,7 +216,7 @@ impl Checker for Durability {
         };
         ledger.verify()?;
         Ok(Some(
-            CheckResult::new("durability", &metrics, examined, violated, doubt).covering(coverage),
+            CheckResult::new(CheckResult::DURABILITY, &metrics, examined, violated, doubt).covering(coverage),
         ))
     }
 }
@@ -553,7 +553,7 @@ pub(crate) fn steps(lines: &OpLines, reads: &[&ReadBack], trial: &Trial<'_>) -> 
     });
     let reads = reads.iter().filter_map(|read| {
         Some(Step {
-            action: "read-back".to_owned(),
+            action: Step::READ_BACK.to_owned(),
             op: read.n,
             sent: read.sent,
             done: Some(read.at),

@@ -332,7 +332,7 @@ impl Checker for Responses {
             return Ok(None);
         }
         let examined = examined.max(report.unmet.count);
-        let result = CheckResult::new("responses", &[], examined, violated, doubt);
+        let result = CheckResult::new(CheckResult::RESPONSES, &[], examined, violated, doubt);
         Ok(Some(result.covering(coverage)))
     }
 }

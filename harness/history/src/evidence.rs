@@ -92,6 +92,15 @@ pub struct CheckResult {
 }
 
 impl CheckResult {
+    /// The name of the checker of interrupted writes.
+    pub const ATOMICITY: &str = "atomicity";
+    /// The name of the checker of recovery from faults.
+    pub const AVAILABILITY: &str = "availability";
+    /// The name of the checker of acknowledged writes.
+    pub const DURABILITY: &str = "durability";
+    /// The name of the checker of the load's own responses.
+    pub const RESPONSES: &str = "responses";
+
     /// The result of `checker`, which counts `metrics`. A checker that examined nothing cannot tell, whatever `doubt` is.
     pub fn new(
         checker: &str,
@@ -201,11 +210,18 @@ pub struct Step {
 }
 
 impl Step {
+    /// The action of a read.
+    pub const READ: &str = "read";
+    /// The action of a read that checks an earlier write.
+    pub const READ_BACK: &str = "read-back";
+    /// The action of a transaction.
+    pub const TRANSACTION: &str = "txn";
+
     /// `write 12`, `read-back of 12`, or `T12` for a transaction.
     pub fn name(&self) -> String {
         match self.action.as_str() {
-            "txn" => format!("T{}", self.op),
-            "read-back" => format!("read-back of {}", self.op),
+            Self::TRANSACTION => format!("T{}", self.op),
+            Self::READ_BACK => format!("read-back of {}", self.op),
             action => format!("{action} {}", self.op),
         }
     }
@@ -226,7 +242,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The statements of a transaction do not fit on a line.
         if let Some(model) = &self.model
-            && self.action == "txn"
+            && self.action == Self::TRANSACTION
         {
             return write!(f, "{}, {}: {}", self.name(), self.interval(), model.summary);
         }

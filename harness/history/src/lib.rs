@@ -69,6 +69,7 @@ mod trial;
 mod usage;
 mod validity;
 mod window;
+pub mod window_name;
 mod workload;
 
 pub use aftermath::{Aftermath, CrashTrace, FileLoss, INTERFERENCE, Shutdown};

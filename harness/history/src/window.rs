@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::record::FaultRecord;
+use crate::window_name;
 
 /// From `from` (included) to `to` (excluded), in nanoseconds since the start of the trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -127,15 +128,18 @@ pub(crate) fn named(
     let last_fault_end = impacts.iter().map(|(_, impact)| impact.to).max();
     let during = merged(impacts.iter().map(|(_, window)| *window));
     let mut windows = vec![
-        ("always".to_owned(), vec![measure]),
-        ("steady".to_owned(), gaps(measure, &during)),
-        ("before".to_owned(), vec![within_measure(0, first_fault_start)]),
+        (window_name::ALWAYS.to_owned(), vec![measure]),
+        (window_name::STEADY.to_owned(), gaps(measure, &during)),
         (
-            "during".to_owned(),
+            window_name::BEFORE.to_owned(),
+            vec![within_measure(0, first_fault_start)],
+        ),
+        (
+            window_name::DURING.to_owned(),
             during.iter().map(|impact| impact.intersect(measure)).collect(),
         ),
         (
-            "after".to_owned(),
+            window_name::AFTER.to_owned(),
             last_fault_end
                 .map(|end| within_measure(end, u64::MAX))
                 .into_iter()
@@ -157,9 +161,9 @@ pub(crate) fn named(
             .min()
             .unwrap_or(u64::MAX);
         let spans = [
-            ("before", within_measure(previous_end, window.from)),
-            ("during", window.intersect(measure)),
-            ("after", within_measure(window.to, next_start)),
+            (window_name::BEFORE, within_measure(previous_end, window.from)),
+            (window_name::DURING, window.intersect(measure)),
+            (window_name::AFTER, within_measure(window.to, next_start)),
         ];
         for (part, span) in spans {
             let name = format!("{part}:{}", without_occurrence(name));

@@ -164,6 +164,12 @@ impl Check {
         })
     }
 
+    /// Whether it reads what the body contains, and not only its size.
+    pub fn asks_body_content(&self) -> bool {
+        self.root
+            .any(&mut |node| matches!(node, Node::Body | Node::Regex(_) | Node::Json(_) | Node::Count(_)))
+    }
+
     /// Whether it depends on the duration of the response.
     pub fn asks_duration(&self) -> bool {
         self.root.any(&mut |node| matches!(node, Node::ResponseTime))

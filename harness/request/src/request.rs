@@ -49,6 +49,11 @@ impl Method {
         Self("POST".to_owned())
     }
 
+    /// Whether it is `HEAD`, whose response has no body.
+    pub fn is_head(&self) -> bool {
+        *self == Self::head()
+    }
+
     /// In upper case.
     pub fn name(&self) -> &str {
         &self.0

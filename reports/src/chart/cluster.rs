@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{ClusterSummary, FaultRecord, RolePeriod};
+use tally_history::{ClusterSummary, FaultRecord, RolePeriod, Step};
 
 use super::readout::Period;
 use super::{Axis, Band, Chart, Error, LegendEntry, MAX_DATA_ROWS, Row, Rows, Style, Timeline};
@@ -114,7 +114,7 @@ impl Lanes {
         for violation in &correctness.violations {
             let steps = &violation.evidence;
             let is_marked_as_loss =
-                !correctness.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
+                !correctness.losses.is_empty() && steps.iter().any(|step| step.action == Step::READ_BACK);
             if is_marked_as_loss {
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Percentile curves: how latency, or the generator's lag, grows towards the slowest requests.
 
-use tally_history::{Quantiles, Summary};
+use tally_history::{Quantiles, Summary, window_name};
 
 use super::axis::SHARES;
 use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Point, Style, values};
@@ -10,7 +10,12 @@ use crate::table::{Table, named_row};
 use crate::unit;
 
 /// Windows that get a curve of their own if any request in them succeeded.
-const WINDOWS: [&str; 4] = ["always", "steady", "during", "after"];
+const WINDOWS: [&str; 4] = [
+    window_name::ALWAYS,
+    window_name::STEADY,
+    window_name::DURING,
+    window_name::AFTER,
+];
 
 /// Latency from p50 to p99.99, by window; none if no request succeeded.
 pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
@@ -19,7 +24,7 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
         .filter_map(|name| summary.window(name))
         .filter(|window| window.latency.count > 0)
         // Without faults everything is steady, and the same curve twice would only hide one of them.
-        .filter(|window| window.name != "steady" || !summary.faults.is_empty())
+        .filter(|window| window.name != window_name::STEADY || !summary.faults.is_empty())
         .map(|window| (phrase::window_label(&window.name), window.latency))
         .collect();
     let Some((_, overall)) = curves.first() else {
@@ -38,7 +43,10 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
 
 /// The generator's lag beside its limit; none if nothing was sent.
 pub(crate) fn lag(summary: &Summary, facts: &GeneratorFacts) -> Result<Option<Chart>, Error> {
-    let Some(window) = summary.window("always").filter(|window| window.lag.count > 0) else {
+    let Some(window) = summary
+        .window(window_name::ALWAYS)
+        .filter(|window| window.lag.count > 0)
+    else {
         return Ok(None);
     };
     let mut curves = vec![("send lag".to_owned(), window.lag)];

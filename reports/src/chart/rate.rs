@@ -1,6 +1,6 @@
 //! Latency against the request rate, within a trial and over the runs of a capacity search.
 
-use tally_history::{Second, Summary, Window};
+use tally_history::{Second, Summary, Window, window_name};
 
 use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Style, items_per_row, supports_p99, values};
 use crate::statistics::median;
@@ -13,7 +13,9 @@ const MAX_DOTS: usize = 60;
 
 /// A dot for each measured second outside the faults; none if there are fewer than two.
 pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, Error> {
-    let spans = summary.window("steady").map_or(&[][..], |window| &window.spans);
+    let spans = summary
+        .window(window_name::STEADY)
+        .map_or(&[][..], |window| &window.spans);
     let is_steady = |second: &&Second| {
         let from = second.second * 1_000_000_000;
         let whole_second = Window {

@@ -1,6 +1,6 @@
 //! The chart that opens a run: load, latency, errors and faults on one time axis.
 
-use tally_history::{Second, Window};
+use tally_history::{Second, Window, window_name};
 
 use super::{
     Arrangement, Axis, Band, Chart, Error, LegendEntry, Line, MAX_BANDS, MAX_DATA_ROWS, Mark, Point, Style,
@@ -192,8 +192,8 @@ fn limit_lines(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator
     expected.limits.iter().filter_map(|(when, nanos)| {
         // What expectations call `measure` is the summary's whole window.
         let spans = match when.as_str() {
-            "always" => &[Window::ALWAYS][..],
-            "measure" => &trial.summary.window("")?.spans,
+            window_name::ALWAYS => &[Window::ALWAYS][..],
+            window_name::MEASURE => &trial.summary.window("")?.spans,
             name => &trial.summary.window(name)?.spans,
         };
         let spans_within_trial = spans

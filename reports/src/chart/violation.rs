@@ -59,7 +59,15 @@ pub(crate) fn violation(
 
 /// As in the sentence of the violation: `T12`, `#12`.
 fn operation_label(step: &Step) -> String {
-    format!("{}{}", if step.action == "txn" { 'T' } else { '#' }, step.op)
+    format!(
+        "{}{}",
+        if step.action == Step::TRANSACTION {
+            'T'
+        } else {
+            '#'
+        },
+        step.op
+    )
 }
 
 /// Breaks `text` at spaces into lines of at most `width` pixels. A longer word is cut.

@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use tally_history::{Counts, Distribution, Group, Summary, has_enough_samples};
+use tally_history::{Counts, Distribution, Group, Summary, has_enough_samples, window_name};
 
 use super::{Format, MeasuredRun};
 use crate::table::sanitize;
@@ -229,7 +229,7 @@ impl Figures {
 
         for line in &report.expectations {
             let window = if line.when.is_empty() {
-                "always"
+                window_name::ALWAYS
             } else {
                 &line.when
             };
@@ -241,7 +241,7 @@ impl Figures {
         for trial in &report.trials {
             let number = trial.number.to_string();
             let trial_labels = |name, value| run_labels(&[("trial", &number), (name, value)]);
-            if let Some(window) = trial.summary.window("always") {
+            if let Some(window) = trial.summary.window(window_name::ALWAYS) {
                 self.requests.extend(
                     outcomes(&window.counts)
                         .map(|(outcome, count)| (trial_labels("outcome", outcome), count)),

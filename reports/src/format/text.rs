@@ -83,7 +83,7 @@ impl Terminal {
                 }
                 Block::Warnings(items) => {
                     for item in items {
-                        self.write_wrapped(2, &format!("! {}", item.plain(": ")), None);
+                        self.write_hanging(2, 4, &format!("! {}", item.plain(": ")), None);
                     }
                 }
                 Block::Lines(items) => {
@@ -160,13 +160,23 @@ impl Terminal {
     }
 
     fn write_wrapped(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
-        // Lines that continue a badge or a warning (`! `) are indented, so that its start stands out.
-        let has_hanging_indent = badge.is_some() || text.starts_with("! ");
+        // Lines that continue a badge are indented, so that it stands out.
+        self.write_hanging(indent, indent + 2 * usize::from(badge.is_some()), text, badge);
+    }
+
+    /// Wraps `text`, with `continuation_indent` for all lines but the first.
+    fn write_hanging(
+        &mut self,
+        indent: usize,
+        continuation_indent: usize,
+        text: &str,
+        badge: Option<&Badge>,
+    ) {
         let lines = wrap(&sanitize(text), self.width.saturating_sub(indent));
         for (index, line) in lines.iter().enumerate() {
             match index {
                 0 => self.write_line(indent, line, badge),
-                _ => self.write_line(indent + 2 * usize::from(has_hanging_indent), line, None),
+                _ => self.write_line(continuation_indent, line, None),
             }
         }
     }

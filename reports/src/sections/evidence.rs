@@ -65,8 +65,8 @@ fn operation_line(step: &Step, width: usize) -> String {
     // Ten columns are reserved for the indentation and the separators.
     let room = width.saturating_sub(name.len() + 10).max(30);
     // Shortening a long response could cut out the value that was read, so the model's summary is shown instead.
-    let prefers_summary =
-        step.action == "txn" || (step.action == "read" && step.transcript.response.len() > room);
+    let prefers_summary = step.action == Step::TRANSACTION
+        || (step.action == Step::READ && step.transcript.response.len() > room);
     if prefers_summary && let Some(model) = &step.model {
         return format!("  {name}: {}", shortened(&model.summary, room));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{Effect, FaultRecord};
+use tally_history::{CheckResult, Effect, FaultRecord};
 
 use crate::document::Detail::{Full, Summary};
 use crate::document::Document;
@@ -129,7 +129,7 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
         correctness
             .checkers
             .iter()
-            .all(|result| result.checker != "availability")
+            .all(|result| result.checker != CheckResult::AVAILABILITY)
     });
     has_no_availability_result && fault.aftermath.deadline.is_some() && !fault.failing_by_load.is_empty()
 }

@@ -1,6 +1,6 @@
 //! A run on one screen: the verdict, what it rests on, and one table. Every list is cut, and keeps what went wrong.
 
-use tally_history::{Counts, Group, Quantiles};
+use tally_history::{Counts, Group, Quantiles, window_name};
 
 use super::{breakdown, evidence, faults, headline, run, trial, workload};
 use crate::document::Detail::Brief;
@@ -133,7 +133,7 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
     };
 
     let mut rows = vec![latency_row("total", &whole.counts, &whole.latency)];
-    let windows = ["steady", "during"]
+    let windows = [window_name::STEADY, window_name::DURING]
         .into_iter()
         .filter_map(|name| summary.window(name));
     let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);

@@ -1,6 +1,6 @@
 //! The sections on one trial.
 
-use tally_history::{InvalidReason, Second, WindowSummary};
+use tally_history::{InvalidReason, Second, WindowSummary, window_name};
 
 use super::{breakdown, checks, cluster, evidence, faults, workload};
 use crate::chart::{self, Timeline};
@@ -252,10 +252,10 @@ impl WindowKind {
     fn from_name(name: &str) -> Self {
         let prefix = name.split_once(':').map(|(prefix, _fault)| prefix);
         let phase = match prefix.unwrap_or(name) {
-            "before" => FaultPhase::Before,
-            "during" => FaultPhase::During,
-            "after" => FaultPhase::After,
-            "steady" => return Self::Steady,
+            window_name::BEFORE => FaultPhase::Before,
+            window_name::DURING => FaultPhase::During,
+            window_name::AFTER => FaultPhase::After,
+            window_name::STEADY => return Self::Steady,
             _ => return Self::Other,
         };
         if prefix.is_some() {

@@ -14,6 +14,7 @@ use crate::record::FaultRecord;
 use crate::selection::Selection;
 use crate::summary::{FaultTimes, Summary};
 use crate::window::{self, Window};
+use crate::window_name;
 
 impl Analysis {
     /// The times of every fault, in the order of the fault log.
@@ -132,7 +133,9 @@ impl Analysis {
             return Vec::new();
         }
 
-        let requests_due = summary.window("during").map_or(0, |during| during.counts.offered);
+        let requests_due = summary
+            .window(window_name::DURING)
+            .map_or(0, |during| during.counts.offered);
         let outages = faults().filter(|fault| !fault.had_no_outage());
         let outage_count = outages.clone().count() as u64;
         let mut coverage = vec![

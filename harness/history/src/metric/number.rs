@@ -8,6 +8,7 @@ use crate::scaling::Scaling;
 use crate::summary::{FaultTimes, Summary, WindowSummary};
 use crate::validity::has_enough_samples;
 use crate::window::{Window, without_occurrence};
+use crate::window_name;
 
 /// As the name of a window, selects `always`.
 const DEFAULT_WINDOW: &str = "";
@@ -17,7 +18,11 @@ const ALL_FAULTS: &str = "";
 impl Summary {
     /// The window of that name; an empty name is `always`.
     pub fn window(&self, name: &str) -> Option<&WindowSummary> {
-        let name = if name.is_empty() { "always" } else { name };
+        let name = if name.is_empty() {
+            window_name::ALWAYS
+        } else {
+            name
+        };
         self.windows.iter().find(|window| window.name == name)
     }
 

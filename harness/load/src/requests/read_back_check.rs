@@ -101,11 +101,7 @@ impl ReadBackCheck {
             return Ok(None);
         };
 
-        // Every second piece lies outside the condition's string literals.
-        let mut unquoted = check.that.text().split(['\'', '"']).step_by(2);
-        if after.request.line().starts_with("HEAD ")
-            && unquoted.any(|code| code.contains("body") || code.contains("json("))
-        {
+        if after.request.method.is_head() && check.that.asks_body_content() {
             return Err(ParseError {
                 start: 0,
                 end: 0,

@@ -68,6 +68,9 @@ impl Venue {
 }
 
 impl Evaluation {
+    /// Precedes the command that wrote a report. Stored Markdown reports are merged by it, so it must not change.
+    pub const ORIGIN_PREFIX: &str = "Written by ";
+
     fn write(&self, doc: &mut Document) {
         doc.title(self.venue.title());
         doc.lead(Text::strong(match self.venue {
@@ -88,7 +91,7 @@ impl Evaluation {
         }
 
         doc.table(self.summary());
-        let origin = Text::from("Written by ")
+        let origin = Text::from(Self::ORIGIN_PREFIX)
             .then_code(&self.command)
             .then(format!(" ({}).", self.builds()));
         if self.venue == Venue::Simulation {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{Function, Metric, RunReader, Window};
+use tally_history::{Function, Metric, RunReader, Window, window_name};
 use tally_model::PlatformConfig;
 use tally_platform_history::{HistoryLine, LayerSample, Operation, PlatformHistory, PlatformScaling};
 use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport, Unit};
@@ -146,7 +146,7 @@ fn first_reaction(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
 }
 
 fn longest_wait(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    let latency = &trial.summary.window("always")?.latency;
+    let latency = &trial.summary.window(window_name::ALWAYS)?.latency;
     (latency.count > 0).then_some(latency.max as f64)
 }
 

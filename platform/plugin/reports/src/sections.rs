@@ -9,7 +9,7 @@ use tally_reports::{
 };
 
 use crate::settings::StoredSettings;
-use crate::simulation_error::SimulationError;
+use crate::simulation_error::{SimulationError, SimulationFacts};
 use crate::{arms, calibration, correctness, layers, live_hpa, metrics, reaction};
 
 /// The platform as the subject of reports.
@@ -169,10 +169,8 @@ impl Sections for Platform {
             trial.extra.set("autoscalers", &autoscalers);
         }
         // Only a simulated trial has this file.
-        if let Ok(facts) = reader.simulation::<Value>()
-            && let Some(error) = facts.get("error")
-        {
-            trial.extra.set("simulation_error", error);
+        if let Ok(SimulationFacts { error: Some(error) }) = reader.simulation::<SimulationFacts>() {
+            trial.extra.set("simulation_error", &error);
         }
         self.attach(trial, reader)
     }

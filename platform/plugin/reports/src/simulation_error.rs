@@ -43,6 +43,12 @@ pub enum SimulationError {
     Calibrated(Vec<Prediction>),
 }
 
+/// What reports read of the facts that a simulated trial stores.
+#[derive(Deserialize)]
+pub(crate) struct SimulationFacts {
+    pub(crate) error: Option<SimulationError>,
+}
+
 impl fmt::Display for SimulationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -4,12 +4,9 @@
 //! A topic appears in up to three places: a finding (`Title: ...`) and a table row in the report's opening, and its own
 //! `## Title` section.
 
-use tally_platform_reports::Venue;
+use tally_platform_reports::{Evaluation, Venue};
 
 use super::TOPICS;
-
-/// Begins the line that names the command and the build.
-const ORIGIN_PREFIX: &str = "Written by `";
 
 /// Whether a report has the title of `venue`.
 pub(super) fn has_title_of(venue: Venue, report: &str) -> bool {
@@ -50,6 +47,7 @@ pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
     if new.lines().next() != earlier.lines().next() {
         return new.to_owned();
     }
+    let origin_prefix = format!("{}`", Evaluation::ORIGIN_PREFIX);
     let (mut findings, mut rows, mut sections) = (Vec::new(), Vec::new(), Vec::new());
     for title in TOPICS.iter().map(|topic| topic.title) {
         let is_from_earlier = section(new, title).is_none();
@@ -61,8 +59,8 @@ pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
         rows.extend(opening(report).lines().filter(|line| is_row_of(line, title)));
         sections.push(format!("## {title}"));
         // A section that survived an earlier merge already names its origin.
-        if is_from_earlier && !text.contains(ORIGIN_PREFIX) {
-            let origin = report.lines().find(|line| line.starts_with(ORIGIN_PREFIX));
+        if is_from_earlier && !text.contains(&origin_prefix) {
+            let origin = report.lines().find(|line| line.starts_with(&origin_prefix));
             sections.extend(origin.map(|line| format!("Kept from an earlier report. {line}")));
         }
         sections.push(text.to_owned());
