@@ -49,3 +49,13 @@ fn prose_fits_the_terminal() {
         }
     }
 }
+
+#[test]
+fn markdown_keeps_the_note_of_a_cell_and_escapes_it() {
+    let mut report = synthetic::run(120);
+    let effect = report.trials[0].faults[0].effective.as_mut().unwrap();
+    effect.evidence = "2 nodes had the role: a|b".to_owned();
+    let written = markdown(&report);
+    let cell = r"| at 72.011 s (2 nodes had the role: a\|b) |";
+    assert!(written.contains(cell), "{written}");
+}

@@ -98,19 +98,20 @@ fn render_text(text: &Text) -> String {
     badge.chain(text.spans.iter().map(span)).collect()
 }
 
+/// Markdown has no small print, so a note follows in parentheses.
+fn render_cell(cell: &Text) -> String {
+    let text = escape(&cell.plain(" "));
+    if cell.note.is_empty() {
+        text
+    } else {
+        format!("{text} ({})", escape(&cell.note))
+    }
+}
+
 /// Columns of numbers are padded, so that the source can be read too.
 fn render_table(table: &Table) -> String {
-    let cell = |(column, cell): (usize, &Text)| match table.layout {
-        Layout::Records if column == 0 => escape(&format!("{} ({})", cell.plain(" "), cell.note)),
-        _ => escape(&cell.plain(" ")),
-    };
     let mut rows: Vec<Vec<String>> = vec![table.head.iter().map(|name| escape(name)).collect()];
-    rows.extend(
-        table
-            .rows
-            .iter()
-            .map(|row| row.iter().enumerate().map(cell).collect()),
-    );
+    rows.extend(table.rows.iter().map(|row| row.iter().map(render_cell).collect()));
     let is_numeric = !matches!(table.layout, Layout::Words | Layout::Records);
     let width = |column: usize| {
         if !is_numeric {
