@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use tally_core::{DiskFault, Fault, FaultError, Injection, Moment, PowerLoss, ProcessFault, Stop};
 use tally_history::{Aftermath, Effect};
 
-use crate::message::Instruction;
+use crate::message::{FaultKind, Instruction};
 use crate::outage::Outage;
 use crate::programs::{NotReady, Phase, Programs, State, View};
 use tally_supervisor::Process;
@@ -43,6 +43,19 @@ pub enum Action {
     PowerLoss(PowerLoss),
     /// Asks it to shut down.
     Stop(Stop),
+}
+
+impl Action {
+    fn kind(&self) -> FaultKind {
+        match self {
+            Self::Kill => FaultKind::Kill,
+            Self::Pause => FaultKind::Pause,
+            Self::Memory(_) => FaultKind::Memory,
+            Self::Disk(_) => FaultKind::Disk,
+            Self::PowerLoss(_) => FaultKind::PowerLoss,
+            Self::Stop(_) => FaultKind::Stop,
+        }
+    }
 }
 
 impl From<ProcessFault> for Action {
@@ -275,11 +288,11 @@ impl<'a> ProgramFault<'a> {
         matches!(&self.action, Action::PowerLoss(power) if power.strikes_during(Moment::Startup))
     }
 
-    /// Restarts or resumes the victims at once.
+    /// Ends this fault at once. A victim that another kind of fault has paused or killed stays so.
     fn heal(&self) -> Result<(), FaultError> {
         for victim in &self.victims {
             self.programs
-                .send(victim.index, Instruction::Heal)
+                .send(victim.index, Instruction::Heal(self.action.kind()))
                 .map_err(FaultError)?;
         }
         Ok(())
@@ -509,14 +522,18 @@ impl Fault for ProgramFault<'_> {
             return Ok(());
         }
         self.heal()?;
-        // A power loss whose call never came has not ended the program.
-        let is_running_again: fn(&View, &View) -> bool = match self.action {
+        // Where `Paused` is accepted, the pause is another fault's.
+        let is_undone: fn(&View, &View) -> bool = match self.action {
+            Action::Memory(_) | Action::Disk(_) => {
+                |_, now| matches!(now.phase, Phase::Running | Phase::Paused)
+            }
+            // A power loss whose call never came has not ended the program.
             Action::PowerLoss(PowerLoss { trigger: Some(_), .. }) => {
-                |_, now| matches!(now.phase, Phase::Running | Phase::Ended)
+                |_, now| matches!(now.phase, Phase::Running | Phase::Paused | Phase::Ended)
             }
             _ => self.recovery_condition(),
         };
-        self.await_victims("brought back", EFFECT_TIMEOUT, is_running_again)
+        self.await_victims("brought back", EFFECT_TIMEOUT, is_undone)
             .map(|_| ())
     }
 }

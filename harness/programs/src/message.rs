@@ -103,8 +103,20 @@ pub(crate) enum Instruction {
     Ready(u32),
     /// The load begins.
     Load,
-    /// End all active faults at once.
-    Heal,
+    /// End the fault of this kind at once. Faults of other kinds go on.
+    Heal(FaultKind),
+}
+
+/// Tells apart the faults that overlap on one program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FaultKind {
+    Kill,
+    Pause,
+    Memory,
+    Disk,
+    PowerLoss,
+    Stop,
 }
 
 /// A message from the supervisor of a program.

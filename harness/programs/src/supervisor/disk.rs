@@ -147,16 +147,16 @@ impl ProgramDisk {
         Some(self.cut_power(outage))
     }
 
-    /// Ends all faults at once.
-    pub(super) fn heal(&mut self, now: Instant) {
-        self.end_fault(now);
+    /// Cancels the power losses that have not struck yet.
+    pub(super) fn cancel_power_loss(&mut self) {
         self.disarm();
         if self.outage_at_next_start.take().is_some() {
             report(&Event::Missed(0));
         }
     }
 
-    fn end_fault(&mut self, now: Instant) {
+    /// Makes a failing disk work again.
+    pub(super) fn end_fault(&mut self, now: Instant) {
         let had_fault = self.fault_ends.take().is_some();
         if had_fault && let Some(disk) = &self.disk {
             let hits = disk.heal();

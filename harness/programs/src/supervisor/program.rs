@@ -20,7 +20,7 @@ use super::interference;
 use super::log::Log;
 use super::stop::Stopping;
 use crate::driver::DRIVER_EXITED;
-use crate::message::{Config, Event, Instruction};
+use crate::message::{Config, Event, FaultKind, Instruction};
 use crate::port;
 
 /// How long a program may take to exit after SIGTERM; then all its processes are killed.
@@ -43,8 +43,12 @@ enum Goal {
     Pause { until: Instant, is_reported: bool },
     /// Asked to shut down; `Down` follows.
     Stop(Stopping),
-    /// Killed, and restarted at `until`; `is_reported` is set once its end was reported.
-    Down { until: Instant, is_reported: bool },
+    /// Ended by `cause`, and restarted at `until`; `is_reported` is set once its end was reported.
+    Down {
+        cause: FaultKind,
+        until: Instant,
+        is_reported: bool,
+    },
     /// The program exited by itself or could not be started, so there is no desired state.
     Exited,
     /// Shutting down; the program has until `until` to exit by itself.
@@ -233,15 +237,14 @@ impl Supervisor {
 
         let now = Instant::now();
         let after = |millis| now + Duration::from_millis(millis);
-        if matches!(instruction, None | Some(Instruction::Heal)) {
-            self.disk.heal(now);
-            self.memory_limit = None;
-        }
-
         match (instruction, self.goal) {
             (Some(Instruction::Ready(start)), _) => self.disk.on_program_ready(start),
             (Some(Instruction::Load), _) => self.disk.load_begins(),
+            (Some(Instruction::Heal(kind)), _) => self.heal(kind, now),
             (None, goal) => {
+                self.disk.end_fault(now);
+                self.disk.cancel_power_loss();
+                self.memory_limit = None;
                 self.disk.set_moment(Some(Moment::Shutdown));
                 self.tree.signal(Signal::TERM);
                 if matches!(goal, Goal::Pause { .. }) {
@@ -251,6 +254,7 @@ impl Supervisor {
             }
             (Some(Instruction::Kill(millis)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
                 self.goal = Goal::Down {
+                    cause: FaultKind::Kill,
                     until: after(millis),
                     is_reported: false,
                 };
@@ -268,12 +272,6 @@ impl Supervisor {
                     Duration::from_millis(millis),
                     self.main_process,
                 ));
-            }
-            // Healing only moves deadlines to now; `reconcile` then acts on them.
-            (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
-                stopping.grace_ends = now;
-                stopping.downtime = Duration::ZERO;
-                self.goal = Goal::Stop(stopping);
             }
             (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.disk.inject(fault, after(millis));
@@ -295,20 +293,27 @@ impl Supervisor {
                 self.memory_limit = Some((bytes, after(millis)));
                 report(&Event::Limited);
             }
-            (Some(Instruction::Heal), Goal::Run) => {}
-            (Some(Instruction::Heal), Goal::Pause { is_reported, .. }) => {
-                self.goal = Goal::Pause {
-                    until: now,
-                    is_reported,
-                }
-            }
-            (Some(Instruction::Heal), Goal::Down { is_reported, .. }) => {
-                self.goal = Goal::Down {
-                    until: now,
-                    is_reported,
-                };
-            }
             (Some(_), Goal::Stop(_) | Goal::Down { .. } | Goal::Exited | Goal::End { .. }) => {}
+        }
+    }
+
+    /// Ends the fault of this `kind`, and the pause or downtime that it has caused.
+    fn heal(&mut self, kind: FaultKind, now: Instant) {
+        match kind {
+            FaultKind::Memory => self.memory_limit = None,
+            FaultKind::Disk => self.disk.end_fault(now),
+            FaultKind::PowerLoss => self.disk.cancel_power_loss(),
+            FaultKind::Kill | FaultKind::Pause | FaultKind::Stop => {}
+        }
+        // This only moves deadlines to now; `reconcile` then acts on them.
+        match &mut self.goal {
+            Goal::Pause { until, .. } if kind == FaultKind::Pause => *until = now,
+            Goal::Down { cause, until, .. } if kind == *cause => *until = now,
+            Goal::Stop(stopping) if kind == FaultKind::Stop => {
+                stopping.grace_ends = now;
+                stopping.downtime = Duration::ZERO;
+            }
+            _ => {}
         }
     }
 
@@ -320,6 +325,7 @@ impl Supervisor {
         self.disk.on_program_killed();
         if !matches!(self.goal, Goal::Exited | Goal::End { .. }) {
             self.goal = Goal::Down {
+                cause: FaultKind::PowerLoss,
                 until: Instant::now() + down,
                 is_reported: false,
             };
@@ -388,6 +394,7 @@ impl Supervisor {
             Goal::Stop(mut stopping) => {
                 self.goal = if stopping.try_finish(&self.tree, self.main_process, is_tree_empty, now) {
                     Goal::Down {
+                        cause: FaultKind::Stop,
                         until: now + stopping.downtime,
                         is_reported: false,
                     }
@@ -395,10 +402,15 @@ impl Supervisor {
                     Goal::Stop(stopping)
                 };
             }
-            Goal::Down { until, is_reported } if is_tree_empty => {
+            Goal::Down {
+                cause,
+                until,
+                is_reported,
+            } if is_tree_empty => {
                 if !is_reported {
                     self.report_killed();
                     self.goal = Goal::Down {
+                        cause,
                         until,
                         is_reported: true,
                     };
@@ -450,6 +462,7 @@ impl Supervisor {
             self.log.note(&format!("held {resident} bytes, of {limit}"));
             self.tree.signal(Signal::KILL);
             self.goal = Goal::Down {
+                cause: FaultKind::Memory,
                 until: now + RESTART_DELAY,
                 is_reported: false,
             };
@@ -474,6 +487,7 @@ impl Supervisor {
         // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
         if let Some(until) = self.disk.restart_at(Instant::now()) {
             self.goal = Goal::Down {
+                cause: FaultKind::Disk,
                 until,
                 is_reported: true,
             };

@@ -226,6 +226,8 @@ pub(crate) fn a_memory_limit_that_is_healed_during_a_pause_kills_nothing() {
     pause.confirm_effect().unwrap();
     limit.inject().unwrap();
     limit.clean_up().unwrap();
+    assert_eq!(programs.states()[0].phase, Phase::Paused, "the pause goes on");
+    pause.clean_up().unwrap();
 
     // The supervisor enforces a limit right after it has copied output, before it takes the instruction to stop.
     std::fs::write(folder.path().join("go"), "awake\n").unwrap();
@@ -235,6 +237,32 @@ pub(crate) fn a_memory_limit_that_is_healed_during_a_pause_kills_nothing() {
         .unwrap();
     programs.stop().unwrap();
     assert!(!log().contains("bytes, of 1"), "{}", log());
+}
+
+/// The program grows only after a pause and a kill were healed, and the limit from before them still applies.
+pub(crate) fn healing_a_fault_leaves_an_overlapping_one_in_effect() {
+    let folder = tempdir().unwrap();
+    let script = "echo $$ > ready; until [ -e go ]; do sleep 0.05; done
+        exec python3 -c \"held = b'x' * (64 << 20); import time; time.sleep(3600)\"";
+    let programs = started(script, folder.path());
+    let ready = |_: &State| Ok::<(), String>(());
+    let (store, cx) = (one("store"), Silent(|| 0, || false));
+    let injection = Injection::new("overlapping", &store, LONG, &cx);
+    let mut limit = ProgramFault::new(&programs, ProcessFault::LimitMemory(32 << 20), injection, &ready);
+    limit.set_up().unwrap();
+    limit.inject().unwrap();
+    for kind in [ProcessFault::Pause, ProcessFault::Kill] {
+        let mut other = ProgramFault::new(&programs, kind, injection, &ready);
+        other.set_up().unwrap();
+        other.inject().unwrap();
+        other.confirm_effect().unwrap();
+        other.clean_up().unwrap();
+    }
+
+    std::fs::write(folder.path().join("go"), "").unwrap();
+    let evidence = limit.confirm_effect().unwrap().evidence;
+    assert!(evidence.contains("more than 32.0 MiB"), "{evidence}");
+    programs.stop().unwrap();
 }
 
 /// A program that fails to restart after a crash is reported with its output.
