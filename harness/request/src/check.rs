@@ -628,4 +628,6 @@ impl Node<Name> {
 #[cfg(test)]
 mod list_tests;
 #[cfg(test)]
+mod status_laws;
+#[cfg(test)]
 mod tests;

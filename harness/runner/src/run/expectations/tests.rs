@@ -390,6 +390,26 @@ fn a_lasting_outage_counts_after_any_occurrence_of_the_named_fault() {
     }
 }
 
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(16))]
+
+    #[test]
+    fn a_lasting_outage_counts_by_the_name_of_its_fault_whatever_the_occurrence(
+        suffix in "(#[2-9][0-9]?)?",
+        deadline in 30_000..40_000_u64,
+    ) {
+        for name in ["first", "first-again", "second"] {
+            let mut fault = kill(&format!("{name}{suffix}"), 3_000, 0);
+            fault.aftermath.deadline = Some(deadline * MILLI);
+            fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+            let root = tempfile::tempdir().unwrap();
+            let that = "success_rate >= 99% && max(latency) < 1s";
+            let line = judged(&outage(root.path(), fault), that, "after:first", false);
+            proptest::prop_assert_eq!(line.held == Some(false), name == "first", "{}: {:?}", name, line);
+        }
+    }
+}
+
 #[test]
 fn a_fault_whose_end_is_unconfirmed_explains_later_errors() {
     let ended = kill("first", 3_000, 0);
