@@ -1,0 +1,172 @@
+//! The sentences about the faults, and how the service recovered from them.
+
+use tally_output::Exit;
+
+use super::figures::{readable_time, windows};
+use crate::run::assess::Judgement;
+
+/// A shorter time without a success, in nanoseconds, may be only the spacing of the requests.
+const NOTICEABLE_GAP: u64 = 1_000_000_000;
+
+/// How many faults there were, and what became of the requests that were due while one was in effect.
+pub(super) fn describe_faults(trials: &[Judgement]) -> Option<String> {
+    let count: usize = trials.iter().map(|trial| trial.report.faults.len()).sum();
+    let unconfirmed = trials
+        .iter()
+        .flat_map(|trial| &trial.report.faults)
+        .filter(|fault| fault.effective.is_none());
+    let all = trials.iter().flat_map(|trial| &trial.report.faults);
+    // A step is a fault that runs a command. Without `proof`, nothing shows what the command changed.
+    let steps_without_proof = all
+        .filter(|fault| fault.effective.is_some() && fault.aftermath.unproven)
+        .count();
+    let injected = match (count, unconfirmed.count()) {
+        (0, _) => return None,
+        (1, 0) if steps_without_proof > 0 => "One step ran, without proof of its effect".to_owned(),
+        (several, 0) if steps_without_proof > 0 => {
+            format!("{several} faults were injected, {steps_without_proof} without proof of effect")
+        }
+        (1, 0) => "One fault was injected".to_owned(),
+        (several, 0) => format!("{several} faults were injected"),
+        (all, unconfirmed) if all == unconfirmed + steps_without_proof => {
+            return Some("No fault had a confirmed effect.".to_owned());
+        }
+        (all, unconfirmed) => {
+            return Some(format!(
+                "Only {} of {all} faults had a confirmed effect.",
+                all - unconfirmed - steps_without_proof
+            ));
+        }
+    };
+
+    let due: u64 = windows(trials, "during")
+        .map(|window| window.counts.offered)
+        .sum();
+    let answered: u64 = windows(trials, "during")
+        .map(|window| window.counts.answered)
+        .sum();
+    let mut checked = trials
+        .iter()
+        .filter_map(|trial| trial.report.correctness.as_ref());
+    Some(match (due, answered) {
+        (0, _) => format!("{injected}."),
+        _ if answered == due && checked.any(|found| found.wrong > 0) => {
+            format!("{injected}; all {due} requests in the impact window were answered.")
+        }
+        _ if answered == due => {
+            format!("{injected}; all {due} requests in the impact window succeeded.")
+        }
+        _ => match longest_outage(trials) {
+            Some(outage) if count > 1 => format!("{injected}; after the worst, {outage}."),
+            Some(outage) => format!("{injected}; {outage}."),
+            None => format!("{injected}."),
+        },
+    })
+}
+
+/// The slowest recovery of the valid trials, as a clause. None if a fault had no recovery, or none caused an outage.
+fn longest_outage(trials: &[Judgement]) -> Option<String> {
+    let mut outages = Vec::new();
+    for trial in trials.iter().filter(|trial| trial.report.validity().is_valid()) {
+        for (fault, times) in trial.report.faults.iter().zip(&trial.report.summary.faults) {
+            if fault.effective.is_some() && !fault.had_no_outage() {
+                outages.push((times.time_to_recover?, times.answer_gap));
+            }
+        }
+    }
+    let (recovery, gap) = outages.into_iter().max()?;
+    let time = |nanos: u64| readable_time(nanos as f64);
+    // The service counts as down only for the time in which it served nothing.
+    Some(match gap {
+        // Within a tenth of each other, the two times are reported as one.
+        Some(gap) if gap >= recovery / 10 * 9 => format!("the service was down for {}", time(recovery)),
+        Some(gap) if gap >= NOTICEABLE_GAP => format!(
+            "the service was down for {}, and had fully recovered after {}",
+            time(gap),
+            time(recovery)
+        ),
+        Some(_) => format!("the service needed {} to recover", time(recovery)),
+        None => format!(
+            "the service was still down when the load ended, and recovered after {}",
+            time(recovery)
+        ),
+    })
+}
+
+/// Names the first fault without a recovery, which no verdict shows if only slowness or allowed errors remained.
+pub(super) fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String> {
+    let service_trials = trials
+        .iter()
+        .filter(|trial| !trial.report.summary.recovery.is_empty());
+    let mut faults = service_trials.flat_map(|trial| &trial.report.faults);
+    let fault = faults.find(|fault| fault.effective.is_some() && fault.recovered.is_none())?;
+    // Some whole load did recover. Keys with a dot are single steps (`LOAD.STEP`).
+    let has_any_load_recovered = fault.recovered_by_load.keys().any(|load| !load.contains('.'));
+    let name = &fault.name;
+    let who = match fault.failing_by_load.keys().next() {
+        None => return Some(format!("No request shows how the service fared after `{name}`.")),
+        Some(load) if has_any_load_recovered => format!("The load `{load}`"),
+        Some(_) => "The service".to_owned(),
+    };
+    Some(match exit {
+        Exit::Pass => {
+            format!("{who} stayed slower or less reliable after `{name}`, which the experiment allows.")
+        }
+        _ => format!("{who} was not seen to recover from `{name}`."),
+    })
+}
+
+/// States the error rate that still counted as recovered, if it was derived from errors before the first fault.
+pub(super) fn describe_error_budget(trials: &[Judgement]) -> Option<String> {
+    let budgets = trials.iter().flat_map(|trial| trial.check.error_budgets.values());
+    // Budgets are in millionths of the requests.
+    let percent = f64::from(*budgets.max()?) / 1e4;
+    Some(format!(
+        "Requests failed before the first fault too, so up to {percent:.1} % of errors counted as recovered."
+    ))
+}
+
+/// The slowest change of leader.
+pub(super) fn describe_failover(trials: &[Judgement]) -> Option<String> {
+    let valid = trials.iter().filter(|trial| trial.report.validity().is_valid());
+    let failovers = valid
+        .flat_map(|trial| &trial.report.summary.cluster)
+        .flat_map(|cluster| &cluster.failovers);
+    // A missing time means that it never happened, which ranks as slowest.
+    let slowest = failovers.max_by_key(|failover| {
+        [failover.time_to_first_write, failover.time_to_new_leader].map(|time| time.unwrap_or(u64::MAX))
+    })?;
+
+    let old = &slowest.old_leader;
+    let time = |nanos: u64| readable_time(nanos as f64);
+    let writes = slowest.time_to_first_write.map(|nanos| {
+        format!(
+            "; the first write without {old} was acknowledged after {}",
+            time(nanos)
+        )
+    });
+    Some(
+        match slowest.new_leader.as_ref().zip(slowest.time_to_new_leader) {
+            Some((new, nanos)) => format!(
+                "{new} took over from {old} after {}{}.",
+                time(nanos),
+                writes.unwrap_or_default()
+            ),
+            None => format!("No other node took over from {old} after `{}`.", slowest.fault),
+        },
+    )
+}
+
+/// Names the nodes that still shared a leader's role at the end, which a quick failover would hide.
+pub(super) fn describe_split_brain(trials: &[Judgement]) -> Option<String> {
+    let clusters = trials.iter().flat_map(|trial| &trial.report.summary.cluster);
+    let period = clusters
+        .filter(|cluster| !cluster.failovers.is_empty())
+        .flat_map(|cluster| &cluster.roles)
+        .find(|period| period.is_leader && period.until.is_none() && period.seen.holders.len() > 1)?;
+    Some(format!(
+        "At the end, {} each claimed the role `{}`.",
+        tally_reports::unit::list(&period.seen.holders),
+        period.seen.role
+    ))
+}
