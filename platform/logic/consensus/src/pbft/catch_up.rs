@@ -132,11 +132,10 @@ impl Replica {
                 continue;
             };
             let mut bodies = Vec::new();
-            // The primary wrote the PRE-PREPARE itself. One without requests (a null request or a change of members)
-            // is not resent.
+            // The primary wrote the PRE-PREPARE itself. A null request is valid only in a NEW-VIEW.
             if let Some(pre_prepare) = &entry.pre_prepare
                 && let Some(batch) = self.batches.get(pre_prepare.digest)
-                && !batch.requests.is_empty()
+                && (!batch.requests.is_empty() || batch.reconfig.is_some())
                 && member != primary(membership, self.view())
             {
                 bodies.push(Body::PrePrepare(PrePrepare {

@@ -203,6 +203,31 @@ fn an_announcement_during_a_view_change_triggers_no_prepare() {
     }
 }
 
+/// A backup that missed the PRE-PREPARE of a reconfiguration gets it in answer to its STATUS, and votes in the same view.
+#[test]
+fn a_lost_reconfiguration_is_resent() {
+    let next = with_replaced(Epoch(2), &[3]);
+    let mut replicas = replicas();
+    let known = replicas[0].membership().unwrap();
+    let mut lost = Vec::new();
+    for replica in &mut replicas[..2] {
+        replica.configure(Instant::ZERO, &next, &mut lost).unwrap();
+    }
+    replicas[0].send_pre_prepares(&known, &mut lost);
+
+    let mut sent = Vec::new();
+    replicas[1].send_status(&known, &mut sent);
+    for (from, to) in [(1_u8, 0_u8), (0, 1)] {
+        for outgoing in std::mem::take(&mut sent) {
+            if outgoing.to == NodeId::Replica(SET, to) {
+                let sender = NodeId::Replica(SET, from);
+                replicas[usize::from(to)].handle(Instant::ZERO, sender, outgoing.message, &mut sent);
+            }
+        }
+    }
+    assert!(votes(&sent) >= 3, "{sent:?}");
+}
+
 /// A member agrees to a change of members if exactly that was announced to it, if it keeps all but f of them, and if the first
 /// primary is one that stays; for any other it sends no PREPARE, although the primary signed it.
 #[test]
