@@ -30,7 +30,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
             "tally-grpc",
             "tally-process",
             "tally-local",
-            "tally-platform-cluster",
+            "tally-pods",
         ],
     ),
     (
@@ -39,7 +39,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
             "tally-grpc",
             "tally-process",
             "tally-local",
-            "tally-platform-cluster",
+            "tally-pods",
         ],
     ),
     ("kube", KUBERNETES),

@@ -65,15 +65,23 @@ fn serve_queue(args: &QueueArgs) -> Result<(), tally_sqs_server::Error> {
     })
 }
 
+#[cfg(not(feature = "pods"))]
+fn serve_pod(_: Role) -> Result<(), tally_local::ChildError> {
+    Err(tally_local::ChildError::Config(
+        "this tally cannot run as a pod: make the image from one that was built with `--features cluster`".to_owned(),
+    ))
+}
+
+#[cfg(feature = "pods")]
 fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
     let role = match role {
-        Role::Gateway => tally_platform_cluster::Role::Gateway,
-        Role::Scheduler => tally_platform_cluster::Role::Scheduler,
-        Role::Fleet => tally_platform_cluster::Role::Fleet,
-        Role::Admin => tally_platform_cluster::Role::Admin,
-        Role::Autoscaler => tally_platform_cluster::Role::Autoscaler,
-        Role::Metrics => tally_platform_cluster::Role::Metrics,
-        Role::Replica => tally_platform_cluster::Role::Replica,
+        Role::Gateway => tally_pods::Role::Gateway,
+        Role::Scheduler => tally_pods::Role::Scheduler,
+        Role::Fleet => tally_pods::Role::Fleet,
+        Role::Admin => tally_pods::Role::Admin,
+        Role::Autoscaler => tally_pods::Role::Autoscaler,
+        Role::Metrics => tally_pods::Role::Metrics,
+        Role::Replica => tally_pods::Role::Replica,
         // Of these, `run` passes only `Worker`; the others are listed to keep the match exhaustive.
         Role::Worker
         | Role::Supervisor
@@ -82,7 +90,7 @@ fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
         | Role::Agent
         | Role::Keeper
         | Role::NodeAgent
-        | Role::Driver => tally_platform_cluster::Role::Worker,
+        | Role::Driver => tally_pods::Role::Worker,
     };
-    tally_platform_cluster::serve(role)
+    tally_pods::serve(role)
 }

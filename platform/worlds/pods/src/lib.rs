@@ -12,14 +12,15 @@ mod metrics;
 mod node;
 mod ports;
 mod recording;
+mod role;
 mod selector;
 mod serving;
 
 use tally_process::Error;
 use tokio::runtime::Builder;
 
-use crate::Role;
 use config::Config;
+pub use role::Role;
 
 /// Runs one role until SIGTERM.
 ///

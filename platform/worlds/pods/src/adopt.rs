@@ -16,7 +16,7 @@ use tally_ports::{Clock, MetadataStore};
 use tally_process::{RoleContext, World};
 use tally_roles::fleet::{SETS_PREFIX, record_key};
 
-use super::config::set_of_pod;
+use crate::config::set_of_pod;
 
 /// Pause after the store failed.
 const RETRY_DELAY: Duration = Duration::from_millis(200);

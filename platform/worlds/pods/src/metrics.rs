@@ -23,9 +23,9 @@ use tally_process::{Error, RoleContext, World};
 use tally_roles::autoscaler;
 use tokio::sync::mpsc;
 
-use super::hints;
-use super::selector::Selector;
-use super::serving::bind;
+use crate::hints;
+use crate::selector::Selector;
+use crate::serving::bind;
 
 /// The root path of the external metrics API.
 const API_PATH: &str = "/apis/external.metrics.k8s.io/v1beta1";

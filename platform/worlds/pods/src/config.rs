@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use tally_model::{Layer, NodeId, PlatformConfig, SetId};
 
-use crate::Role;
+use crate::role::Role;
 
 /// Where the stores are.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use tally_process::{Error, World};
 use tally_sqs::{Credentials, Sqs, SqsConfig};
 use tally_supervisor::Poller;
 
-use super::config::StoreConfig;
-use super::recording::Recording;
+use crate::config::StoreConfig;
+use crate::recording::Recording;
 
 /// Pause before a store that is not there yet is tried again: pods start in any order.
 const RETRY_DELAY: Duration = Duration::from_millis(250);

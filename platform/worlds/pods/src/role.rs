@@ -36,7 +36,6 @@ impl Role {
         }
     }
 
-    #[cfg(feature = "roles")]
     pub(crate) const fn is_node(self) -> bool {
         matches!(self, Self::Worker | Self::Replica)
     }

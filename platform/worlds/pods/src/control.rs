@@ -18,12 +18,12 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::config::Config;
-use super::ports::{Pods, Stores};
-use super::recording::HISTORY_PREFIX;
-use super::serving::{Ready, bind, router_with_health, serve_grpc};
-use super::{adopt, hints, metrics};
-use crate::Role;
+use crate::config::Config;
+use crate::ports::{Pods, Stores};
+use crate::recording::HISTORY_PREFIX;
+use crate::role::Role;
+use crate::serving::{Ready, bind, router_with_health, serve_grpc};
+use crate::{adopt, hints, metrics};
 
 /// Capacity of the stream event channel.
 const STREAM_EVENT_CAPACITY: usize = 16_384;

@@ -7,8 +7,8 @@ use tally_process::{Error, until_terminated};
 use tally_runtime::ObservationLog;
 use tokio_util::sync::CancellationToken;
 
-use super::config::Config;
-use super::serving::{Ready, bind};
+use crate::config::Config;
+use crate::serving::{Ready, bind};
 
 /// Runs until SIGTERM.
 pub(crate) async fn run(config: Config) -> Result<(), Error> {
