@@ -91,7 +91,7 @@ pub trait Deployment: Sync {
         None
     }
 
-    /// Why its addresses may now lead elsewhere, if so. That ends the trial without a verdict. Does not block.
+    /// Why its addresses may now lead elsewhere or nowhere, if so. That ends the trial without a verdict. Does not block.
     fn lost(&self) -> Option<String> {
         None
     }

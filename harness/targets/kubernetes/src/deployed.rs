@@ -17,11 +17,12 @@ use crate::autoscaler::{Kind, min_replicas};
 use crate::change::Change;
 use crate::cluster::Cluster;
 use crate::discovery::Discovered;
+use crate::forward::PortForward;
 use crate::pods::selector;
 use crate::route::Route;
 use crate::scaler::{self, REPLY_TIMEOUT, Scaler, bounds};
 use crate::view::WorkloadState;
-use crate::{controllers, forward, keda, manifest, secrets, watch};
+use crate::{controllers, keda, manifest, secrets, watch};
 
 /// An autoscaler reconciles every 15 s; after two reconciles it has seen the current state.
 const SETTLE_TIME: Duration = Duration::from_secs(35);
@@ -119,7 +120,7 @@ impl Deployed {
             service.url = Some(self.route.url.clone());
         }
         if let Some(port) = self.route.forwarded_port {
-            let opened = forward::open(self.cluster.pods(), port, Arc::clone(&self.cluster.view));
+            let opened = self.port_forward(port, service.connection.timeout).open();
             let address = self
                 .cluster
                 .server
@@ -133,6 +134,26 @@ impl Deployed {
             });
         }
         Ok((service, self.route.url.clone()))
+    }
+
+    fn port_forward(&self, port: u16, request_timeout: Duration) -> PortForward {
+        let view = Arc::clone(&self.cluster.view);
+        let (failure, tunnel_timeout) = if self.cluster.workload.port_forward {
+            // The service keeps at least half of a request's time.
+            (Arc::clone(&self.cluster.server.lost_reason), request_timeout / 2)
+        } else {
+            // With --in-cluster, the forward carries no load, and a fault of a node is expected to break it.
+            (Arc::default(), request_timeout)
+        };
+        PortForward {
+            pods: self.cluster.pods(),
+            port,
+            ready_pods: Box::new(move || {
+                view.with(|state| state.ready().map(|pod| pod.name.clone()).collect())
+            }),
+            tunnel_timeout,
+            failure,
+        }
     }
 
     /// Changes the autoscaler if the experiment asks for it, and waits until the workload is stable, so that every trial begins

@@ -26,7 +26,7 @@ pub(crate) struct Server {
     pub(crate) version: String,
     /// The newest version of `autoscaling` with metrics: `v2`.
     pub(crate) autoscaling_version: &'static str,
-    /// Why the addresses that it reported can no longer be trusted.
+    /// Why the addresses that it reported can no longer be trusted, or why the port-forward of the load failed.
     pub(crate) lost_reason: Arc<OnceLock<String>>,
 }
 
