@@ -9,6 +9,7 @@ use tally_config::{
     DEFAULT_EXPECTATION, Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service,
     TOO_FEW_REQUESTS, amount_keys,
 };
+use tally_history::window_name;
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
@@ -79,7 +80,7 @@ impl<'a> ScalableExperiment<'a> {
         {
             expectations.push(table([
                 ("that", text(DEFAULT_EXPECTATION)),
-                ("when", text("steady")),
+                ("when", text(window_name::STEADY)),
             ]));
         }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use serde_json::json;
-use tally_history::{Analysis, Document, RunReader, RunStatus};
+use tally_history::{Analysis, Document, RunReader, RunStatus, window_name};
 use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning, WarningCode};
 use tally_runner::registry;
 
@@ -108,7 +108,7 @@ fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, St
     for reader in run.trials().map_err(|error| error.to_string())? {
         let trial = report.trials.iter().find(|trial| trial.number == reader.number());
         // The window `always` covers the whole trial.
-        if let Some(window) = trial.and_then(|trial| trial.summary.window("always")) {
+        if let Some(window) = trial.and_then(|trial| trial.summary.window(window_name::ALWAYS)) {
             let analysis = Analysis::read(&reader, registry().history.plugins(), threads)
                 .map_err(|error| error.to_string())?;
             times.push((reader.number(), analysis.distributions(&window.spans)));

@@ -12,6 +12,9 @@ use crate::arm::{Arm, ComparedRun};
 use crate::comparison::Differing;
 use crate::plugin::{Plugins, Subject};
 
+/// The name under which a run's target appears among the facts of its environment.
+pub(super) const TARGET_FACT: &str = "target";
+
 /// Settings that must be equal on all arms, by their path in `resolved.json`. The workload is compared by its fingerprint.
 const MUST_BE_EQUAL: [&str; 2] = ["phases", "faults"];
 /// Settings that say nothing about the system under test.
@@ -119,7 +122,7 @@ pub(super) fn differing_environment(arms: &[Arm]) -> Vec<Differing> {
         let mut facts = flatten(&serde_json::to_value(&run.environment).unwrap_or_default());
         // The load average differs between any two runs.
         facts.retain(|(name, _)| !name.starts_with("load_") && name != "schema_version");
-        facts.push(("target".to_owned(), run.target.clone()));
+        facts.push((TARGET_FACT.to_owned(), run.target.clone()));
         facts
     };
     let per_arm: Vec<_> = arms

@@ -2,6 +2,7 @@
 //!
 //! An arm is one of the configurations that are compared; the first arm is the baseline.
 
+use super::fairness::TARGET_FACT;
 use crate::arm::Arm;
 use crate::comparison::{ArmResult, Comparison, Pairing};
 use crate::metric::{Difference, METRICS, MetricResult, NOISE, Significance, missing_pairs};
@@ -44,7 +45,7 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
     notes.extend(too_few_trials_note(comparison));
     if comparison.pairing == Pairing::Unpaired {
         notes.push("The trials are not paired, so any change in the machine between the arms appears as a difference.".into());
-    } else if !interleaved && comparison.environment.iter().all(|fact| fact.name != "target") {
+    } else if !interleaved && comparison.environment.iter().all(|fact| fact.name != TARGET_FACT) {
         notes.push("The trials are paired by plan, but the arms were not interleaved, so any change in the machine between them appears as a difference.".into());
     }
 

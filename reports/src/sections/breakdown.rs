@@ -10,6 +10,24 @@ use crate::document::{Document, SHORT_TABLE_ROWS};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
+/// What requests are grouped by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Dimension {
+    Load,
+    Endpoint,
+    Node,
+}
+
+impl Dimension {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Load => "load",
+            Self::Endpoint => "endpoint",
+            Self::Node => "node",
+        }
+    }
+}
+
 /// Writes the latencies that the table of percentiles leaves out: minimum, mean, p90 and time to first byte.
 pub(super) fn averages(doc: &mut Document, window: &WindowSummary) {
     let latency = &window.latency;
@@ -114,21 +132,21 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, timeline: &Timel
 
     // Each section: what it groups by, the rows of its table, and the lines of its charts.
     for (dimension, groups, series) in [
-        ("load", load_rows, &loads[..]),
-        ("endpoint", endpoint_rows, &[]),
-        ("node", nodes, nodes),
+        (Dimension::Load, load_rows, &loads[..]),
+        (Dimension::Endpoint, endpoint_rows, &[]),
+        (Dimension::Node, nodes, nodes),
     ] {
         // A single load or endpoint would only repeat the totals.
-        if groups.len().max(series.len()) < 2 && dimension != "node" {
+        if groups.len().max(series.len()) < 2 && dimension != Dimension::Node {
             continue;
         }
-        doc.section(Brief, format!("by {dimension}"), |doc| {
+        doc.section(Brief, format!("by {}", dimension.name()), |doc| {
             table(doc, dimension, groups);
-            doc.chart(|| chart::latency_by_group(timeline, dimension, series));
+            doc.chart(|| chart::latency_by_group(timeline, dimension.name(), series));
             doc.chart(|| {
                 chart::errors(
                     timeline,
-                    dimension,
+                    dimension.name(),
                     series
                         .iter()
                         .map(|group| (&group.name, &group.errors_per_second))
@@ -167,8 +185,8 @@ pub(super) fn step_label(step: &Group, steps: &[Group]) -> String {
     }
 }
 
-/// Writes a row for each group. `dimension` is `load`, `endpoint` or `node`.
-pub(super) fn table(doc: &mut Document, dimension: &str, groups: &[Group]) {
+/// Writes a row for each group.
+pub(super) fn table(doc: &mut Document, dimension: Dimension, groups: &[Group]) {
     let is_page = doc.shows(Full);
     let mut sorted: Vec<&Group> = groups.iter().collect();
     // A long table is cut, so failures come first.
@@ -184,7 +202,7 @@ pub(super) fn table(doc: &mut Document, dimension: &str, groups: &[Group]) {
         let latency = &group.latency;
         // A step of a scenario is called `load.step`. Any other endpoint has only the name of its load, so its
         // request is shown.
-        let has_own_name = dimension != "endpoint" || group.name.contains('.');
+        let has_own_name = dimension != Dimension::Endpoint || group.name.contains('.');
         let name = if group.is_unnamed_step() && !group.request.is_empty() {
             if is_page {
                 Text::from(shorten(&group.request)).note(&group.name)
@@ -227,13 +245,21 @@ pub(super) fn table(doc: &mut Document, dimension: &str, groups: &[Group]) {
         row
     });
 
-    let head = [dimension, "requests", "rate", "succeeded", "p50", "p95", "p99"]
-        .into_iter()
-        .chain(is_page.then_some("received"))
-        .chain(["statuses and errors"]);
+    let head = [
+        dimension.name(),
+        "requests",
+        "rate",
+        "succeeded",
+        "p50",
+        "p95",
+        "p99",
+    ]
+    .into_iter()
+    .chain(is_page.then_some("received"))
+    .chain(["statuses and errors"]);
     doc.short_table(
         Table::new(head, rows).layout(Layout::Details),
-        &format!("{dimension}s"),
+        &format!("{}s", dimension.name()),
     );
 }
 

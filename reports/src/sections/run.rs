@@ -5,7 +5,7 @@
 
 use tally_history::{Counts, FaultRecord, Function, Metric};
 
-use super::trial::{Shown, TOPICS, Topic};
+use super::trial::{FAULTS_TOPIC, Shown, TOPICS, Topic};
 use super::{breakdown, checks, errors, evidence, faults, headline, trial};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
@@ -132,7 +132,7 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
             for shown_trial in &shown {
                 write_trial_part(doc, shown_trial, topic);
             }
-            if name == "faults" {
+            if name == FAULTS_TOPIC {
                 response_gaps_section(doc, report);
             }
         });
@@ -181,7 +181,7 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
 
     if let Some(groups) = &worst.summary.breakdown {
         doc.section(Full, format!("endpoints{heading_suffix}"), |doc| {
-            breakdown::table(doc, "endpoint", &groups.endpoints);
+            breakdown::table(doc, breakdown::Dimension::Endpoint, &groups.endpoints);
         });
     }
     doc.section(Full, format!("checks{heading_suffix}"), |doc| {

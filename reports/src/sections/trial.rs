@@ -35,13 +35,16 @@ pub(super) struct Shown<'a> {
 /// Writes the sections on one topic of a trial.
 pub(super) type Topic = fn(&mut Document, &Shown<'_>);
 
+/// The topic whose view also shows the response gaps of the whole run.
+pub(super) const FAULTS_TOPIC: &str = "faults";
+
 /// The topics of a trial, under their names in a page's navigation.
 pub(super) const TOPICS: [(&str, Topic); 7] = [
     ("cluster", nodes),
     ("latency", latency),
     ("load", load),
     ("scaling", scaling),
-    ("faults", fault_log),
+    (FAULTS_TOPIC, fault_log),
     ("correctness", correctness),
     ("resources", resources),
 ];

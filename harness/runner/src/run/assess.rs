@@ -8,7 +8,7 @@ use std::path::Path;
 
 use tally_checkers::{CheckReport, Registry};
 use tally_config::{Experiment, Plan};
-use tally_history::{Analysis, Draw, InvalidReason, Result, TrialReader, TrialValidity};
+use tally_history::{Analysis, Draw, InvalidReason, Result, TrialReader, TrialValidity, window_name};
 use tally_output::Exit;
 use tally_reports::ClaimState::{Unknown, Violated};
 use tally_reports::{Attachment, Claim, ClaimSubject, ExpectationLine, Reason, TrialReport, Warning};
@@ -99,7 +99,9 @@ pub(super) fn judge(
 
     let ended_early = interrupted || stop.is_some();
     // The window `always` is the measure phase.
-    let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
+    let latency_p99 = summary
+        .window(window_name::ALWAYS)
+        .map_or(0, |window| window.latency.p99);
     let generator = if result.was_killed {
         // The generator's own reports were lost, so the lags come from the history.
         Generator::with_lag(&analysis.lags(), &[], latency_p99, true)
@@ -276,7 +278,7 @@ impl Measured<'_> {
         }
 
         claims.extend(self.invalidity_claims());
-        if let Some(measured) = self.evaluator.summary.window("always")
+        if let Some(measured) = self.evaluator.summary.window(window_name::ALWAYS)
             && measured.counts.answered == 0
             && expectations.is_empty()
             && !self.ended_early

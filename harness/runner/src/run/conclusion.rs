@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tally_checkers::CheckReport;
 use tally_config::{Experiment, Plan};
-use tally_history::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION};
+use tally_history::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION, window_name};
 use tally_reports::{Claim, Reason, RunReport, TrialReport, Warning, WarningCode};
 use tally_secrets::gate::Content;
 
@@ -205,7 +205,9 @@ fn run_warnings(results: &Trials) -> Vec<Warning> {
         .judgements
         .iter()
         .filter(|judgement| !judgement.check.is_asynchronous);
-    warnings.extend(synchronous.find_map(|judgement| held_back(judgement.report.summary.window("steady")?)));
+    warnings.extend(
+        synchronous.find_map(|judgement| held_back(judgement.report.summary.window(window_name::STEADY)?)),
+    );
     warnings
 }
 

@@ -12,7 +12,7 @@ pub(super) use disturbance::Disturbance;
 
 use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{Analysis, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
+use tally_history::{Analysis, InvalidReason, Summary, TrialValidity, Window, WindowSummary, window_name};
 use tally_reports::{ExpectationLine, Reason};
 
 use self::decide::Case;
@@ -68,7 +68,7 @@ impl Evaluator<'_> {
     /// check.
     pub(super) fn slow_excuse(&self) -> Option<Reason> {
         let check = self.check?;
-        let measured = self.summary.window("always")?;
+        let measured = self.summary.window(window_name::ALWAYS)?;
         let slow_responses = (check.too_slow + check.overdue.count) as f64;
         let sufficient_disturbance = self.disturbances.iter().find(|disturbance| {
             slow_responses > 0.0
@@ -119,7 +119,7 @@ impl Evaluator<'_> {
 
     /// The number of requests for an expectation over `window`; correctness counters use the whole measure phase.
     fn requests_due(&self, window: &WindowSummary) -> u64 {
-        let measured = self.summary.window("always");
+        let measured = self.summary.window(window_name::ALWAYS);
         measured
             .map_or(0, |measured| measured.counts.offered)
             .max(window.counts.offered)
@@ -156,7 +156,7 @@ impl Evaluator<'_> {
 
         // The summary's window `always` covers only the measure phase, unlike `When::Always`.
         let name = match when {
-            When::Measure | When::Always => "always".to_owned(),
+            When::Measure | When::Always => window_name::ALWAYS.to_owned(),
             other => other.to_string(),
         };
         // If the first fault comes at the start of the measure phase, only the warm-up is before it.

@@ -13,7 +13,7 @@ use tally_checkers::{AuditLimit, Options};
 use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, When};
 use tally_core::FaultSpec;
-use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
+use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity, window_name};
 use tally_reports::ExpectationLine;
 
 use super::expectations::{Evaluator, measure_window};
@@ -230,7 +230,9 @@ impl<'a> Watch<'a> {
         let summary = analysis.summary(measure_window(self.plan));
 
         // While the generator is late, latencies do not stop the trial.
-        let p99_ns = summary.window("always").map_or(0, |window| window.latency.p99);
+        let p99_ns = summary
+            .window(window_name::ALWAYS)
+            .map_or(0, |window| window.latency.p99);
         let is_generator_late = !is_valid(&analysis.lags(), Duration::from_nanos(p99_ns));
         let evaluator = Evaluator {
             analysis: &analysis,

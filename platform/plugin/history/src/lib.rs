@@ -42,6 +42,9 @@ pub use tasks::LayerTimes;
 
 use tally_checkers::Registry;
 
+/// The stored target name of a run on a kind cluster.
+pub const KIND_TARGET: &str = "kind";
+
 /// Adds the platform's plug-in and checker to `registry`.
 pub fn register(registry: &mut Registry) {
     registry.add_plugin(&PlatformHistory);

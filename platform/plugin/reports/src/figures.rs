@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use tally_history::{Function, Metric, RunReader, Window, window_name};
 use tally_model::PlatformConfig;
-use tally_platform_history::{HistoryLine, LayerSample, Operation, PlatformHistory, PlatformScaling};
+use tally_platform_history::{
+    HistoryLine, KIND_TARGET, LayerSample, Operation, PlatformHistory, PlatformScaling,
+};
 use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport, Unit};
 
 use crate::metrics::{events, scaling};
@@ -128,7 +130,7 @@ fn final_pods(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
 
 /// The CPU time of the whole trial. On a kind cluster, all CPU time of the machine counts, except Tally's own.
 fn cpu_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    let nanos = if run.target == "kind" {
+    let nanos = if run.target == KIND_TARGET {
         trial.host?.other_cpu
     } else {
         let mut cumulative_times = trial.samples.iter().filter_map(LayerSample::cpu_time);

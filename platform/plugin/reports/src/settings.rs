@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use tally_model::{Layer, PlatformConfig, Protocol};
 
@@ -25,7 +26,7 @@ pub fn scaler_name(value: &Value) -> String {
 
 /// The settings that the platform's reports read.
 #[derive(Debug)]
-pub(crate) struct StoredSettings<'a> {
+pub(crate) struct StoredSettings {
     /// Whether the run tested a user's service. The platform's settings are stored even then, but have no effect.
     pub(crate) is_service: bool,
     /// The planned faults, in the order of the experiment file.
@@ -37,7 +38,30 @@ pub(crate) struct StoredSettings<'a> {
     pub(crate) replicas: Option<u64>,
     /// Indexed by [`Layer::index`].
     service_times: Vec<Option<ServiceTime>>,
-    platform: &'a Value,
+    platform: Value,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct StoredExperiment {
+    service: Option<IgnoredAny>,
+    #[serde(deserialize_with = "or_default")]
+    faults: Vec<PlannedFault>,
+    /// Kept whole, because settings that this release does not know are compared too.
+    platform: Value,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct StoredPlatform {
+    /// May be a scaler that this release no longer has; see [`scaler_name`].
+    scaler: Value,
+    #[serde(deserialize_with = "or_default")]
+    protocol: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    replicas: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    work: Vec<Option<ServiceTime>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -50,18 +74,23 @@ struct ServiceTime {
     mean: Duration,
 }
 
-impl<'a> StoredSettings<'a> {
-    pub(crate) fn decode(resolved: &'a Value) -> Self {
-        let platform = &resolved["platform"];
-        let faults = Vec::<PlannedFault>::deserialize(&resolved["faults"]).unwrap_or_default();
+/// Decodes a field, or returns its default if it is stored in a form that this release cannot read.
+fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(field: D) -> Result<T, D::Error> {
+    Ok(T::deserialize(Value::deserialize(field)?).unwrap_or_default())
+}
+
+impl StoredSettings {
+    pub(crate) fn decode(resolved: &Value) -> Self {
+        let experiment = StoredExperiment::deserialize(resolved).unwrap_or_default();
+        let platform = StoredPlatform::deserialize(&experiment.platform).unwrap_or_default();
         Self {
-            is_service: !resolved["service"].is_null(),
-            fault_names: faults.into_iter().map(|fault| fault.name).collect(),
-            scaler: scaler_name(&platform["scaler"]),
-            protocol: platform["protocol"].as_str().and_then(Protocol::from_name),
-            replicas: platform["replicas"].as_u64(),
-            service_times: Vec::<Option<ServiceTime>>::deserialize(&platform["work"]).unwrap_or_default(),
-            platform,
+            is_service: experiment.service.is_some(),
+            fault_names: experiment.faults.into_iter().map(|fault| fault.name).collect(),
+            scaler: scaler_name(&platform.scaler),
+            protocol: platform.protocol.as_deref().and_then(Protocol::from_name),
+            replicas: platform.replicas,
+            service_times: platform.work,
+            platform: experiment.platform,
         }
     }
 
@@ -72,7 +101,7 @@ impl<'a> StoredSettings<'a> {
 
     /// The whole configuration of the platform; none if this release cannot decode it.
     pub(crate) fn platform_config(&self) -> Option<PlatformConfig> {
-        PlatformConfig::deserialize(self.platform).ok()
+        PlatformConfig::deserialize(&self.platform).ok()
     }
 
     /// Whether all settings of the platform are equal, including those that this release does not know.

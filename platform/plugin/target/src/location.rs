@@ -19,7 +19,7 @@ impl Location {
         match self {
             Self::Local => "local",
             Self::Sim => "sim",
-            Self::Kind => "kind",
+            Self::Kind => tally_platform_history::KIND_TARGET,
             Self::Kube => "kube",
         }
     }

@@ -1,5 +1,6 @@
 //! The sentences about the faults, and how the service recovered from them.
 
+use tally_history::window_name;
 use tally_output::Exit;
 
 use super::figures::{readable_time, windows};
@@ -39,10 +40,10 @@ pub(super) fn describe_faults(trials: &[Judgement]) -> Option<String> {
         }
     };
 
-    let due: u64 = windows(trials, "during")
+    let due: u64 = windows(trials, window_name::DURING)
         .map(|window| window.counts.offered)
         .sum();
-    let answered: u64 = windows(trials, "during")
+    let answered: u64 = windows(trials, window_name::DURING)
         .map(|window| window.counts.answered)
         .sum();
     let mut checked = trials

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{Counts, FailureCount, Function, Group, Metric, Validity};
+use tally_history::{CheckResult, Counts, FailureCount, Function, Group, Metric, Validity, window_name};
 use tally_output::Exit;
 
 use super::figures::{readable_time, sum, windows};
@@ -59,7 +59,7 @@ pub(super) fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<Stri
 
 /// A count of requests in the measure phase, summed over all trials.
 fn measured_count(trials: &[Judgement], count: fn(&Counts) -> u64) -> u64 {
-    windows(trials, "always")
+    windows(trials, window_name::ALWAYS)
         .map(|window| count(&window.counts))
         .sum()
 }
@@ -95,7 +95,7 @@ fn describe_losses(exit: Exit, trials: &[Judgement], is_asynchronous: bool) -> S
         sum(trials, |check| check.lost.count),
         sum(trials, |check| check.wrong.count)
     );
-    let durability = results.filter(|result| result.checker == "durability");
+    let durability = results.filter(|result| result.checker == CheckResult::DURABILITY);
     if is_asynchronous {
         clause += &format!(", {} conflicting", sum(trials, |check| check.conflicting.count));
     } else if let read_back @ 1.. = durability.map(|result| result.examined).sum::<u64>() {
@@ -110,7 +110,7 @@ fn describe_losses(exit: Exit, trials: &[Judgement], is_asynchronous: bool) -> S
 /// The most frequent causes of failure, to follow a number of failures: ` (timeout: 12, status 503: 3)`.
 fn frequent_causes(trials: &[Judgement]) -> String {
     let mut counts = BTreeMap::<String, u64>::new();
-    for failure in windows(trials, "always").flat_map(|window| &window.failures) {
+    for failure in windows(trials, window_name::ALWAYS).flat_map(|window| &window.failures) {
         *counts.entry(failure.label()).or_default() += failure.count;
     }
     let mut counts: Vec<_> = counts.into_iter().collect();
@@ -177,7 +177,7 @@ fn describe_failed_group(group: &Group) -> String {
 
 /// Redirects count as successes, but the page that was meant to be measured may never have been reached.
 pub(super) fn describe_redirects(trials: &[Judgement]) -> Option<String> {
-    let count: u64 = windows(trials, "always")
+    let count: u64 = windows(trials, window_name::ALWAYS)
         .map(|window| window.counts.redirected)
         .sum();
     (count > 0).then(|| format!("{count} got a redirect, which was not followed."))
