@@ -166,3 +166,52 @@ impl ReadBackCheck {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tally_config::Format;
+    use tally_request::Check;
+
+    use super::*;
+
+    /// Binds a read-back for a load whose data file has a column called `body`.
+    fn bind(method: &str, condition: &str) -> Result<ReadBackCheck, ParseError> {
+        let text = format!(
+            "version = 1\nname = 'x'\nphases.measure = '1s'\ntarget.url = 'http://127.0.0.1:1'\n\
+             [[load]]\nname = 'a'\nrate = '1/s'\nrequest = 'PUT /{{{{ id }}}}'\n\
+             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '{method} /{{{{ id }}}}'\nthat = 'status == 200'"
+        );
+        let experiment = tally_config::parse(&text, &Format::default()).unwrap();
+        let plan = Plan::expand(&experiment, &Format::default());
+        let service = experiment.service().unwrap();
+        let mut check = service.checks[0].clone();
+        check.that = Check::parse(condition).unwrap();
+        let scope = Scope {
+            columns: vec!["body".to_owned()],
+            ..Scope::default()
+        };
+        ReadBackCheck::bind(&check, service, &plan, &scope, "127.0.0.1:1", &|_| true).map(Option::unwrap)
+    }
+
+    #[test]
+    fn a_head_read_back_is_refused_only_if_its_condition_reads_the_body() {
+        for condition in [
+            "body == id",
+            "json('$.key') == id",
+            "jsonpath('$.key') == id",
+            "regex('key=(.+)') == id",
+            "status == 200 && count('$.items') == 1",
+        ] {
+            let error = bind("HEAD", condition).expect_err(condition);
+            assert_eq!(error.message, "the response to HEAD has no body to check");
+            bind("GET", condition).expect(condition);
+        }
+        for condition in [
+            "status == 200",
+            "header('etag') == row.body",
+            "header('x-body') == 'json('",
+        ] {
+            bind("HEAD", condition).expect(condition);
+        }
+    }
+}
