@@ -145,7 +145,7 @@ impl Case<'_> {
     /// there is no such outage, or if the expectation holds in that time too.
     fn judge_lasting_outage(self) -> Option<ExpectationLine> {
         let load_end = self.plan.measure_end();
-        let fault = self.trial.analysis.faults().iter().rfind(|fault| {
+        let unrecovered = self.trial.analysis.faults().iter().filter(|fault| {
             let outage_proven_until = match &self.expectation.selection.load {
                 Some(load) => fault.aftermath.proven_by_load.get(load),
                 None => fault.aftermath.proven_by_load.values().max(),
@@ -153,10 +153,11 @@ impl Case<'_> {
             fault.aftermath.deadline.is_some_and(|deadline| {
                 deadline >= load_end && outage_proven_until.is_some_and(|until| *until > deadline)
             })
+        });
+        let fault = unrecovered.clone().rfind(|fault| match &self.expectation.when {
+            When::After(Some(name)) => is_occurrence_of(&fault.name, name),
+            _ => true,
         })?;
-        if matches!(&self.expectation.when, When::After(Some(name)) if !is_occurrence_of(&fault.name, name)) {
-            return None;
-        }
 
         // An outage may consist of slow successes, and then errors before the deadline are still excused.
         let mut results = self.trial.check?.checkers.iter();
@@ -172,8 +173,9 @@ impl Case<'_> {
             return None;
         }
 
+        // Overlapping faults share an outage, and the lasting state shows only once all of them have ended.
         let tail = Window {
-            from: fault.end()?.min(load_end),
+            from: unrecovered.filter_map(FaultRecord::end).max()?.min(load_end),
             to: load_end,
         };
         let window = &self.trial.selected_in_spans(self.expectation, vec![tail]);

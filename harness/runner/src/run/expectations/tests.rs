@@ -335,6 +335,11 @@ fn the_pods_of_a_workload_are_judged() {
 
 /// A trial whose requests fail from the first fault on, for 18 s.
 fn outage(root: &std::path::Path, fault: FaultRecord) -> TrialReader {
+    shared_outage(root, vec![fault])
+}
+
+/// The same outage, recorded for each of `faults`.
+fn shared_outage(root: &std::path::Path, faults: Vec<FaultRecord>) -> TrialReader {
     let mut trial = TrialWriter::create(root).unwrap();
     trial
         .contract(&Contract {
@@ -350,13 +355,15 @@ fn outage(root: &std::path::Path, fault: FaultRecord) -> TrialReader {
         }
         trial.request(record).unwrap();
     }
-    trial
-        .fault(&FaultRecord {
-            recovered: None,
-            failing_by_load: [("a".to_owned(), 21_000 * MILLI)].into(),
-            ..fault
-        })
-        .unwrap();
+    for fault in faults {
+        trial
+            .fault(&FaultRecord {
+                recovered: None,
+                failing_by_load: [("a".to_owned(), 21_000 * MILLI)].into(),
+                ..fault
+            })
+            .unwrap();
+    }
     let reader = TrialReader::at(trial.directory());
     trial.finish().unwrap();
     reader
@@ -406,6 +413,21 @@ proptest::proptest! {
             let that = "success_rate >= 99% && max(latency) < 1s";
             let line = judged(&outage(root.path(), fault), that, "after:first", false);
             proptest::prop_assert_eq!(line.held == Some(false), name == "first", "{}: {:?}", name, line);
+        }
+    }
+
+    #[test]
+    fn an_overlapping_fault_does_not_hide_a_lasting_outage(delay in 1..1_000_u64) {
+        for (earlier, later) in [("first", "second"), ("second", "first")] {
+            let mut faults = vec![kill(earlier, 3_000, 0), kill(later, 3_000 + delay, 0)];
+            for fault in &mut faults {
+                fault.aftermath.deadline = Some(30_000 * MILLI);
+                fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+            }
+            let root = tempfile::tempdir().unwrap();
+            let that = "success_rate >= 99% && max(latency) < 1s";
+            let line = judged(&shared_outage(root.path(), faults), that, "after:first", false);
+            proptest::prop_assert_eq!(line.held, Some(false), "{}, {}: {:?}", earlier, later, line);
         }
     }
 }
