@@ -213,7 +213,7 @@ impl<'a> ProgramFault<'a> {
         &self,
         awaited_state: &str,
         limit: Duration,
-        is_reached: fn(&View, &View) -> bool,
+        is_reached: impl Fn(&View, &View) -> bool,
     ) -> Result<Vec<View>, FaultError> {
         let begun = Instant::now();
         let mut is_healed = false;
@@ -274,13 +274,24 @@ impl<'a> ProgramFault<'a> {
         Ok(())
     }
 
+    /// Waits until the victims run, which an overlapping fault may delay until its own end.
     fn await_running_again(&self) -> Result<(), FaultError> {
-        self.await_victims(
-            "brought back",
-            self.injection.duration + EFFECT_TIMEOUT,
-            self.recovery_condition(),
-        )
-        .map(drop)
+        let limit = self.injection.duration + EFFECT_TIMEOUT;
+        loop {
+            let result = self.await_victims("brought back", limit, self.recovery_condition());
+            if result.is_ok() || !self.is_return_pending() {
+                return result.map(drop);
+            }
+        }
+    }
+
+    /// Whether no victim has crashed, and the return of one from its last pause or downtime is not overdue yet.
+    fn is_return_pending(&self) -> bool {
+        let views = self.victims.iter().map(|victim| self.programs.view(victim.index));
+        views.clone().all(|view| view.phase != Phase::Ended)
+            && views
+                .filter_map(|view| view.last_hold)
+                .any(|(_, until)| Instant::now() < until + EFFECT_TIMEOUT)
     }
 
     /// Whether the fault was planned with the program's first start, and so has already happened.
@@ -522,18 +533,17 @@ impl Fault for ProgramFault<'_> {
             return Ok(());
         }
         self.heal()?;
-        // Where `Paused` is accepted, the pause is another fault's.
         let is_undone: fn(&View, &View) -> bool = match self.action {
-            Action::Memory(_) | Action::Disk(_) => {
-                |_, now| matches!(now.phase, Phase::Running | Phase::Paused)
-            }
             // A power loss whose call never came has not ended the program.
             Action::PowerLoss(PowerLoss { trigger: Some(_), .. }) => {
-                |_, now| matches!(now.phase, Phase::Running | Phase::Paused | Phase::Ended)
+                |_, now| matches!(now.phase, Phase::Running | Phase::Ended)
             }
             _ => self.recovery_condition(),
         };
-        self.await_victims("brought back", EFFECT_TIMEOUT, is_undone)
-            .map(|_| ())
+        // A victim that another fault holds is brought back by that fault.
+        self.await_victims("brought back", EFFECT_TIMEOUT, |before, now| {
+            is_undone(before, now) || now.is_held_by_other_than(self.action.kind())
+        })
+        .map(|_| ())
     }
 }

@@ -153,6 +153,8 @@ pub(crate) enum Event {
     Paused(usize),
     /// It was resumed.
     Resumed,
+    /// A fault of this kind keeps the program paused or down for this long. Precedes the report of that state.
+    Held(FaultKind, std::time::Duration),
     /// What could not be ended; the supervisor leaves it behind.
     Left(Vec<(u32, String)>),
 }

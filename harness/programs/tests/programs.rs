@@ -75,6 +75,7 @@ fn main() {
         plain: faults::a_fault_that_is_called_off_ends_at_once,
         plain: faults::a_memory_limit_that_is_healed_during_a_pause_kills_nothing,
         plain: faults::healing_a_fault_leaves_an_overlapping_one_in_effect,
+        plain: faults::a_memory_fault_allows_for_a_longer_pause_or_kill,
         plain: faults::who_does_not_come_back_is_reported,
         plain: starts::a_crash_is_reported_with_its_last_lines,
         plain: starts::what_cannot_be_started_is_refused,

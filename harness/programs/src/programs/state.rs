@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tally_disk::Loss;
 
 use crate::crash::Crash;
-use crate::message::Event;
+use crate::message::{Event, FaultKind};
 
 /// The lifecycle phase of an instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -118,6 +118,8 @@ pub(crate) struct View {
     pub(crate) killed_at: Option<Instant>,
     pub(crate) pauses: u32,
     pub(crate) resumes: u32,
+    /// The kind of fault that last paused it or took it down, and when that is due to end.
+    pub(crate) last_hold: Option<(FaultKind, Instant)>,
     /// How many limits on its memory were set.
     pub(crate) memory_limits_set: u32,
     /// The value of `memory_limits_set` when it last exceeded a memory limit; 0 if it never has.
@@ -172,6 +174,12 @@ pub(crate) struct PowerView {
 }
 
 impl View {
+    /// Whether a fault of a kind other than `own` keeps it paused or down.
+    pub(crate) fn is_held_by_other_than(&self, own: FaultKind) -> bool {
+        matches!(self.phase, Phase::Paused | Phase::Killed)
+            && self.last_hold.is_some_and(|(kind, _)| kind != own)
+    }
+
     /// How often the driver has exited without a disk fault to explain it.
     pub(super) fn unexplained_driver_exits(&self) -> u32 {
         self.driver_exits.get(&false).map_or(0, |exits| exits.count)
@@ -208,6 +216,7 @@ impl View {
                 self.process = None;
                 self.ended = Some(how);
             }
+            Event::Held(kind, duration) => self.last_hold = Some((kind, Instant::now() + duration)),
             Event::Limited => self.memory_limits_set += 1,
             Event::Exceeded(bytes) => {
                 self.exceeded_limit_number = self.memory_limits_set;

@@ -387,6 +387,7 @@ impl Supervisor {
                         until,
                         is_reported: true,
                     };
+                    report_hold(FaultKind::Pause, until);
                     report(&Event::Paused(stopped));
                 }
             }
@@ -408,6 +409,7 @@ impl Supervisor {
                 is_reported,
             } if is_tree_empty => {
                 if !is_reported {
+                    report_hold(cause, until);
                     self.report_killed();
                     self.goal = Goal::Down {
                         cause,
@@ -491,6 +493,7 @@ impl Supervisor {
                 until,
                 is_reported: true,
             };
+            report_hold(FaultKind::Disk, until);
             report(&Event::GaveUp(text));
         } else {
             self.goal = Goal::Exited;
@@ -498,6 +501,14 @@ impl Supervisor {
         }
         true
     }
+}
+
+/// Reports which kind of fault keeps the program from running, so that overlapping faults can allow for it.
+fn report_hold(kind: FaultKind, until: Instant) {
+    report(&Event::Held(
+        kind,
+        until.saturating_duration_since(Instant::now()),
+    ));
 }
 
 /// Explains an error from executing a file.

@@ -265,6 +265,33 @@ pub(crate) fn healing_a_fault_leaves_an_overlapping_one_in_effect() {
     programs.stop().unwrap();
 }
 
+/// The other fault outlasts the five seconds that a victim has to come back.
+pub(crate) fn a_memory_fault_allows_for_a_longer_pause_or_kill() {
+    for kind in [ProcessFault::Pause, ProcessFault::Kill] {
+        let folder = tempdir().unwrap();
+        let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
+        let ready = |_: &State| Ok::<(), String>(());
+        let begun = Instant::now();
+        let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
+        let store = one("store");
+        let short = Injection::new("short", &store, SHORT, &cx);
+        let long = Injection::new("long", &store, Duration::from_secs(6), &cx);
+        let mut limit = ProgramFault::new(&programs, ProcessFault::LimitMemory(1 << 30), short, &ready);
+        let mut other = ProgramFault::new(&programs, kind, long, &ready);
+        limit.set_up().unwrap();
+        other.set_up().unwrap();
+        limit.inject().unwrap();
+        other.inject().unwrap();
+        other.confirm_effect().unwrap();
+
+        // Neither way of ending the limit may report that the victim was not brought back.
+        limit.clean_up().unwrap();
+        limit.recover().unwrap();
+        assert_eq!(programs.states()[0].phase, Phase::Running);
+        programs.stop().unwrap();
+    }
+}
+
 /// A program that fails to restart after a crash is reported with its output.
 pub(crate) fn who_does_not_come_back_is_reported() {
     let folder = tempdir().unwrap();
