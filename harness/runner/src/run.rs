@@ -24,6 +24,7 @@ mod sentence;
 mod settings;
 mod trial;
 mod unread_content;
+mod unread_refusals;
 mod verdict;
 #[cfg(test)]
 mod verdicts;
