@@ -5,6 +5,7 @@
 
 mod absence;
 mod clauses;
+mod content;
 mod evaluate;
 mod expected;
 mod parse;

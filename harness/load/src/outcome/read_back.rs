@@ -1,6 +1,7 @@
 //! What the response to a read-back shows about a write: it was kept, is gone, has changed, and so on.
 
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tally_clients::Exchange;
@@ -124,7 +125,14 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
                 .count
                 .as_ref()
                 .map(|count| count.extract_number(decoded, values));
-            combine_with_count(judge_read_back(check, decoded, values), count)
+            let verdict = judge_read_back(check, decoded, values);
+            if verdict == CheckOutcome::Passed
+                && (check.is_listing || check.may_be_search)
+                && check.that.may_hold_by_coincidence(decoded, values)
+            {
+                check.has_ambiguous_hit.store(true, Ordering::Relaxed);
+            }
+            combine_with_count(verdict, count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))
     };

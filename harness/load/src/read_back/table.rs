@@ -1,6 +1,7 @@
 //! Stores what the checks were seen to detect, so that a trial can be judged again without the service.
 
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 
 use tally_history::{Doubt, FaultRecord, REHEARSAL, RecordedKind, Rehearsal, RehearsedRequest};
 use tally_request::Values;
@@ -24,6 +25,9 @@ impl Reader<'_> {
                 add_changes(&mut table, load);
                 add_unseen_steps(&mut table, load_index, load);
                 table.doubts.extend(unread_content_doubt(load, self.faults));
+                table
+                    .doubts
+                    .extend(load.read_backs.iter().filter_map(coincidence_doubt));
             }
         }
         if has_read_backs {
@@ -82,6 +86,20 @@ fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
     }
 }
 
+/// A doubt if `check` found items in a listing by digits that other entries may have supplied. Its misses still count.
+fn coincidence_doubt(check: &ReadBackCheck) -> Option<Doubt> {
+    let reads_many_items = check.is_listing || check.observed().shares_requests;
+    (reads_many_items && check.has_ambiguous_hit.load(Ordering::Relaxed)).then(|| {
+        Doubt::new(
+            format!(
+                "the check `{}` may miss a loss: it searches the text of a listing for a number, and 1 is also found in 17",
+                check.name
+            ),
+            "write `{{ id }}` and search for `id`, or compare whole values, as in `json('$.items[*].n') contains n`",
+        )
+    })
+}
+
 /// A doubt if the trial had a disk fault and no check compares content. Such a fault can leave an item empty or torn,
 /// which a check of the status does not notice.
 fn unread_content_doubt(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doubt> {
@@ -90,7 +108,7 @@ fn unread_content_doubt(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doub
         .iter()
         .find(|fault| matches!(fault.recorded_kind(), PowerLoss | DiskFail | DiskDegraded))?;
     let detects_damage =
-        |check: &ReadBackCheck| check.reads_content || demands_absence(load, check, &Values::NONE);
+        |check: &ReadBackCheck| check.compares_content || demands_absence(load, check, &Values::NONE);
     if load.read_backs.iter().any(detects_damage) {
         return None;
     }

@@ -20,6 +20,7 @@
 //! | `GET /orders`                  | `id`           | `may_be_search`, `is_listing`                     |
 //! | `GET /orders`                  | no placeholder | `writes_may_share_item`, `is_same_for_all_writes` |
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -62,7 +63,11 @@ pub(crate) struct ReadBackCheck {
     /// Whether its request needs a value from the response to the write.
     pub(crate) needs_captured_value: bool,
     /// Whether it looks at more than the status.
-    pub(crate) reads_content: bool,
+    pub(crate) reads_beyond_status: bool,
+    /// Whether it says anything about what the item contains.
+    pub(crate) compares_content: bool,
+    /// Whether a response has passed only by digits that, in a listing, may belong to another item.
+    pub(crate) has_ambiguous_hit: AtomicBool,
     /// The headers that it reads, and that no response has had so far.
     pub(crate) unseen_headers: Mutex<Vec<String>>,
     /// What the check extracts from the response for an item that was never written, such as the 0 of `{"total": 0}`.
@@ -152,7 +157,9 @@ impl ReadBackCheck {
             is_same_for_all_writes,
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
             needs_captured_value: request_placeholders.contains(&Name::Captured),
-            reads_content: count.is_some() || check.that.asks_beyond_status(),
+            compares_content: count.is_some() || check.that.compares_content(),
+            has_ambiguous_hit: AtomicBool::new(false),
+            reads_beyond_status: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),
             writes_may_share_item: !all_placeholders.iter().any(is_unique),

@@ -4,6 +4,7 @@
 //! `unknown || true` is true; any other combination with unknown stays unknown. A false condition is also marked *gone* if
 //! the value that it asks for is absent, as opposed to wrong.
 
+mod coincidence;
 mod functions;
 mod lists;
 

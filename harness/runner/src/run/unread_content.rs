@@ -26,7 +26,7 @@ pub(super) fn warning(experiment: &Experiment, faults: &[FaultRecord]) -> Option
 
 fn reads_content_back(check: &ServiceCheck) -> bool {
     let after = check.after.as_ref();
-    after.is_some_and(|after| after.count.is_some() || check.that.asks_beyond_status())
+    after.is_some_and(|after| after.count.is_some() || check.that.compares_content())
 }
 
 #[cfg(test)]
@@ -39,6 +39,7 @@ mod tests {
         let (service, _) = SERVICE.split_once("[[check]]").unwrap();
         for (that, kind, warns) in [
             ("status == 200", "kill", true),
+            ("status == 200 && header(\"server\")", "kill", true),
             ("status == 200 && body == id", "kill", false),
         ] {
             let check = format!(

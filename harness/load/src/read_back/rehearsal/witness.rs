@@ -104,7 +104,7 @@ impl<'a> Witness<'a> {
         let observed = check.observed().clone();
         Self {
             check,
-            must_learn_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
+            must_learn_absence: check.reads_beyond_status && !check.is_listing && observed.changes.is_empty(),
             observed,
             item_view: ItemView::default(),
             unconfirmed_misses: Vec::new(),
