@@ -241,6 +241,40 @@ fn a_program_is_not_started_on_the_port_of_another() {
     assert!(other.requests().is_empty());
 }
 
+/// The port is in a file that Tally does not read. A program that needs the taken port ends the run before any write;
+/// one with a port of its own may be behind that server.
+#[test]
+fn a_running_server_gets_load_only_if_the_program_does_not_need_its_port() {
+    if !super::service::are_there(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for needs_port in [true, false] {
+        let sandbox = Sandbox::new();
+        let other = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+        let port = if needs_port { other.address.port() } else { 0 };
+        let script = format!(
+            "import signal, socket, time\ntime.sleep(1)\n\
+             server = socket.create_server(('127.0.0.1', {port}))\nsignal.pause()\n"
+        );
+        let script = sandbox.write("server.py", &script);
+        let url = format!("http://{}/f", other.address);
+        let done = load(
+            &sandbox,
+            &url,
+            &["-X", "PUT", "-d", "x", "--", "python3", &script],
+        );
+        if needs_port {
+            done.expect(6);
+        } else {
+            let out = done.expect_of_run(0).out;
+            assert!(out.contains("the load went to a server"), "{out}");
+        }
+        let was_written = other.requests().iter().any(|request| request.starts_with("PUT"));
+        assert_eq!(was_written, !needs_port);
+    }
+}
+
 /// `timeout` applies to Tally's own requests too: the readiness check, and reading back writes.
 #[test]
 fn a_slow_service_is_ready_and_read_back() {

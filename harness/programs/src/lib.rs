@@ -8,6 +8,7 @@ mod command;
 mod crash;
 mod driver;
 mod fault;
+mod listening;
 mod message;
 mod outage;
 mod port;

@@ -20,6 +20,7 @@ pub use state::{Left, NotReady, Phase, State};
 
 use crate::crash::Crash;
 use crate::driver::{DRIVER_COMMAND, DriverExits};
+use crate::listening::is_listening;
 use crate::message::{Assignment, Config, Event, Instruction};
 use crate::program::{Program, StartError};
 use crate::supervisor;
@@ -269,6 +270,15 @@ impl Programs {
     /// Whether a power loss has struck any instance.
     pub fn has_lost_power(&self) -> bool {
         self.shared.views().iter().any(|view| view.power.strikes > 0)
+    }
+
+    /// Whether a process of the program with this name is seen to listen on a TCP port.
+    pub fn is_listening(&self, name: &str) -> bool {
+        let states = self.states().into_iter().enumerate();
+        states
+            .filter(|(_, state)| state.program == name)
+            .flat_map(|(index, _)| self.tree(index))
+            .any(|process| is_listening(Path::new(&format!("/proc/{}", process.id))))
     }
 
     /// Polls every instance until it is ready. `ready` returns why an instance is not; it may block, but not forever.

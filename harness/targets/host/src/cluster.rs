@@ -181,6 +181,28 @@ impl Cluster {
         })
     }
 
+    /// Waits until the target's programs listen on some port, for when another server answers the target's probe.
+    /// A program that needs that server's port exits instead, which is the error.
+    pub(crate) fn await_own_ports(&self, client: &ServiceClient<'_>) -> Result<(), TrialError> {
+        let has_started = |state: &State| {
+            let is_unproven =
+                |node: &Node| node.spec.name == state.program && node.is_target && node.spec.ready.is_none();
+            if self.nodes.iter().any(is_unproven) && !self.programs.is_listening(&state.program) {
+                return Err("it listens on no port".to_owned());
+            }
+            Ok(())
+        };
+        let should_give_up = || client.trial.is_cancelled();
+        match self
+            .programs
+            .until_ready(client.service.ready_timeout, &has_started, &should_give_up)
+        {
+            Err(NotReady::Ended(crash)) => Err(TrialError::Setup(crash.to_string())),
+            // A program may have no port at all, such as a worker behind a queue.
+            Ok(()) | Err(NotReady::Silent { .. }) => self.require_no_crash(),
+        }
+    }
+
     fn require_no_crash(&self) -> Result<(), TrialError> {
         self.programs
             .crashed()

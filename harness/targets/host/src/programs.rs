@@ -53,10 +53,12 @@ impl ProgramsTarget<'_> {
                 scope::own_url(service, &scope).map(|url| (address::loopback_addresses(url.port), url))?
             }
         };
-        require_free_ports(service, &addresses)?;
+        require_free_ports(service)?;
+        let other_server = find_other_server(service, &addresses)?;
         let local = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Box::new(RunningPrograms {
             cluster: Cluster::new(&local.client, &local.routes, &data, faults)?,
+            other_server,
             start_failure: None,
             drops_before_load: 0,
             service: local,
@@ -68,6 +70,8 @@ impl ProgramsTarget<'_> {
 struct RunningPrograms<'a> {
     cluster: Cluster,
     service: LocalService<'a>,
+    /// The address of the URL, if a server listened there before any program was started.
+    other_server: Option<SocketAddr>,
     /// Why the service did not come up after a power loss during its start.
     start_failure: Option<String>,
     /// Packets that the switch dropped before the load began. They affect no timing.
@@ -77,6 +81,22 @@ struct RunningPrograms<'a> {
 }
 
 impl RunningPrograms<'_> {
+    /// Holds the load back while the server at the URL may still turn out to occupy the program's own port.
+    fn rule_out_port_conflict(&self) -> Result<(), TrialError> {
+        let Some(address) = self.other_server else {
+            return Ok(());
+        };
+        let client = &self.service.client;
+        let conflict = format!("another program already listens on {address}");
+        client
+            .trial
+            .status(&format!("{conflict}; waiting for the started one to open a port"));
+        self.cluster.await_own_ports(client).map_err(|error| match error {
+            TrialError::Setup(why) => TrialError::Setup(format!("{conflict}, and {why}")),
+            other => other,
+        })
+    }
+
     fn until_ready(&self) -> Result<(), NotReady> {
         let client = &self.service.client;
         let is_ready = |state: &State| self.cluster.check_ready(state, client, &self.service.routes);
@@ -98,6 +118,7 @@ impl Deployment for RunningPrograms<'_> {
                 Ok(())
             }
             started => {
+                let started = started.and_then(|()| self.rule_out_port_conflict());
                 self.drops_before_load = self.service.routes.overflows();
                 started.and_then(|()| self.service.client.on_ready())
             }
@@ -200,6 +221,12 @@ impl Deployment for RunningPrograms<'_> {
             .filter(|exits| exits.on_faulty_disk)
             .map(|exits| (exits.to_string(), remedy.to_owned()))
             .collect();
+        if let Some(address) = self.other_server {
+            warnings.push((
+                format!("the load went to a server on {address} that Tally did not start"),
+                "the started program was tested only if that server uses it; if not, end that server or use another port".to_owned(),
+            ));
+        }
         if let Some(network) = &self.service.routes.network {
             warnings.extend(switched::warnings(
                 &self.service.client.service,
@@ -216,9 +243,8 @@ impl Deployment for RunningPrograms<'_> {
     }
 }
 
-/// Refuses to start a program on a port where another one listens, which would get the load. A port that is not in the program's
-/// command is not checked: it may belong to a proxy in front of the program.
-fn require_free_ports(service: &Service, addresses: &[SocketAddr]) -> Result<(), TrialError> {
+/// Refuses to start a program on a port where another one listens, which would get the load.
+fn require_free_ports(service: &Service) -> Result<(), TrialError> {
     for node in service.programs.iter().filter(|node| !node.shares_ports()) {
         for port in node.ports.iter().filter_map(|port| port.fixed) {
             if std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
@@ -231,8 +257,17 @@ fn require_free_ports(service: &Service, addresses: &[SocketAddr]) -> Result<(),
             }
         }
     }
+    Ok(())
+}
 
-    for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
+/// The local address of the URL on which a server already listens. That may be a proxy in front of the program, unless
+/// the port is in the program's command, which is an error.
+fn find_other_server(service: &Service, addresses: &[SocketAddr]) -> Result<Option<SocketAddr>, TrialError> {
+    let taken = addresses.iter().copied().find(|address| {
+        let is_local = address.ip().is_loopback() || address.ip().is_unspecified();
+        is_local && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok()
+    });
+    if let Some(address) = taken {
         let port = address.port().to_string();
         let mut words = service
             .programs
@@ -244,11 +279,11 @@ fn require_free_ports(service: &Service, addresses: &[SocketAddr]) -> Result<(),
                 .split(|c: char| !c.is_ascii_digit())
                 .any(|number| number == port)
         });
-        if is_in_command && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
+        if is_in_command {
             return Err(TrialError::Setup(format!(
                 "another program already listens on {address}: end it, or leave `command` out to test that one"
             )));
         }
     }
-    Ok(())
+    Ok(taken)
 }
