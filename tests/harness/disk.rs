@@ -71,6 +71,52 @@ fn a_disk_that_nobody_wrote_to_proves_nothing() {
     }
 }
 
+/// The program writes a log in its folder, and reads or writes a file behind the second of two links. Confirmed or not,
+/// the outage lasts to the end of the load.
+#[test]
+fn a_power_loss_proves_nothing_about_writes_behind_a_link() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for (access, exit) in [("cat", 0), ("echo new >", 3)] {
+        let sandbox = Sandbox::new();
+        let outside = sandbox.write("outside", "old");
+        let script = format!(
+            "cd \"$1\"; sleep 0.1; echo started > log; {access} w\nexec python3 -m http.server -b 127.0.0.1 \"$2\"\n"
+        );
+        let text = r#"version = 1
+name = "x"
+phases = { measure = "3s", drain = "2s" }
+[[program]]
+name = "store"
+command = ["sh", "SCRIPT", "{{ folder }}", "{{ port }}"]
+init = [["ln", "-s", "/dev/null", "{{ folder }}/a"], ["ln", "-s", "OUTSIDE", "{{ folder }}/w"]]
+[[load]]
+name = "a"
+rate = "20/s"
+request = "GET /"
+[[fault]]
+name = "f"
+kind = "power-loss"
+program = "store"
+at = "500ms"
+for = "2500ms"
+[[expect]]
+that = "success_rate < 50%"
+"#;
+        let text = text
+            .replace("SCRIPT", &sandbox.write("store.sh", &script))
+            .replace("OUTSIDE", &outside);
+        let out = sandbox
+            .tally(&["run", &sandbox.write("x.toml", &text)])
+            .expect_of_run(exit)
+            .out;
+        assert_eq!(out.contains("./w links out of the folder"), exit == 3, "{out}");
+        assert!(out.contains("held  success_rate"), "{out}");
+    }
+}
+
 #[test]
 fn no_mount_is_left_when_the_harness_is_killed() {
     if !can_run(&["python3"]) {

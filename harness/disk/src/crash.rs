@@ -46,6 +46,8 @@ pub struct Loss {
     pub doubtful_sync: Option<String>,
     /// A symbolic link to a place outside the disk, where nothing is lost.
     pub outward_link: Option<String>,
+    /// Such a link behind which a file may have been written since the disk was mounted.
+    pub written_link: Option<String>,
 }
 
 /// What a power loss did to one file.

@@ -22,6 +22,7 @@ mod interference;
 mod journal;
 mod mount;
 mod names;
+mod outside;
 mod pattern;
 mod ranges;
 mod redo;

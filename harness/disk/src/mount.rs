@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, SessionACL};
 use rustix::io::Errno;
@@ -24,6 +24,7 @@ use crate::import::{BACKING, import};
 use crate::interference::Interference;
 use crate::journal::{self, Journal};
 use crate::names;
+use crate::outside::may_be_written;
 use crate::sites::SiteTable;
 use crate::trigger::Armed;
 use crate::volume::Volume;
@@ -43,6 +44,7 @@ pub struct Disk {
     directory: PathBuf,
     /// `directory` without symbolic links, as the kernel names the open files of a program.
     real_path: PathBuf,
+    mounted_at: SystemTime,
     /// The seccomp watch on the programs' syncs, or the reason why this host does not allow one.
     watch: io::Result<Watch>,
     session: BackgroundSession,
@@ -83,6 +85,7 @@ impl Disk {
         Ok(Self {
             directory: directory.to_owned(),
             real_path,
+            mounted_at: SystemTime::now(),
             watch,
             session,
             volume,
@@ -211,11 +214,12 @@ impl Disk {
         for (parent, name) in changed_entries {
             kernel.inval_entry(INodeNo(parent), &name)?;
         }
-        let link = self
-            .volume
-            .tree()
-            .outward_link(&[&self.directory, &self.real_path]);
-        loss.outward_link = link.map(|path| path.display().to_string());
+        let links = self.volume.tree().outward_links(&self.directory, &self.real_path);
+        loss.outward_link = links.first().map(|(path, _)| path.display().to_string());
+        loss.written_link = links
+            .iter()
+            .find(|(_, target)| may_be_written(target, &self.real_path, self.mounted_at))
+            .map(|(path, _)| path.display().to_string());
         if let Err(refusal) = &self.watch
             && loss.files + loss.names > 0
         {

@@ -248,9 +248,10 @@ impl Tree {
         chain.iter().rev().map(|inode| &inode.name).collect()
     }
 
-    /// A symbolic link that leads out of the tree, which is mounted at a directory with these `mount_paths`.
-    pub(crate) fn outward_link(&self, mount_paths: &[&Path]) -> Option<PathBuf> {
-        let leads_out_of = |link: &Inode, root: &Path| {
+    /// The path and the target of each symbolic link that leads out of the tree, which is mounted at `directory`.
+    /// `real_path` is that directory without symbolic links.
+    pub(crate) fn outward_links(&self, directory: &Path, real_path: &Path) -> Vec<(PathBuf, PathBuf)> {
+        let resolve = |link: &Inode, root: &Path| {
             let mut resolved = root.join(self.path(link.parent));
             for component in link.target.components() {
                 if component == Component::ParentDir {
@@ -259,13 +260,18 @@ impl Tree {
                     resolved.push(component);
                 }
             }
-            !resolved.starts_with(root)
+            resolved
         };
-        let link = self.inodes.values().find(|inode| {
+        let links = self.inodes.values().filter(|inode| {
             let is_link = inode.attributes.kind == FileType::Symlink && inode.attributes.nlink > 0;
-            is_link && mount_paths.iter().all(|root| leads_out_of(inode, root))
-        })?;
-        Some(self.path(link.attributes.ino))
+            is_link
+                && [directory, real_path]
+                    .into_iter()
+                    .all(|root| !resolve(inode, root).starts_with(root))
+        });
+        links
+            .map(|link| (self.path(link.attributes.ino), resolve(link, real_path)))
+            .collect()
     }
 
     pub(crate) fn link(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {

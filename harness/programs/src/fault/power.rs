@@ -81,6 +81,7 @@ impl ProgramFault<'_> {
         // In this crash state all cached writes survive, as after a plain kill.
         let is_only_kill = power.state.data == DataState::Cached;
         let mut evidence = Vec::new();
+        let mut doubt = None;
         for (victim, now) in self.victims.iter_mut().zip(views) {
             let gone = Self::prove_gone(victim, &now)?;
             let Victim {
@@ -95,18 +96,9 @@ impl ProgramFault<'_> {
             let loss = (**reported)
                 .as_ref()
                 .map_err(|error| format!("the disk of `{label}` was not rolled back: {error}"))?;
-            let was_disk_unused = loss.written + loss.names == 0 && loss.struck.is_none();
-            if !is_only_kill && was_disk_unused {
-                return Err(FaultError(format!(
-                    "`{label}` had written nothing to its folder, so this was only a kill"
-                )));
-            }
-            if let Some(path) = &loss.doubtful_sync {
-                return Err(FaultError(format!(
-                    "`{label}` may have synced only a part of ./{}, and Tally cannot see the range of an msync here: \
-                     it needs seccomp notifications, and CAP_SYS_PTRACE for a program of another user",
-                    sanitize(path)
-                )));
+            doubt = reason_to_doubt(label, loss).filter(|_| !is_only_kill);
+            if doubt.is_some() {
+                break;
             }
 
             // No processes are on record for a loss during startup or recovery.
@@ -126,8 +118,37 @@ impl ProgramFault<'_> {
             before.power.losses.push(reported.clone());
             tree.clear();
         }
-        Ok(evidence.join("; "))
+        let Some(doubt) = doubt else {
+            return Ok(evidence.join("; "));
+        };
+        // The kill did happen, so it lasts as planned. Returning now would restart the victims at once.
+        Err(FaultError(match self.await_running_again() {
+            Ok(()) => doubt,
+            Err(FaultError(why)) => format!("{doubt}; {why}"),
+        }))
     }
+}
+
+/// Why this loss may have spared data of the instance `label` that a real one would take.
+fn reason_to_doubt(label: &str, loss: &Loss) -> Option<String> {
+    if let Some(path) = &loss.written_link {
+        return Some(format!(
+            "./{} links out of the folder of `{label}`, to files that it may have written and that cannot lose power: \
+             keep its data in the folder, and name other places without a link",
+            sanitize(path)
+        ));
+    }
+    if loss.written + loss.names == 0 && loss.struck.is_none() {
+        return Some(format!(
+            "`{label}` had written nothing to its folder, so this was only a kill"
+        ));
+    }
+    let path = loss.doubtful_sync.as_ref()?;
+    Some(format!(
+        "`{label}` may have synced only a part of ./{}, and Tally cannot see the range of an msync here: \
+         it needs seccomp notifications, and CAP_SYS_PTRACE for a program of another user",
+        sanitize(path)
+    ))
 }
 
 /// Records the disk calls before the power loss of the instance `label`, and the damage to its files.
