@@ -93,7 +93,8 @@ impl<'a> Value<'a> {
             Self::Flag(flag) => flag.to_string().into(),
             Self::Number(number) => number.to_string().into(),
             Self::Code(code) => code.name().into(),
-            Self::Time(seconds) => format!("{:.1}ms", seconds * 1e3).into(),
+            // Exact to the nanosecond, so that a duration never looks equal to a limit that it exceeds.
+            Self::Time(seconds) => format!("{}ms", (seconds * 1e9).round() / 1e6).into(),
             Self::Text(text) | Self::Cell(text) => Cow::Borrowed(text),
             Self::Json(json) => json.compact().into(),
             Self::Several(all) => {
@@ -190,6 +191,18 @@ impl<'a> Value<'a> {
             Self::Missing => "nothing".into(),
             Self::Text(_) | Self::Cell(_) => format!("'{short}'"),
             _ => short,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Value;
+
+    #[test]
+    fn a_duration_is_shown_without_rounding() {
+        for (seconds, text) in [(1e-6, "0.001ms"), (0.300_04, "300.04ms"), (0.3, "300ms")] {
+            assert_eq!(Value::Time(seconds).text(), text);
         }
     }
 }
