@@ -35,12 +35,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ),
     (
         "tonic-health",
-        &[
-            "tally-grpc",
-            "tally-process",
-            "tally-local",
-            "tally-pods",
-        ],
+        &["tally-grpc", "tally-process", "tally-local", "tally-pods"],
     ),
     ("kube", KUBERNETES),
     ("k8s-openapi", KUBERNETES),

@@ -68,7 +68,8 @@ fn serve_queue(args: &QueueArgs) -> Result<(), tally_sqs_server::Error> {
 #[cfg(not(feature = "pods"))]
 fn serve_pod(_: Role) -> Result<(), tally_local::ChildError> {
     Err(tally_local::ChildError::Config(
-        "this tally cannot run as a pod: make the image from one that was built with `--features cluster`".to_owned(),
+        "this tally cannot run as a pod: make the image from one that was built with `--features cluster`"
+            .to_owned(),
     ))
 }
 

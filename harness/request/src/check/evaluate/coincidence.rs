@@ -33,7 +33,7 @@ impl<'a> Context<'a, '_, '_> {
             Node::And(left, right) => self.identification(left).max(self.identification(right)),
             Node::Or(left, right) => [&**left, &**right]
                 .into_iter()
-                .filter(|side| matches!(self.find_failure(*side), Ok(None)))
+                .filter(|side| matches!(self.find_failure(side), Ok(None)))
                 .map(|side| self.identification(side))
                 .max()
                 .unwrap_or(Identification::Absent),
