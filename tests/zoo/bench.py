@@ -276,9 +276,10 @@ def efficiency_row(name: str, ours: Callable[[], float], theirs: Callable[[], fl
     """Runs two tools in turn, and prints and returns the ratio of their medians. Only valid trials count."""
     pairs = [(theirs(), ours()) for _ in range(rounds)]
     valid = [(other, mine) for other, mine in pairs if mine]
-    if not valid:
-        sys.exit(f"error: {name}: no trial was valid")
     name += f" ({len(valid)} of {rounds} trials valid)"
+    if not valid:
+        row(name, "", "", median_and_range(other for other, _ in pairs))
+        return 0
     peer, own = zip(*valid, strict=True)
     row(name, ratio_and_range(own, peer), median_and_range(own), median_and_range(peer))
     return median(own) / median(peer)
