@@ -108,18 +108,50 @@ pub async fn call_with_timeout<T>(
     call: String,
     work: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Error> {
-    match tokio::time::timeout(CALL_TIMEOUT, work).await {
+    call_within(CALL_TIMEOUT, call, work).await
+}
+
+/// Runs a call that deletes a collection. The API server deletes its objects one by one, and responds after the last.
+///
+/// # Errors
+/// If the call fails or times out.
+pub async fn delete_collection_with_timeout<T>(
+    call: String,
+    work: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, Error> {
+    /// The default of the API server's own `--request-timeout`.
+    const TIMEOUT: Duration = Duration::from_mins(1);
+    call_within(TIMEOUT, call, work).await
+}
+
+async fn call_within<T>(
+    timeout: Duration,
+    call: String,
+    work: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, Error> {
+    match tokio::time::timeout(timeout, work).await {
         Ok(response) => response.map_err(|error| Error::call(call, &error)),
-        Err(_) => Err(Error::Late {
-            call,
-            after: CALL_TIMEOUT,
-        }),
+        Err(_) => Err(Error::Late { call, after: timeout }),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn deleting_a_collection_may_take_longer_than_other_calls() {
+        let slow = || async {
+            tokio::time::sleep(CALL_TIMEOUT * 3).await;
+            Ok(())
+        };
+        assert!(call_with_timeout("get".into(), slow()).await.is_err());
+        assert!(
+            delete_collection_with_timeout("delete".into(), slow())
+                .await
+                .is_ok()
+        );
+    }
 
     /// An object exists only if the server says so: a conflict about a quota has the same status.
     #[test]

@@ -11,6 +11,6 @@ mod watch;
 
 pub use connect::{Access, connect, connect_without_retries};
 pub use discover::{NodeInfo, autoscaling_version, nodes, server_version};
-pub use error::{Error, call_with_timeout};
+pub use error::{Error, call_with_timeout, delete_collection_with_timeout};
 pub use job::{jobs, run_job};
 pub use watch::{Change, Mapped, Objects, RELIST, watch_named, watch_objects};

@@ -172,7 +172,7 @@ impl ApiClient {
             let parameters = DeleteParams::default().grace_period(0);
             let selector = ListParams::default().labels(labels);
             let request = api.delete_collection(&parameters, &selector);
-            call_with_timeout(format!("delete pods of {namespace}"), request)
+            tally_kubernetes::delete_collection_with_timeout(format!("delete pods of {namespace}"), request)
                 .await
                 .map(|_| ())
         })
@@ -284,7 +284,7 @@ impl ApiClient {
             let parameters = DeleteParams::background();
             let selector = ListParams::default().labels(labels);
             let request = api.delete_collection(&parameters, &selector);
-            call_with_timeout(format!("delete jobs of {namespace}"), request)
+            tally_kubernetes::delete_collection_with_timeout(format!("delete jobs of {namespace}"), request)
                 .await
                 .map(|_| ())
         })

@@ -327,7 +327,7 @@ impl Autoscalers {
             let selector = ListParams::default().labels(&format!("{PART_OF}={PLATFORM}"));
             let parameters = DeleteParams::default();
             let request = self.api.delete_collection(&parameters, &selector);
-            call_with_timeout("delete the autoscalers".into(), request)
+            tally_kubernetes::delete_collection_with_timeout("delete the autoscalers".into(), request)
                 .await
                 .map(|_| ())
         })
