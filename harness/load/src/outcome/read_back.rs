@@ -1,7 +1,6 @@
 //! What the response to a read-back shows about a write: it was kept, is gone, has changed, and so on.
 
 use std::sync::PoisonError;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tally_clients::Exchange;
@@ -125,14 +124,7 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
                 .count
                 .as_ref()
                 .map(|count| count.extract_number(decoded, values));
-            let verdict = judge_read_back(check, decoded, values);
-            if verdict == CheckOutcome::Passed
-                && (check.is_listing || check.may_be_search)
-                && check.that.may_hold_by_coincidence(decoded, values)
-            {
-                check.has_ambiguous_hit.store(true, Ordering::Relaxed);
-            }
-            combine_with_count(verdict, count)
+            combine_with_count(judge_read_back(check, decoded, values), count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))
     };
@@ -149,12 +141,17 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
 /// Evaluates the condition of a read-back. A missing header counts against the write only if the service has been seen
 /// to send that header.
 fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
+    let outcome = if check.reads_many_items() {
+        check.that.judge_listing(view, values)
+    } else {
+        check.that.judge(view, values)
+    };
     let mut unseen_headers = check
         .unseen_headers
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     unseen_headers.retain(|name| view.header(name).is_none());
-    match (check.that.judge(view, values), unseen_headers.first()) {
+    match (outcome, unseen_headers.first()) {
         (CheckOutcome::Gone(_) | CheckOutcome::Failed(_), Some(name))
             if !check.that.fails_regardless(&unseen_headers, view, values) =>
         {

@@ -45,7 +45,7 @@ impl Reader<'_> {
 
 /// The number of entries in a reply, or a number that grows with it. 0 unless the check reads a listing.
 pub(super) fn entry_count(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exchange) -> usize {
-    if !check.is_listing && !check.observed().shares_requests {
+    if !check.reads_many_items() {
         return 0;
     }
     let counted = decoded(check, exchange, |view| {

@@ -1,7 +1,6 @@
 //! Stores what the checks were seen to detect, so that a trial can be judged again without the service.
 
 use std::sync::PoisonError;
-use std::sync::atomic::Ordering;
 
 use tally_history::{Doubt, FaultRecord, REHEARSAL, RecordedKind, Rehearsal, RehearsedRequest};
 use tally_request::Values;
@@ -25,9 +24,6 @@ impl Reader<'_> {
                 add_changes(&mut table, load);
                 add_unseen_steps(&mut table, load_index, load);
                 table.doubts.extend(unread_content_doubt(load, self.faults));
-                table
-                    .doubts
-                    .extend(load.read_backs.iter().filter_map(coincidence_doubt));
             }
         }
         if has_read_backs {
@@ -84,20 +80,6 @@ fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
             "make the check compare what that step changes, or remove its `effect`; if the check does, the service ignored the step",
         ));
     }
-}
-
-/// A doubt if `check` found items in a listing by digits that other entries may have supplied. Its misses still count.
-fn coincidence_doubt(check: &ReadBackCheck) -> Option<Doubt> {
-    let reads_many_items = check.is_listing || check.observed().shares_requests;
-    (reads_many_items && check.has_ambiguous_hit.load(Ordering::Relaxed)).then(|| {
-        Doubt::new(
-            format!(
-                "the check `{}` may miss a loss: it searches the text of a listing for a number, and 1 is also found in 17",
-                check.name
-            ),
-            "write `{{ id }}` and search for `id`, or compare whole values, as in `json('$.items[*].n') contains n`",
-        )
-    })
 }
 
 /// A doubt if the trial had a disk fault and no check compares content. Such a fault can leave an item empty or torn,

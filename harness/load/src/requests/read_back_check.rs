@@ -20,7 +20,6 @@
 //! | `GET /orders`                  | `id`           | `may_be_search`, `is_listing`                     |
 //! | `GET /orders`                  | no placeholder | `writes_may_share_item`, `is_same_for_all_writes` |
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -66,8 +65,6 @@ pub(crate) struct ReadBackCheck {
     pub(crate) reads_beyond_status: bool,
     /// Whether it says anything about what the item contains.
     pub(crate) compares_content: bool,
-    /// Whether a response has passed only by digits that, in a listing, may belong to another item.
-    pub(crate) has_ambiguous_hit: AtomicBool,
     /// The headers that it reads, and that no response has had so far.
     pub(crate) unseen_headers: Mutex<Vec<String>>,
     /// What the check extracts from the response for an item that was never written, such as the 0 of `{"total": 0}`.
@@ -80,6 +77,11 @@ impl ReadBackCheck {
     /// Locks the record of what this check has been seen to detect.
     pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether its responses are known to list many items. The caller must not hold the lock of [`Self::observed`].
+    pub(crate) fn reads_many_items(&self) -> bool {
+        self.is_listing || self.observed().shares_requests
     }
 
     /// Whether its item may exist before the load does anything, as `/orders/{{ n }}` may. `n` is unique only within
@@ -158,7 +160,6 @@ impl ReadBackCheck {
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
             needs_captured_value: request_placeholders.contains(&Name::Captured),
             compares_content: count.is_some() || check.that.compares_content(),
-            has_ambiguous_hit: AtomicBool::new(false),
             reads_beyond_status: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),

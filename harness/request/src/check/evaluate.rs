@@ -23,7 +23,11 @@ use crate::response::{ResponseView, Unreadable};
 use crate::scope::{Bound, Values};
 
 pub(super) fn judge(root: &Node<Bound>, response: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
-    let context = Context::new(response, values);
+    judge_in(root, &Context::new(response, values))
+}
+
+fn judge_in<'a>(root: &'a Node<Bound>, context: &Context<'a, '_, '_>) -> CheckOutcome {
+    let response = context.response;
     let is_gone = |why: &Failure| why.gone || response.status().is_gone();
     match context.find_failure(root) {
         Ok(None) => CheckOutcome::Passed,
@@ -34,7 +38,7 @@ pub(super) fn judge(root: &Node<Bound>, response: &ResponseView<'_>, values: &Va
             // A 404 page and an empty body are how services say that something does not exist.
             let lenient = Context {
                 not_json_is_missing: response.status().is_gone() || response.size() == 0,
-                ..context
+                ..*context
             };
             match lenient.find_failure(root) {
                 Ok(Some(why)) if is_gone(&why) && response.size() == 0 => CheckOutcome::Gone(why.text),
@@ -152,6 +156,8 @@ struct Context<'a, 'b, 'c> {
     values: &'a Values<'c>,
     /// Whether paths find nothing in a body that is not JSON, instead of being unknown.
     not_json_is_missing: bool,
+    /// Whether the response lists many items, so that a text search may match another item than that of the request.
+    is_listing: bool,
 }
 
 impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
@@ -160,6 +166,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             response,
             values,
             not_json_is_missing: false,
+            is_listing: false,
         }
     }
 
@@ -293,6 +300,9 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             Operator::Contains => left_value.contains(&right_value)?,
         };
         if holds {
+            if operator == Operator::Contains {
+                self.require_unambiguous_match(&left_value, right, &right_value)?;
+            }
             return Ok(None);
         }
 

@@ -1,68 +1,50 @@
-//! Recognizes a condition that may hold by coincidence in a response that lists many items.
+//! Recognizes a text search that may match by coincidence in a response that lists many items.
 //!
-//! `body contains n` finds 1 in `17`, and also in `"page": 1`, so it does not show that item 1 is listed.
+//! `body contains n` finds 1 in `17`, and also in `"page": 1`. Such a match shows neither that item 1 was kept nor that
+//! it outlived its deletion, so it is *unknown*. A search without a match does show that the item is not listed.
 
-use super::Context;
+use super::{Context, judge_in};
 use crate::check::value::Value;
-use crate::check::{BoundCheck, Function, Node, Operator};
-use crate::path::Form;
-use crate::response::ResponseView;
+use crate::check::{BoundCheck, CheckOutcome, Node};
+use crate::response::{ResponseView, Unreadable};
 use crate::scope::{Bound, Values};
 
 /// A number with this many digits is taken not to occur by chance.
 const DISTINCTIVE_DIGITS: usize = 10;
 
-/// How well a condition that holds identifies the item of its request, from the worst to the best.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Identification {
-    Absent,
-    Ambiguous,
-    Exact,
-}
-
 impl BoundCheck {
-    /// For a response that passes: whether the request's item was recognized only by digits that may belong to something else.
-    pub fn may_hold_by_coincidence(&self, view: &ResponseView<'_>, values: &Values<'_>) -> bool {
-        Context::new(view, values).identification(&self.root) == Identification::Ambiguous
+    /// Like [`Self::judge`], for a response that lists many items. The outcome is undecided if it depends on digits that may
+    /// belong to something other than the request's item.
+    pub fn judge_listing(&self, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
+        let context = Context {
+            is_listing: true,
+            ..Context::new(view, values)
+        };
+        judge_in(&self.root, &context)
     }
 }
 
-impl<'a> Context<'a, '_, '_> {
-    fn identification(&self, node: &'a Node<Bound>) -> Identification {
-        match node {
-            Node::And(left, right) => self.identification(left).max(self.identification(right)),
-            Node::Or(left, right) => [&**left, &**right]
-                .into_iter()
-                .filter(|side| matches!(self.find_failure(side), Ok(None)))
-                .map(|side| self.identification(side))
-                .max()
-                .unwrap_or(Identification::Absent),
-            Node::Compare {
-                left,
-                operator: Operator::Contains,
-                right,
-            } if varies_by_request(right) && self.is_ambiguous_search(left, right) => {
-                Identification::Ambiguous
-            }
-            Node::Compare {
-                operator: Operator::Contains | Operator::Equal,
-                ..
-            } if varies_by_request(node) => Identification::Exact,
-            _ => Identification::Absent,
+impl Context<'_, '_, '_> {
+    /// Given that `searched` contains `wanted`, fails if that may be a coincidence.
+    pub(super) fn require_unambiguous_match(
+        &self,
+        searched: &Value<'_>,
+        wanted_node: &Node<Bound>,
+        wanted: &Value<'_>,
+    ) -> Result<(), Unreadable> {
+        // Arrays and objects are searched for whole values.
+        let is_text_search = !matches!(searched, Value::Json(_));
+        if self.is_listing
+            && is_text_search
+            && varies_by_request(wanted_node)
+            && is_ambiguous_part(&searched.text(), &wanted.text())
+        {
+            return Err(Unreadable::Undecided(format!(
+                "{} may be in the text of the listing by chance, as 1 is in 17; search for `id`, or compare whole values, as in `json('$.items[*].n') contains n`",
+                wanted.shown()
+            )));
         }
-    }
-
-    fn is_ambiguous_search(&self, searched: &'a Node<Bound>, wanted: &'a Node<Bound>) -> bool {
-        // Lists, arrays and objects are searched for whole values.
-        let is_list = matches!(searched, Node::Json(path) if path.form() != Form::Singular)
-            || matches!(searched, Node::Apply(Function::All, _));
-        if is_list {
-            return false;
-        }
-        match (self.value(searched), self.value(wanted)) {
-            (Ok(Value::Json(_)) | Err(_), _) | (_, Err(_)) => false,
-            (Ok(text), Ok(part)) => is_ambiguous_part(&text.text(), &part.text()),
-        }
+        Ok(())
     }
 }
 
@@ -86,13 +68,15 @@ fn is_ambiguous_part(text: &str, part: &str) -> bool {
 mod tests {
     use std::time::Duration;
 
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
-    use crate::check::{Check, CheckOutcome};
+    use crate::check::Check;
     use crate::scope::Scope;
 
-    /// Whether `condition` passes for item `n` in a listing of the items from `first` to 29, and whether that is trusted.
-    fn read(condition: &str, first: u64, n: u64) -> (bool, bool) {
-        let numbers: Vec<u64> = (first..30).collect();
+    /// Whether `condition` holds for item `n` in a listing of `numbers`; none if that is undecided.
+    fn holds(condition: &str, numbers: &[u64], n: u64) -> Option<bool> {
         let ids: Vec<String> = numbers.iter().map(|number| format!("note-{number}")).collect();
         let body = format!(r#"{{"page": 1, "numbers": {numbers:?}, "ids": {ids:?}}}"#);
         let headers: &crate::Headers<'_> = &|_| None;
@@ -104,33 +88,74 @@ mod tests {
             ..Values::NONE
         };
         let check = Check::parse(condition).unwrap().bind(&Scope::default()).unwrap();
-        let passes = check.judge(&view, &values) == CheckOutcome::Passed;
-        (passes, passes && !check.may_hold_by_coincidence(&view, &values))
+        match check.judge_listing(&view, &values) {
+            CheckOutcome::Undecided(_) => None,
+            outcome => Some(outcome == CheckOutcome::Passed),
+        }
+    }
+
+    /// Conditions that all mean "the item is listed".
+    fn presence_conditions() -> impl Strategy<Value = String> {
+        let searches = prop::sample::select(vec![
+            "body contains n",
+            "body contains id",
+            "status == 200 && body contains n",
+            "json('$.numbers') contains n",
+            "json('$.ids[*]') contains id",
+        ]);
+        searches.prop_map(str::to_owned).prop_recursive(2, 4, 2, |inner| {
+            (inner.clone(), inner, 0..3_u8).prop_map(|(left, right, form)| match form {
+                0 => format!("({left}) && ({right})"),
+                1 => format!("({left}) || ({right})"),
+                _ => format!("!(!({left}) || !({right}))"),
+            })
+        })
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(17), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_correct_store_is_never_accused_and_a_lossy_one_never_passes(
+            presence in presence_conditions(),
+            others in prop::collection::vec(0..130_u64, 0..20),
+            n in 0..13_u64,
+        ) {
+            let absence = format!("!({presence})");
+            let without_item: Vec<u64> = others.into_iter().filter(|other| *other != n).collect();
+            let with_item: Vec<u64> = without_item.iter().copied().chain([n]).collect();
+            // A store that loses a write lacks the item, and one that loses a deletion still has it.
+            for (condition, correct, lossy) in [
+                (&presence, &with_item, &without_item),
+                (&absence, &without_item, &with_item),
+            ] {
+                prop_assert_ne!(holds(condition, correct, n), Some(false), "{}", condition);
+                prop_assert_ne!(holds(condition, lossy, n), Some(true), "{}", condition);
+            }
+        }
     }
 
     #[test]
-    fn a_lost_item_is_never_trusted_and_a_kept_one_never_fails() {
-        for (condition, is_exact) in [
-            ("body contains n", false),
-            ("status == 200 && body contains n", false),
-            ("body contains n || json('$.page') == id", false),
-            ("body contains id", true),
-            ("body contains n && body contains id", true),
-            ("json('$.numbers') contains n", true),
-            ("json('$.numbers[*]') contains n", true),
+    fn only_an_outcome_that_depends_on_an_ambiguous_match_is_undecided() {
+        let numbers = [17, 2_000_000_000];
+        for (condition, n, expected) in [
+            ("body contains n", 1, None),
+            ("body contains n", 17, None),
+            ("body contains n", 3, Some(false)),
+            ("body contains n", 2_000_000_000, Some(true)),
+            ("body contains id", 1, None),
+            ("body contains id", 17, Some(true)),
+            ("body contains '17'", 1, Some(true)),
+            ("body contains n && status == 201", 17, Some(false)),
+            ("body contains n || body contains id", 17, Some(true)),
+            ("json('$.numbers') contains n", 1, Some(false)),
+            ("json('$.numbers') contains n", 17, Some(true)),
+            ("json('$.numbers[*]') contains n", 17, Some(true)),
         ] {
-            // With `first` at 0, nothing is lost.
-            for first in 0..30 {
-                for n in 0..30 {
-                    let (passes, is_trusted) = read(condition, first, n);
-                    assert!(passes || n < first, "{condition}: {n} from {first}");
-                    assert_eq!(
-                        is_trusted,
-                        is_exact && n >= first,
-                        "{condition}: {n} from {first}"
-                    );
-                }
-            }
+            assert_eq!(holds(condition, &numbers, n), expected, "{condition}: {n}");
+            let negated = format!("!({condition})");
+            let opposite = expected.map(|is_true| !is_true);
+            assert_eq!(holds(&negated, &numbers, n), opposite, "{negated}: {n}");
         }
     }
 }
