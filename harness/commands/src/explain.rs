@@ -118,6 +118,7 @@ fn glossary_entry(what: &str) -> Option<Meaning> {
         name,
         place: String::new(),
         help,
+        is_key: false,
         values: &[],
         aliases: Vec::new(),
     })
@@ -133,6 +134,7 @@ fn verdict_meaning(exit: Exit) -> Meaning {
         name: exit.name(),
         place: format!("exit code {}", exit.code()),
         help: exit.meaning(),
+        is_key: false,
         values: &[],
         aliases: Vec::new(),
     }

@@ -20,6 +20,8 @@ pub struct Meaning {
     pub place: String,
     /// The explanation; its first sentence says the most.
     pub help: &'static str,
+    /// True for a key of the file, false for values, metrics and codes.
+    pub is_key: bool,
     /// The allowed values, for a key that takes one of several names.
     pub values: &'static [Word],
     /// Other accepted spellings of the name.
@@ -106,7 +108,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     all.into_iter()
         .filter(|meaning| {
             // A key may be asked for with its table in front.
-            let table = if meaning.is_key() {
+            let table = if meaning.is_key {
                 meaning.place.strip_suffix(meaning.name)
             } else {
                 None
@@ -127,14 +129,10 @@ impl Meaning {
             name,
             place: place.to_owned(),
             help,
+            is_key: false,
             values: &[],
             aliases: Vec::new(),
         }
-    }
-
-    /// True for a key of the file, false for what is written as a value, for metrics and codes.
-    pub fn is_key(&self) -> bool {
-        self.topic.starts_with(KEY_TOPIC_PREFIX)
     }
 
     /// The first sentence of the explanation, for lists.
@@ -143,9 +141,6 @@ impl Meaning {
         &self.help[..end]
     }
 }
-
-/// How topics of keys begin.
-const KEY_TOPIC_PREFIX: &str = "Keys of ";
 
 fn all_meanings(format: &Format) -> Vec<Meaning> {
     let mut values = Vec::new();
@@ -217,10 +212,11 @@ fn collect_meanings(
             }
         }));
         keys.push(Meaning {
+            is_key: true,
             values: key.kind.words(),
             aliases: key.aliases(),
             ..Meaning::of(
-                &format!("{KEY_TOPIC_PREFIX}{}", section.title),
+                &format!("Keys of {}", section.title),
                 &place,
                 (key.name, key.help),
             )
@@ -251,7 +247,7 @@ mod tests {
         let mut seen = std::collections::BTreeSet::new();
         for key in all_meanings(&Format::default())
             .into_iter()
-            .filter(Meaning::is_key)
+            .filter(|meaning| meaning.is_key)
         {
             assert!(seen.insert((key.topic, key.place.clone())), "{}", key.place);
         }

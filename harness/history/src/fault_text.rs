@@ -7,6 +7,9 @@ use crate::record::{Effect, FaultRecord};
 /// The evidence in `recovered` if clients saw no outage.
 const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
 
+/// Begins a target that names only the connecting side of a link.
+const CALLER_PREFIX: &str = "from ";
+
 /// The connections between two programs that a network fault hit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordedLink<'a> {
@@ -37,6 +40,11 @@ impl FaultRecord {
         Self::names_in(&self.target)
     }
 
+    /// Its targets without those such as `from a`, which name the other end of a link and not a victim.
+    pub fn targets_except_callers(&self) -> impl Iterator<Item = &str> {
+        self.targets().filter(|target| !target.starts_with(CALLER_PREFIX))
+    }
+
     /// The role that it was aimed at, or the programs among which its victims were chosen.
     pub fn candidates(&self) -> impl Iterator<Item = &str> {
         Self::names_in(&self.role)
@@ -50,7 +58,7 @@ impl FaultRecord {
     /// Decodes `from CALLER`, `to CALLEE` or `CALLEE from CALLER`. The side that is left out is `role`.
     fn decode_link<'a>(&'a self, target: &'a str) -> Option<RecordedLink<'a>> {
         let role = self.role.as_str();
-        if let Some(caller) = target.strip_prefix("from ") {
+        if let Some(caller) = target.strip_prefix(CALLER_PREFIX) {
             return Some(RecordedLink {
                 caller: Some(caller),
                 callee: role,

@@ -296,6 +296,10 @@ pub fn other_names(metrics: &[Metric]) -> impl Iterator<Item = (&'static str, &'
 static PLUGIN_METRICS: Mutex<Vec<Metric>> = Mutex::new(Vec::new());
 
 impl Metric {
+    /// The name under which a plug-in offers the checkers' count of responses that match no request. Metrics are identified and
+    /// stored by name.
+    pub const UNEXPECTED_NAME: &str = "unexpected";
+
     /// The harness's metrics and those of plug-ins, in the order of the manual. From now on all of them can be deserialized.
     pub fn all(from_plugins: &[Self]) -> Vec<Self> {
         let mut registered = PLUGIN_METRICS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -350,6 +354,11 @@ impl Metric {
     /// True for the counters of the checkers, which cover the whole trial, whatever the window.
     pub fn is_safety(self) -> bool {
         matches!(self.source(), Source::Checked)
+    }
+
+    /// True for the count of responses that match no recorded request.
+    pub fn counts_unexpected_responses(self) -> bool {
+        self.name() == Self::UNEXPECTED_NAME
     }
 
     /// True for request counts, which are meaningless if no request was due.

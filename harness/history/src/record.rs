@@ -135,6 +135,10 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// The label of a service's peak [`Self::primary_rss`]. Stored results identify that entry only by this text, so it must
+    /// not change.
+    pub const LARGEST_PROGRAM_LABEL: &str = "largest program";
+
     /// Resident bytes of a service's largest program, or of a platform's control plane.
     pub const fn primary_rss(&self) -> u64 {
         self.rss[0]

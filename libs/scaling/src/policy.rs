@@ -38,6 +38,9 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Follows the reason in `why` of a held decision. Stored events have the reason only in that text, so it must not change.
+    pub const HOLD_MARKER: &str = ": holding";
+
     /// A decision from usable input.
     pub(crate) fn new(wanted: u32, why: String) -> Self {
         Self {
@@ -61,7 +64,7 @@ impl Decision {
         Self {
             wanted,
             held: true,
-            why: format!("{reason}: holding {wanted}"),
+            why: format!("{reason}{} {wanted}", Self::HOLD_MARKER),
         }
     }
 }

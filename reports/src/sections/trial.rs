@@ -1,6 +1,6 @@
 //! The sections on one trial.
 
-use tally_history::{InvalidReason, Second, WindowSummary, window_name};
+use tally_history::{InvalidReason, Sample, Second, WindowSummary, window_name};
 
 use super::{breakdown, checks, cluster, evidence, faults, workload};
 use crate::chart::{self, Timeline};
@@ -192,7 +192,7 @@ fn resources(doc: &mut Document, &Shown { trial, system, .. }: &Shown<'_>) {
 
 /// Whether this is the entry that the table of programs makes redundant. Stored results identify it only by its label.
 fn is_largest_program(memory: &Memory) -> bool {
-    memory.label == "largest program"
+    memory.label == Sample::LARGEST_PROGRAM_LABEL
 }
 
 /// One row per trial.

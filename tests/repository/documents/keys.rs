@@ -135,7 +135,7 @@ fn page_of(name: &Meaning, model_keys: &[&str]) -> String {
         None if name.place.is_empty() => return "docs/reference/error-codes.md".to_owned(),
         None => return "docs/reference/experiment-file.md".to_owned(),
         Some(_) if model_keys.iter().any(|key| is_within(name, key)) => "model",
-        Some(_) if name.place == "fault.role" && !name.is_key() => "platform",
+        Some(_) if name.place == "fault.role" && !name.is_key => "platform",
         Some(_) if name.place == "load.pattern" && name.name == "ramp" => "alternatives",
         Some((page, _)) => page,
     };
@@ -144,14 +144,14 @@ fn page_of(name: &Meaning, model_keys: &[&str]) -> String {
 
 /// The position of a key among the common ones of its table.
 fn rank(name: &Meaning) -> Option<usize> {
-    let (table, key) = name.place.rsplit_once('.').filter(|_| name.is_key())?;
+    let (table, key) = name.place.rsplit_once('.').filter(|_| name.is_key)?;
     let (_, common) = COMMON.iter().find(|(known, _)| *known == table)?;
     common.split(' ').position(|known| known == key)
 }
 
 fn row(name: &Meaning, schema: &Value) -> String {
     let help = name.help.replace('|', "\\|");
-    if !name.is_key() {
+    if !name.is_key {
         return format!("| `{}` | {help} |\n", name.name);
     }
     let path: Vec<&str> = name.place.split('.').collect();
@@ -172,7 +172,7 @@ fn sections(names: &[&Meaning], schema: &Value) -> String {
     for topic in names.chunk_by(|a, b| a.topic == b.topic) {
         let (mut new, known): (Vec<&Meaning>, Vec<&Meaning>) =
             topic.iter().partition(|name| listed.insert(row(name, schema)));
-        let head = match (topic[0].is_key(), new.is_empty()) {
+        let head = match (topic[0].is_key, new.is_empty()) {
             (true, _) => "| key | type | meaning |\n|---|---|---|",
             (false, false) => "| name | meaning |\n|---|---|",
             (false, true) => continue,
@@ -196,7 +196,7 @@ fn sections(names: &[&Meaning], schema: &Value) -> String {
 fn every_name_of_experiments_is_on_its_page() {
     let schema = tally_config::schema(tally_platform_config::format());
     let mut names = tally_config::vocabulary(tally_platform_config::format());
-    names.sort_by_key(|name| !name.is_key());
+    names.sort_by_key(|name| !name.is_key);
     let model_keys = model_keys(&names);
     let mut pages = BTreeMap::<String, Vec<&Meaning>>::new();
     for name in &names {

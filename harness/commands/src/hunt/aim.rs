@@ -112,7 +112,7 @@ impl Aim<'_> {
 
         let (at, wait) = match site.during {
             Moment::Startup => (0, (2 * self.recovery_time()).min(self.ready_timeout / 2)),
-            Moment::Load if fault.text_of("during") == Some("load") => {
+            Moment::Load if fault.is_restricted_to(Moment::Load) => {
                 self.window_under_load(&fault, progress, round, after)?
             }
             Moment::Load | Moment::Recovery | Moment::Shutdown => {
@@ -142,7 +142,7 @@ impl Aim<'_> {
             let latest_crash = if fault.is_at_startup() { 0 } else { at + wait };
             latest_end = latest_crash + 2 * fault.length;
         }
-        if fault.text_of("during") == Some("load") {
+        if fault.is_restricted_to(Moment::Load) {
             fault.keys.remove("during");
         }
 

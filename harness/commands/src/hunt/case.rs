@@ -6,6 +6,7 @@
 use std::fmt;
 
 use tally_config::{Experiment, Plan, parse_duration};
+use tally_core::Moment;
 use tally_history::FaultRecord;
 use toml::{Table, Value};
 
@@ -89,9 +90,14 @@ impl Occurrence {
         self.at + self.successor_within().unwrap_or(0) + self.length
     }
 
+    /// Whether its key `during` names `moment`. False if the key is absent.
+    pub(super) fn is_restricted_to(&self, moment: Moment) -> bool {
+        self.text_of("during") == Some(moment.name())
+    }
+
     /// Whether it strikes before the load, and so cannot be moved or repeated.
     pub(super) fn is_at_startup(&self) -> bool {
-        self.text_of("during") == Some("startup")
+        self.is_restricted_to(Moment::Startup)
     }
 
     /// Renames the occurrence after its origin and `number`, as in `kill-3`.

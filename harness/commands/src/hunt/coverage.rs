@@ -138,8 +138,7 @@ impl Coverage {
                 add_count(&mut self.successors, kind, 1);
             }
 
-            // A target such as `from a` names the other end of a link, and not a victim.
-            for victim in record.targets().filter(|part| !part.starts_with("from ")) {
+            for victim in record.targets_except_callers() {
                 add_count(&mut self.victims, victim, 1);
             }
 

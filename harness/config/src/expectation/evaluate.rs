@@ -69,7 +69,11 @@ impl Comparison {
         let left_text = self.left.show(left, unit);
         let right_text = self.right.show(right, unit);
         let shown = if held == Some(false) {
-            self.describe_failure(left_text, right_text)
+            let has_one_constant =
+                matches!(self.left, Term::Constant { .. }) != matches!(self.right, Term::Constant { .. });
+            let printed = |value: f64| unit.format_value(value);
+            let prints_as_limit = has_one_constant && left.map(printed) == right.map(printed);
+            self.describe_failure(left_text, right_text, prints_as_limit)
         } else {
             self.describe_values(left_text, right_text)
         };
@@ -85,8 +89,8 @@ impl Comparison {
         }
     }
 
-    /// The measured value and the limit it missed.
-    fn describe_failure(&self, left: String, right: String) -> String {
+    /// The measured value and the limit it missed. `prints_as_limit` is true if both are rounded to the same number.
+    fn describe_failure(&self, left: String, right: String, prints_as_limit: bool) -> String {
         use Comparator::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
         let is_limit_first = matches!(self.left, Term::Constant { .. });
         let (measured, limit) = if is_limit_first {
@@ -94,10 +98,9 @@ impl Comparison {
         } else {
             (left, right)
         };
-        // "2 s, allowed 2 s" would look like a pass, so this case spells out that the limit is strict.
-        let prints_as_limit = measured.ends_with(&format!("= {limit}"));
         // With the limit first, the comparator is mirrored: `2s > x` means `x < 2s`.
         let word = match (self.comparator, is_limit_first) {
+            // "2 s, allowed 2 s" would look like a pass, so this case spells out that the limit is strict.
             (Less, false) | (Greater, true) if prints_as_limit => "allowed less than",
             (Greater, false) | (Less, true) => "wanted more than",
             (Less | AtMost, false) | (Greater | AtLeast, true) => "allowed",

@@ -238,7 +238,7 @@ impl Evaluator<'_> {
         let is_untested_zero =
             count == 0 && (self.requests_due(window) == 0 || self.check?.doubt_about(base_metric).is_some());
         // An incomplete record lacks some requests, so their responses would look unexpected.
-        let lacks_requests = base_metric.name() == "unexpected"
+        let lacks_requests = base_metric.counts_unexpected_responses()
             && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
         if is_untested_zero || lacks_requests {
             return None;

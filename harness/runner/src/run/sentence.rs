@@ -62,7 +62,12 @@ fn why_not_passed(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Op
         ClaimState::Violated(Reason::Unsafe) => format!("Safety was violated: {violations}."),
         ClaimState::Violated(Reason::Broken) => format!("The checkers found violations: {violations}."),
         ClaimState::Violated(Reason::StayedDown) => {
-            with_full_stop(&claim.text.replacen("the service", "The service", 1))
+            // The clause begins with `the service` or with a name in backticks, whose case is kept.
+            let mut text = with_full_stop(&claim.text);
+            if let Some(first) = text.get_mut(..1) {
+                first.make_ascii_uppercase();
+            }
+            text
         }
         ClaimState::Violated(Reason::Exited) => "A program exited unexpectedly.".to_owned(),
         ClaimState::Violated(Reason::Missed) => {

@@ -16,7 +16,7 @@ impl HoldReason {
     /// The part of an explanation that gives the reason. An explanation of another form is the reason as a whole.
     pub fn text_in(explanation: &str) -> &str {
         explanation
-            .split_once(": holding")
+            .split_once(tally_scaling::Decision::HOLD_MARKER)
             .map_or(explanation, |(reason, _)| reason)
     }
 

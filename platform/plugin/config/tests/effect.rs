@@ -146,7 +146,7 @@ fn every_key_changes_the_experiment() {
 
     let keys = vocabulary(format())
         .into_iter()
-        .filter(|meaning| meaning.is_key())
+        .filter(|meaning| meaning.is_key)
         .map(|meaning| meaning.place);
     // These tables are read by the code that reads `program.setup`.
     let actions = ["target.roles.", "target.setup.", "fault.do.", "fault.proof."];

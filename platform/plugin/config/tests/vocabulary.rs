@@ -28,7 +28,7 @@ fn every_name_is_explained() {
             "a link for programmers: {meaning:?}"
         );
         assert!(meanings(meaning.name, format()).contains(&meaning), "{meaning:?}");
-        if meaning.is_key() {
+        if meaning.is_key {
             assert!(
                 meanings(&meaning.place, format()).contains(&meaning),
                 "{meaning:?}"

@@ -48,7 +48,7 @@ use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Tr
 use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
-use self::audit::{requires_certificates, verifier};
+use self::audit::{MISSING_CERTIFICATE, requires_certificates, verifier};
 use self::entry::{Entry, LaterRead};
 use self::sample::Sample;
 use self::stray::Strays;
@@ -107,7 +107,7 @@ impl Audit {
             .to_owned(),
             severity: Safety::Unsafe,
             // Missing certificates alone prove nothing: after a crash, their file may end earlier than the history.
-            is_proven: self.flaws.keys().any(|name| name != "missing"),
+            is_proven: self.flaws.keys().any(|name| name != MISSING_CERTIFICATE),
             findings: self.flaws,
         });
     }

@@ -6,7 +6,7 @@ use tally_history::{Form, Metric, MetricDef, Source, Subject};
 /// Defines a constant for each metric. A row has the fields of `MetricDef`: name, the metric that it is listed after, when its
 /// value is known, source, other names, help text.
 macro_rules! metrics {
-    ($($id:ident = $name:literal, after $after:literal, $known:expr, $source:expr, $other_names:expr, $help:literal;)+) => {
+    ($($id:ident = $name:expr, after $after:literal, $known:expr, $source:expr, $other_names:expr, $help:literal;)+) => {
         /// All of them.
         pub const ALL: &[Metric] = &[$($id),+];
         $(#[doc = $help] pub const $id: Metric = Metric::Plugin(&MetricDef {
@@ -31,7 +31,7 @@ metrics! {
         "Tasks waiting for a worker in all layers together, sampled every 200 ms.";
     SET_SECONDS = "set_seconds", after "queue_depth", AtTheEnd, Source::Plugin(Form::Counter), &[],
         "The number of serving or starting worker sets, integrated over time: the cost of scaling. In `pod_seconds`, each warm spare and each member of a set counts as a pod, also where it is a local process. `scale_flaps` is summed over all layers.";
-    UNEXPECTED = "unexpected", after "wrong", AtTheEnd, Source::Checked, &[],
+    UNEXPECTED = Metric::UNEXPECTED_NAME, after "wrong", AtTheEnd, Source::Checked, &[],
         "Answers to requests that were rejected or never sent. Must be 0.";
     VIEW_CHANGES = "view_changes", after "recovered", AtTheEnd, Source::Counted(|window| window.extra.get("view_changes")), &[],
         "How often replica sets changed their view because a primary was dead, silent or slow. The first view of an epoch does not count.";

@@ -3,8 +3,11 @@
 //!
 //! A topic appears in up to three places: a finding (`Title: ...`) and a table row in the report's opening, and its own
 //! `## Title` section.
+//!
+//! Released reports store these only as Markdown, and only this file takes it apart. It matches Markdown syntax, and titles and
+//! labels that it shares with the writer.
 
-use tally_platform_reports::{Evaluation, Venue};
+use tally_platform_reports::{Evaluation, EvaluationSection, Venue};
 
 use super::TOPICS;
 
@@ -35,8 +38,8 @@ fn is_row_of(line: &str, title: &str) -> bool {
 /// Whether a paragraph of the opening states the result of a topic.
 fn is_finding_of(paragraph: &str, title: &str) -> bool {
     paragraph
-        .strip_prefix(title)
-        .is_some_and(|rest| rest.starts_with(": "))
+        .strip_prefix(EvaluationSection::finding_label(title).as_str())
+        .is_some_and(|rest| rest.starts_with(' '))
 }
 
 /// `new`, with the sections, findings and summary rows of the topics that only `earlier` has. Each of those keeps the line that names

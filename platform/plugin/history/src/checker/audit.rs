@@ -16,6 +16,9 @@ use crate::oracle::Oracle;
 use crate::record::{CertificateLine, TrialKeys};
 use crate::reference::{Reference, ReferenceTask, trace};
 
+/// The finding that a certificate is absent. Stored audits have their findings by name, so it must not change.
+pub(super) const MISSING_CERTIFICATE: &str = "missing";
+
 /// What one thread found.
 #[derive(Debug, Default)]
 pub(super) struct AuditResult {
@@ -192,7 +195,7 @@ impl Auditor<'_> {
         let Some(text) = &task.certificate else {
             self.found.uncertified += 1;
             if self.requires_certificates {
-                self.report_flaw("missing", &format!("task {index} has no certificate"));
+                self.report_flaw(MISSING_CERTIFICATE, &format!("task {index} has no certificate"));
             }
             return;
         };
@@ -322,7 +325,7 @@ pub(super) fn report_missing_tasks(entries: &[Entry], answers: &[u64], audited: 
             let detail = || "a value without tasks and certificates".into();
             audited
                 .flaws
-                .entry("missing")
+                .entry(MISSING_CERTIFICATE)
                 .or_default()
                 .note_id(entry.n, entry.id(), detail);
         }

@@ -76,6 +76,11 @@ pub struct EvaluationSection {
 }
 
 impl EvaluationSection {
+    /// Begins the finding of the section with this title. Stored Markdown reports are merged by it, so it must not change.
+    pub fn finding_label(title: &str) -> String {
+        format!("{title}:")
+    }
+
     /// Its rows in the summary, which the section does not repeat.
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
         let mut rows = self.rows(
@@ -124,7 +129,7 @@ impl EvaluationSection {
                 metric.show_median(BASELINE_ARM)
             )
         };
-        let mut sentences = vec![format!("{}:", self.title)];
+        let mut sentences = vec![Self::finding_label(self.title)];
         if let Some(recovery) = self.recoveries.first() {
             sentences.extend(recovery.finding(self.situation, self.baseline));
         } else if let Some(metric) = self
