@@ -58,7 +58,7 @@ macro_rules! scalers {
 }
 
 scalers!(
-    /// As many sets as leave each at most `threshold` tasks, with those that are starting; one less when fewer would do for a while.
+    /// Keeps at most `threshold` tasks per set, counting sets that are starting. Removes one set when fewer have sufficed for a while.
     Threshold = "threshold",
     /// The report's literal rule: every enqueue that sees the depth above the threshold adds a set, up to the bound.
     ThresholdReport = "threshold-report",
@@ -66,11 +66,11 @@ scalers!(
     Hpa = "hpa",
     /// The model on CPU at 80 % of the request every 15 s: the default for a Deployment.
     HpaCpu80 = "hpa-cpu80",
-    /// The model on CPU at 50 % every 15 s, with a window of 0 s for the way up and 60 s for the way down.
+    /// The model on CPU at 50 % every 15 s, with stabilization windows of 0 s for scaling up and 60 s for scaling down.
     HpaCpu50 = "hpa-cpu50",
     /// The model on the depth of the layer every second, with windows of 0 s and 60 s: the strong baseline.
     Hpa1s = "hpa-1s",
-    /// KEDA: its activation from and to nothing, around the model of the HorizontalPodAutoscaler.
+    /// KEDA: scaling from and to zero, around the model of the HorizontalPodAutoscaler.
     Keda = "keda",
     /// Knative's pod autoscaler (KPA): average concurrency over a stable window, and a short one for panic.
     Kpa = "kpa",
@@ -78,9 +78,9 @@ scalers!(
     Kalman = "kalman",
     /// One filter over a processor-sharing model, the baseline in the form of DC2.
     Dc2Ps = "dc2-ps",
-    /// The fixed number of sets that the plan needs at most: a bound, it knows the plan.
+    /// A reference bound: the fixed number of sets that the plan needs at its peak.
     StaticOptimum = "static-optimum",
-    /// Knows when every task will come, still pays for starting sets: a bound.
+    /// A reference bound: knows every arrival in advance, but still waits for sets to start.
     Clairvoyant = "clairvoyant",
 );
 

@@ -23,28 +23,28 @@ pub const UNKNOWN_FUNCTION: &str = "F0418";
 pub fn code_help(code: &str) -> Option<&'static str> {
     Some(match code {
         SYNTAX => {
-            "The text is not an expression. There are numbers such as `3` or `0.25`, the operations + - * /, unary minus and parentheses."
+            "The text is not an expression. Expressions consist of numbers such as `3` or `0.25`, the operations + - * /, unary minus and parentheses."
         }
         TOO_LARGE => {
-            "The expression has more text or more operations than the platform takes: 64 KiB, 8,192 nodes. Split it into several."
+            "The expression has more text or more operations than the platform accepts: 64 KiB, 8,192 nodes. Split it into several."
         }
         ZERO_DIVISOR => {
-            "A divisor is 0 whatever happens. The platform takes such an expression and answers `error:div_by_zero`, an answer like any other."
+            "A divisor is always 0. The platform accepts such an expression and returns `error:div_by_zero`, an answer like any other."
         }
         TOO_DEEP => {
             "More than 256 parentheses and unary minuses are open at once. Write `a+b+c` where `(a+(b+c))` is not needed."
         }
         CHARACTER => {
-            "A character that no expression has. It is named by its code point, because many look like another: U+2212 looks like '-', U+00D7 like 'x'."
+            "A character is not allowed in expressions. It is named by its code point, because many look alike: U+2212 looks like '-', U+00D7 like 'x'."
         }
         NUMBER => {
-            "A way to write numbers that is known and not taken: exponents, other bases, separators of thousands, infinities. Write the number out."
+            "A number has an unsupported notation: exponents, other bases, thousands separators, infinities. Write the number out."
         }
         OVERFLOW => {
             "A numerator or denominator has more than 4,096 bits. Arithmetic is exact, so numbers are bounded instead of rounded."
         }
         REPORT_FORM => {
-            "The report's form is `\"string\": (expression)`, one pair. The bare expression is taken as well."
+            "The report's form is `\"string\": (expression)`, one pair. The bare expression is also accepted."
         }
         UNKNOWN_FUNCTION => {
             "The expression calls a function that is not deployed. `tally functions` lists them, and `tally deploy` adds one."

@@ -13,13 +13,13 @@ use crate::{Job, Layer, Operation, Scaling};
 named!(
     /// How a replica set agrees.
     Protocol {
-        /// Full PBFT: 3f+1 replicas put every request in order, certify its outcome, and replace a failed leader by a view change.
+        /// Full PBFT: 3f+1 replicas order every request, certify its outcome, and replace a failed leader by a view change.
         Pbft = "pbft",
-        /// The report's way: a leader collects the signed votes of the replicas, and 2f+1 of them make a certificate.
+        /// The original report's design: a leader collects the signed votes of the replicas, and 2f+1 of them make a certificate.
         Collect = "collect",
-        /// 2f+1 replicas compute independently, and f+1 equal answers certify the outcome; nothing is put in order.
+        /// 2f+1 replicas compute independently, and f+1 equal answers certify the outcome; requests are not ordered.
         Vote = "vote",
-        /// As `vote`, without a worker: the scheduler asks all replicas at once, so a failed one needs no failover.
+        /// As `vote`, without a worker: the scheduler sends each task to all replicas at once, so a failed one needs no failover.
         Direct = "direct",
         /// No replicas: one worker computes, and nobody certifies it.
         None = "none",
@@ -104,7 +104,7 @@ named!(
     Dispatch {
         /// A task is sent when its operands are known.
         Event = "event",
-        /// The report's way: look for ready tasks on a period, and stop for ten seconds while a fault is known.
+        /// The original report's design: poll for ready tasks, and pause for ten seconds while a fault is known.
         Report = "report",
         /// Nothing is split: one worker computes a whole expression, without replicas. A baseline.
         Whole = "whole",
@@ -136,7 +136,7 @@ named!(
 named!(
     /// The distribution of a service time.
     WorkDistribution {
-        /// Exponential, as of events that come independently: often short, sometimes long.
+        /// Exponential, like the time between independent events: often short, sometimes long.
         Exponential = "exponential",
         /// Always the mean.
         Fixed = "fixed",
@@ -148,7 +148,7 @@ named!(
 named!(
     /// What happens when the replica that leads a set is gone.
     LeaderChange {
-        /// `pbft`: the replicas go over to the next view and its primary by themselves.
+        /// `pbft`: the replicas move to the next view and its primary by themselves.
         ViewChange = "view-change",
         /// `collect`: the replica is replaced, and another one, drawn at random, leads (the report's section 4.5).
         Election = "election",

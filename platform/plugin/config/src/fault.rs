@@ -64,7 +64,7 @@ const OPERATIONS: Kind = Kind::Choice {
 };
 const PARTS: Kind = Kind::choice(&[
     ("gateway", "Accepts requests and returns their answers."),
-    ("scheduler", "Splits expressions and hands out tasks."),
+    ("scheduler", "Splits expressions and dispatches tasks."),
     ("fleet", "Starts and replaces sets of workers and replicas."),
     ("admin", "Checks the health of all members, and reports faults."),
     ("autoscaler", "Decides how many sets each operation has."),
