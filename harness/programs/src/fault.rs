@@ -19,6 +19,7 @@ use tally_history::{Aftermath, Effect};
 use crate::message::{FaultKind, Instruction};
 use crate::outage::Outage;
 use crate::programs::{NotReady, Phase, Programs, State, View};
+use crate::reservation::Reservation;
 use tally_supervisor::Process;
 
 /// How long an effect may take to be seen.
@@ -249,8 +250,30 @@ impl<'a> ProgramFault<'a> {
         }
     }
 
+    /// Fails if another fault of this kind acts on one of the victims.
+    fn reserve_victims(&self) -> Result<(), FaultError> {
+        let Injection {
+            name,
+            planned,
+            duration,
+            ..
+        } = self.injection;
+        let wanted = self.victims.iter().map(|victim| Reservation {
+            fault: name.to_owned(),
+            kind: self.action.kind(),
+            planned: planned..planned + duration.as_nanos() as u64,
+            victim: victim.label.clone(),
+            starts: victim.before.starts,
+        });
+        self.programs
+            .reservations
+            .reserve(wanted.collect())
+            .map_err(FaultError)
+    }
+
     /// Tells the supervisors of the victims to inject the fault.
     fn instruct(&mut self) -> Result<(), FaultError> {
+        self.reserve_victims()?;
         let Injection { duration, seed, .. } = self.injection;
         let millis = duration.as_millis() as u64;
         self.is_active = true;
@@ -529,6 +552,7 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
+        self.programs.reservations.release(self.injection.name);
         if !self.is_active {
             return Ok(());
         }

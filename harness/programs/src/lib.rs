@@ -14,6 +14,7 @@ mod outage;
 mod port;
 mod program;
 mod programs;
+mod reservation;
 mod sandbox;
 mod sites;
 mod supervisor;

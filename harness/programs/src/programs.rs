@@ -23,6 +23,7 @@ use crate::driver::{DRIVER_COMMAND, DriverExits};
 use crate::listening::is_listening;
 use crate::message::{Assignment, Config, Event, Instruction};
 use crate::program::{Program, StartError};
+use crate::reservation::Reservations;
 use crate::supervisor;
 pub(crate) use state::{ShutdownView, View};
 
@@ -36,6 +37,7 @@ const MAX_DRIVER_EXITS: u32 = 5;
 pub struct Programs {
     instances: Vec<Instance>,
     shared: Arc<Shared>,
+    pub(crate) reservations: Reservations,
 }
 
 #[derive(Debug)]

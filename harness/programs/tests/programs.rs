@@ -76,6 +76,7 @@ fn main() {
         plain: faults::a_memory_limit_that_is_healed_during_a_pause_kills_nothing,
         plain: faults::healing_a_fault_leaves_an_overlapping_one_in_effect,
         plain: faults::a_memory_fault_allows_for_a_longer_pause_or_kill,
+        plain: faults::a_second_fault_of_one_kind_is_refused_on_the_same_victim,
         plain: faults::who_does_not_come_back_is_reported,
         plain: starts::a_crash_is_reported_with_its_last_lines,
         plain: starts::what_cannot_be_started_is_refused,

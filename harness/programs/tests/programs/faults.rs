@@ -195,6 +195,36 @@ pub(crate) fn a_kill_prefers_a_victim_that_is_not_paused() {
     programs.stop().unwrap();
 }
 
+/// Faults with different roles can choose one node. The second must not take the first's effect as its own.
+pub(crate) fn a_second_fault_of_one_kind_is_refused_on_the_same_victim() {
+    for kind in [ProcessFault::Kill, ProcessFault::LimitMemory(1 << 30)] {
+        let folder = tempdir().unwrap();
+        let both = ["store", "cache"].map(|name| shell(name, "exec sleep 1000", folder.path()));
+        let programs = start(&both, folder.path());
+        let ready = |_: &State| Ok::<(), String>(());
+        let (store, cache, cx) = (one("store"), one("cache"), Silent(|| 0, || false));
+        let faults = [("first", &store), ("second", &store), ("elsewhere", &cache)];
+        let [mut first, mut second, mut elsewhere] = faults.map(|(name, victims)| {
+            let injection = Injection::new(name, victims, Duration::from_hours(1), &cx);
+            let mut fault = ProgramFault::new(&programs, kind, injection, &ready);
+            fault.set_up().unwrap();
+            fault
+        });
+        first.inject().unwrap();
+        let problem = second.inject().unwrap_err().0;
+        assert!(
+            problem.contains("`store` cannot be hit while `first`"),
+            "{problem}"
+        );
+        elsewhere.inject().unwrap();
+
+        first.clean_up().unwrap();
+        second.set_up().unwrap();
+        second.inject().unwrap();
+        programs.stop().unwrap();
+    }
+}
+
 /// After Ctrl-C an hour-long fault ends at once, and its victim is brought back.
 pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     let folder = tempdir().unwrap();
@@ -340,7 +370,14 @@ pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
         generous.set_up().unwrap();
         generous.inject().unwrap();
         let waiting = scope.spawn(move || generous.confirm_effect());
-        limited(1 << 20);
+        let mut later = Injection::new("later", &store, injection.duration, &cx);
+        later.planned = injection.duration.as_nanos() as u64;
+        later.run(&mut ProgramFault::new(
+            &programs,
+            ProcessFault::LimitMemory(1 << 20),
+            later,
+            &ready,
+        ));
         waiting.join().unwrap().unwrap_err().0
     });
     assert!(
