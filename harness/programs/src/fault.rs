@@ -508,13 +508,18 @@ impl Fault for ProgramFault<'_> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         // From here on there is nothing to undo: the program runs, ready or not.
         self.is_active = false;
-        let deadline = Instant::now() + self.ready_timeout;
+        let begun = Instant::now();
         for victim in &self.victims {
+            // A victim cannot become ready while another fault keeps it paused or down, so its time counts from that fault's end.
+            let deadline = || {
+                let hold = self.programs.view(victim.index).last_hold;
+                hold.map_or(begun, |(_, until)| until.max(begun)) + self.ready_timeout
+            };
             let ready = |state: &State| (self.check_ready)(state);
             self.programs
                 .await_instance_ready(
                     victim.index,
-                    deadline,
+                    &deadline,
                     &|| self.injection.cx.is_cancelled(),
                     &ready,
                 )

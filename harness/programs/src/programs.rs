@@ -296,7 +296,7 @@ impl Programs {
         let deadline = Instant::now() + limit;
         (0..self.instances.len())
             .filter(|index| !self.view(*index).is_retired)
-            .try_for_each(|index| self.await_instance_ready(index, deadline, is_cancelled, ready))
+            .try_for_each(|index| self.await_instance_ready(index, &|| deadline, is_cancelled, ready))
     }
 
     /// Notes that the load begins, so that disks can tell its calls from those of the start.
@@ -358,7 +358,7 @@ impl Programs {
     pub(crate) fn await_instance_ready(
         &self,
         index: usize,
-        deadline: Instant,
+        deadline: &dyn Fn() -> Instant,
         is_cancelled: &dyn Fn() -> bool,
         ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), NotReady> {
@@ -388,7 +388,8 @@ impl Programs {
                 self.tell_disk(index, Instruction::Ready(self.view(index).starts));
                 return Ok(());
             };
-            if Instant::now() >= deadline || view.unexplained_driver_exits() >= max_exits || is_cancelled() {
+            if Instant::now() >= deadline() || view.unexplained_driver_exits() >= max_exits || is_cancelled()
+            {
                 return Err(NotReady::Silent {
                     program: instance.label.clone(),
                     tries,

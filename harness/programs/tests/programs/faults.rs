@@ -1,6 +1,7 @@
 //! Kill and pause have proof of their effect and of their end.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use tally_core::{Fault, Injection, Pick, ProcessFault, Selector, Silent};
@@ -221,6 +222,35 @@ pub(crate) fn a_second_fault_of_one_kind_is_refused_on_the_same_victim() {
         first.clean_up().unwrap();
         second.set_up().unwrap();
         second.inject().unwrap();
+        programs.stop().unwrap();
+    }
+}
+
+/// With no time to become ready, the first failed probe is final, unless another fault has paused the victim.
+pub(crate) fn a_pause_does_not_use_up_the_time_to_become_ready() {
+    for is_paused in [false, true] {
+        let folder = tempdir().unwrap();
+        let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
+        let probes = AtomicU32::new(0);
+        let ready = |_: &State| match probes.fetch_add(1, Ordering::Relaxed) {
+            0 => Err("no answer".to_owned()),
+            _ => Ok(()),
+        };
+        let (store, cx) = (one("store"), Silent(|| 0, || false));
+        let injection = Injection::new("crash", &store, Duration::ZERO, &cx);
+        let mut crash =
+            ProgramFault::new(&programs, ProcessFault::Kill, injection, &ready).ready_within(Duration::ZERO);
+        crash.set_up().unwrap();
+        crash.inject().unwrap();
+        crash.recover().unwrap();
+        if is_paused {
+            let injection = Injection::new("pause", &store, Duration::from_hours(1), &cx);
+            let mut pause = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
+            pause.set_up().unwrap();
+            pause.inject().unwrap();
+            pause.confirm_effect().unwrap();
+        }
+        assert_eq!(crash.confirm_recovery().is_ok(), is_paused);
         programs.stop().unwrap();
     }
 }
