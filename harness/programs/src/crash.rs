@@ -15,6 +15,8 @@ pub struct Crash {
     pub ended: String,
     /// Its last lines, at most 20 of at most 300 characters, control characters escaped.
     pub lines: Vec<String>,
+    /// Whether another process was seen to listen on its port after it had exited.
+    pub is_port_taken: bool,
     /// The log file with its full output.
     pub log: PathBuf,
 }
@@ -25,12 +27,14 @@ impl fmt::Display for Crash {
         if self.lines.is_empty() {
             return write!(f, "; it wrote nothing");
         }
-        let is_port_taken = |line: &String| line.to_lowercase().contains("address already in use");
-        if self.lines.iter().any(is_port_taken) {
-            write!(
-                f,
-                " (its port was in use; to restart on a port that it has served on, a server must set SO_REUSEADDR)"
-            )?;
+        let is_bind_error = |line: &String| line.to_lowercase().contains("address already in use");
+        if self.lines.iter().any(is_bind_error) {
+            f.write_str(if self.is_port_taken {
+                " (another process listens on its port; stop that process, or use another port)"
+            } else {
+                // Only its first port is probed, so both causes remain possible.
+                " (a port was in use: either another process holds it, or the server must set SO_REUSEADDR to restart on it)"
+            })?;
         }
         write!(f, "; its last lines, from {}:", self.log.display())?;
         self.lines.iter().try_for_each(|line| write!(f, "\n    {line}"))

@@ -33,6 +33,7 @@ impl fmt::Display for DriverExits {
             ended,
             lines,
             log,
+            ..
         } = &self.first;
         let when = if self.on_faulty_disk {
             " during a disk fault"

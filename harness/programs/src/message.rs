@@ -127,8 +127,8 @@ pub(crate) enum Event {
     Started(u32),
     /// It could not be started.
     Refused(String),
-    /// It exited by itself and no process is left: its exit status, and its last lines.
-    Ended(String, Vec<String>),
+    /// It exited by itself and no process is left: its exit status, its last lines, and whether its port is still open.
+    Ended(String, Vec<String>, bool),
     /// The driver that it hosts has exited: its exit status, the last lines, and whether a disk fault explains it.
     DriverExited(String, Vec<String>, bool),
     /// It was killed, and nothing of it is left: how the first process ended, and whether its port is still open.

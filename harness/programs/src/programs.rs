@@ -257,6 +257,7 @@ impl Programs {
                     program,
                     ended: exits.first_status,
                     lines: exits.first_lines,
+                    is_port_taken: false,
                     log,
                 };
                 all.push(DriverExits {
@@ -468,6 +469,7 @@ impl Instance {
             program: self.label.clone(),
             ended: view.ended.clone().unwrap_or_default(),
             lines: view.last_lines.clone(),
+            is_port_taken: view.is_port_taken,
             log: self.log.clone(),
         })
     }

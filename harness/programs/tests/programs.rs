@@ -80,6 +80,7 @@ fn main() {
         plain: faults::a_pause_does_not_use_up_the_time_to_become_ready,
         plain: faults::who_does_not_come_back_is_reported,
         plain: starts::a_crash_is_reported_with_its_last_lines,
+        plain: starts::a_port_with_another_listener_is_reported_as_taken,
         plain: starts::what_cannot_be_started_is_refused,
         plain: starts::output_that_nobody_reads_blocks_nothing,
         plain: starts::a_daemon_is_kept_too,

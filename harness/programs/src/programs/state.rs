@@ -109,6 +109,8 @@ pub(crate) struct View {
     pub(crate) ended: Option<String>,
     /// Its last lines of output, if it ended by itself.
     pub(crate) last_lines: Vec<String>,
+    /// Another process listened on its port when it ended by itself.
+    pub(crate) is_port_taken: bool,
     /// Why it could not be started.
     pub(crate) start_error: Option<String>,
     /// The exits of its driver, by whether a disk fault explains them.
@@ -196,7 +198,10 @@ impl View {
                 self.end(format!("it was not started: {reason}"), Vec::new());
                 self.start_error = Some(reason);
             }
-            Event::Ended(how, lines) => self.end(how, lines),
+            Event::Ended(how, lines, is_port_taken) => {
+                self.is_port_taken = is_port_taken;
+                self.end(how, lines);
+            }
             Event::DriverExited(how, lines, on_faulty_disk) => {
                 let exits = self
                     .driver_exits

@@ -497,7 +497,8 @@ impl Supervisor {
             report(&Event::GaveUp(text));
         } else {
             self.goal = Goal::Exited;
-            report(&Event::Ended(text, self.log.last_lines()));
+            let is_port_taken = self.config.port.is_some_and(port::is_open);
+            report(&Event::Ended(text, self.log.last_lines(), is_port_taken));
         }
         true
     }

@@ -1,10 +1,11 @@
 //! Which programs start, which do not, and which end by themselves.
 
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use tally_log::LOG_BYTES;
-use tally_programs::{NotReady, Phase, Program, Programs};
+use tally_programs::{NotReady, Phase, Program, Programs, reserve_port};
 use tempfile::tempdir;
 
 use super::desk::{LONG, is_alive, numbers, shell, start, started};
@@ -30,6 +31,25 @@ pub(crate) fn a_crash_is_reported_with_its_last_lines() {
         "the log is as written: {log}"
     );
     programs.stop().unwrap();
+}
+
+/// No socket option helps against a process that still listens on the port.
+pub(crate) fn a_port_with_another_listener_is_reported_as_taken() {
+    for is_taken in [false, true] {
+        let folder = tempdir().unwrap();
+        let port = reserve_port().unwrap();
+        let _listener = is_taken.then(|| TcpListener::bind(("127.0.0.1", port)).unwrap());
+        let program = Program {
+            port: Some(port),
+            ..shell("orders", "echo Address already in use; exit 1", folder.path())
+        };
+        let programs = start(&[program], folder.path());
+        let waited = programs.until_ready(LONG, &|_| Err("no answer".into()), &|| false);
+        let problem = waited.unwrap_err().to_string();
+        assert_eq!(problem.contains("another process listens"), is_taken, "{problem}");
+        assert_eq!(problem.contains("SO_REUSEADDR"), !is_taken, "{problem}");
+        programs.stop().unwrap();
+    }
 }
 
 /// Each mistake is reported at once with its cause, and programs that were started before it are ended.
