@@ -87,6 +87,12 @@ fn why_not_passed(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Op
             }
             text
         }
+        ClaimState::Violated(Reason::Cleanup) => {
+            format!(
+                "The results are valid, but cleanup failed: {}",
+                with_full_stop(&claim.text)
+            )
+        }
         ClaimState::Unknown(_) => format!(
             "{}{}",
             RunReport::CANNOT_TELL,
@@ -226,6 +232,21 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn a_failed_cleanup_keeps_the_result() {
+        let mut trial = trial(8, true);
+        trial.claims.push(Claim::new(
+            ClaimSubject::Trial,
+            ClaimState::Violated(Reason::Cleanup),
+            "a pod is left",
+        ));
+        let text = sentence(Exit::Cleanup, &[trial], None);
+        assert!(
+            text.starts_with("The results are valid, but cleanup failed: a pod is left. 8 of"),
+            "{text}"
+        );
     }
 
     #[test]
