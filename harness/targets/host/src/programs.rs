@@ -149,7 +149,7 @@ impl Deployment for RunningPrograms<'_> {
     fn sample(&self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
         let states = self.cluster.programs.states();
         sample.set_primary_rss(states.iter().map(|state| state.resident_bytes).max().unwrap_or(0));
-        peaks.observe("largest program", sample.primary_rss());
+        peaks.observe(Sample::LARGEST_PROGRAM_LABEL, sample.primary_rss());
         for state in states {
             let usage = tally_history::UsageSample {
                 at: sample.at,
