@@ -1,11 +1,9 @@
 //! Tests of autoscalers that users bring: a program that reads a line and answers with a number.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
-
 use crate::SMALL;
 use crate::policies::STEP;
 use crate::program::{Sandbox, turn};
+use crate::script::write_script;
 
 /// The program in the manual.
 fn of_the_manual() -> String {
@@ -15,8 +13,7 @@ fn of_the_manual() -> String {
 }
 
 fn program(sandbox: &Sandbox, text: &str) {
-    sandbox.write("mine.py", text);
-    std::fs::set_permissions(sandbox.path("mine.py"), Permissions::from_mode(0o755)).unwrap();
+    write_script(&sandbox.path("mine.py"), text);
 }
 
 /// Claim: the manual's autoscaler drives the number of sets in virtual time, and is compared with others.

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::SMALL;
 use super::program::Sandbox;
+use super::script::write_script;
 
 fn sources() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
@@ -20,8 +21,7 @@ fn impostors(sandbox: &Sandbox, programs: &[&str], exit: u8) -> std::path::PathB
             "#!/bin/sh\necho {program} \"$@\" >>'{}'\necho impostor\nexit {exit}\n",
             calls.display()
         );
-        let path = sandbox.write(&format!("bin/{program}"), &script);
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
+        write_script(&sandbox.path(&format!("bin/{program}")), &script);
     }
     sandbox.path("bin")
 }

@@ -1,10 +1,11 @@
 //! What the set-up of a kind cluster asks of this machine. Every program that could change the machine is a stand-in.
 
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
 use super::program::{Sandbox, skip};
+use super::script::write_script;
 
 const HARMLESS: [&str; 16] = [
     "awk", "bash", "cat", "date", "dirname", "grep", "head", "mkdir", "mktemp", "rm", "seq", "sort", "tail",
@@ -46,8 +47,7 @@ impl Machine {
             "#!/bin/sh\necho {name} \"$*\" >>'{}'\n{script}\n",
             calls.display()
         );
-        let path = self.0.write(&format!("bin/{name}"), &script);
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
+        write_script(&self.0.path(&format!("bin/{name}")), &script);
     }
 
     /// Whether `cluster.sh up` succeeds.

@@ -66,6 +66,8 @@ mod replay;
 mod results;
 mod routing;
 mod scenarios;
+#[path = "../support/script.rs"]
+mod script;
 mod secrets;
 mod service;
 #[path = "../support/shop.rs"]

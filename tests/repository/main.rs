@@ -5,6 +5,8 @@
 // The fuzz targets import their macro under this name.
 extern crate self as libfuzzer_sys;
 
+#[path = "../support/script.rs"]
+mod script;
 #[path = "../support/skip.rs"]
 mod skip;
 

@@ -14,6 +14,8 @@ mod desk;
 mod ends;
 #[path = "programs/faults.rs"]
 mod faults;
+#[path = "../../../tests/support/script.rs"]
+mod script;
 #[path = "../../../tests/support/skip.rs"]
 mod skip;
 #[path = "programs/software.rs"]

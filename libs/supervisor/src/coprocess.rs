@@ -232,15 +232,11 @@ impl Coprocess {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::Permissions;
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::*;
+    use crate::script::write_script;
 
     fn program(folder: &Path, script: &str) -> Coprocess {
-        let file = folder.join("mine.sh");
-        std::fs::write(&file, script).unwrap();
-        std::fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
+        write_script(&folder.join("mine.sh"), script);
         let program = Script::find("./mine.sh 7", folder).unwrap();
         program.coprocess(UNRESPONSIVE_AFTER)
     }

@@ -12,6 +12,9 @@ pub mod child;
 mod coprocess;
 mod poll;
 mod process;
+#[cfg(test)]
+#[path = "../../../tests/support/script.rs"]
+mod script;
 mod tree;
 
 pub use coprocess::{Coprocess, Script};

@@ -1,10 +1,10 @@
 //! The README quotes only figures that docs/benchmarks has, and the script that writes those pages keeps the rest of them.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
 use super::root;
+use crate::script::write_script;
 
 /// The numbers of a text, without thousands separators and without the digits in names such as `p99` or a commit.
 fn numbers(text: &str) -> Vec<String> {
@@ -105,8 +105,7 @@ fn the_script_replaces_tables_resumes_and_keeps_those_it_could_not_measure() {
     assert!(copied.unwrap().success());
     let cargo =
         "#!/bin/sh\necho \"chatter\"; echo \"| table of $2 |\"; case \"$*\" in *faults*) exit 4; esac\n";
-    std::fs::write(path("bin/cargo"), cargo).unwrap();
-    std::fs::set_permissions(path("bin/cargo"), std::fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&path("bin/cargo"), cargo);
     let commit = "git init -q . && git add . && git -c user.name=t -c user.email=t@example.org -c commit.gpgsign=false commit -qm t";
     assert!(shell(copy.path(), commit).status.success());
     let page = || benchmarks(copy.path());

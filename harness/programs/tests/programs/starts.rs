@@ -1,7 +1,6 @@
 //! Which programs start, which do not, and which end by themselves.
 
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use tally_log::LOG_BYTES;
@@ -9,6 +8,7 @@ use tally_programs::{NotReady, Phase, Program, Programs, reserve_port};
 use tempfile::tempdir;
 
 use super::desk::{LONG, is_alive, numbers, shell, start, started};
+use super::script::write_script;
 
 /// A crash's exit status and last lines are available as soon as the program is gone, to every waiter, and are safe for a
 /// terminal.
@@ -55,14 +55,9 @@ pub(crate) fn a_port_with_another_listener_is_reported_as_taken() {
 /// Each mistake is reported at once with its cause, and programs that were started before it are ended.
 pub(crate) fn what_cannot_be_started_is_refused() {
     let folder = tempdir().unwrap();
-    let write = |name: &str, text: &str, mode: u32| {
-        let path = folder.path().join(name);
-        std::fs::write(&path, text).unwrap();
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
-    };
-    write("plain", "#!/bin/sh\n", 0o644);
-    write("text", "just text\n", 0o755);
-    write("lost", "#!/no/such/interpreter\n", 0o755);
+    std::fs::write(folder.path().join("plain"), "#!/bin/sh\n").unwrap();
+    write_script(&folder.path().join("text"), "just text\n");
+    write_script(&folder.path().join("lost"), "#!/no/such/interpreter\n");
     std::fs::create_dir(folder.path().join("place")).unwrap();
     let refusal = |name: &str, command: &[&str], place: &Path| {
         let program = Program {
