@@ -5,7 +5,6 @@
 
 mod exposition;
 mod runtime;
-#[cfg(feature = "tls")]
 mod secure;
 mod serve;
 mod timeouts;
@@ -13,6 +12,5 @@ mod timeouts;
 pub use exposition::exposition;
 pub use hyper::body::Incoming;
 pub use runtime::server_runtime;
-#[cfg(feature = "tls")]
 pub use secure::{Certificate, Page, Pages, serve_pages};
 pub use serve::{ClientAddress, Connections, Listen, serve};

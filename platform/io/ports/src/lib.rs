@@ -7,7 +7,6 @@
 mod clock;
 mod cluster;
 mod coalescer;
-#[cfg(feature = "conformance")]
 pub mod conformance;
 mod joint;
 mod metadata;
