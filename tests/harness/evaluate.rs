@@ -27,8 +27,10 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         "functions: 18 of 18 trials to run (hpa-queue+per-function, kalman+shared, kpa+per-function)",
         "burst: 18 of 18 trials to run (hpa-queue+tuned, kalman, fixed-",
         "recovery: 12 of 12 trials to run (kubelet, direct)",
-        "Further topics run with --only dependent,scaling,cold.",
-        "This takes about 1 h ",
+        "dependent: 12 of 12 trials",
+        "scaling: 20 of 20 trials",
+        "cold: 12 of 12 trials",
+        "This takes about ",
     ] {
         assert!(plan.contains(part), "{plan}");
     }

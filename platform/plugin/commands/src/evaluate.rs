@@ -23,15 +23,8 @@ use tally_commands::Global;
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
-    // On a cluster, the extra topics would take too long to run by default.
-    let skips_extras = args.only.is_empty() && venue_of(target) == Venue::Cluster;
-    let is_selected = |topic: &&Topic| {
-        if args.only.is_empty() {
-            !(skips_extras && topic.is_extra)
-        } else {
-            args.only.iter().any(|name| name == topic.name)
-        }
-    };
+    let is_selected =
+        |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
     let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
@@ -56,14 +49,6 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     };
     let remaining = schedule.remaining();
     print_plan(&remaining, &schedule, output);
-    if skips_extras {
-        let extras: Vec<&str> = TOPICS
-            .iter()
-            .filter(|topic| topic.is_extra)
-            .map(|topic| topic.name)
-            .collect();
-        output.line(&format!("Further topics run with --only {}.", extras.join(",")));
-    }
     if args.dry_run {
         let topic_json = |progress: &Remaining| {
             json!({

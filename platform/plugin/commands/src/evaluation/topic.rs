@@ -40,8 +40,6 @@ pub(crate) struct Topic {
     /// The arms in the simulation and on local processes, where Kubernetes is modelled. With `None`, the topic needs a
     /// cluster.
     pub(super) modelled_arms: Option<Arms>,
-    /// Whether a cluster runs it only if `--only` names it. With these topics, the whole would take over two hours.
-    pub is_extra: bool,
     /// The default number of trials of each arm.
     pub(super) default_trials: u32,
     /// Keys of the comparison's numbers that the report shows.

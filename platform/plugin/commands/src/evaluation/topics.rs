@@ -9,7 +9,7 @@ use tally_platform_reports::SecondBaseline;
 use super::functions;
 use super::topic::{ArmSpec, Arms, Question, Topic};
 
-/// The fewest trials that give a confidence interval. With more, all topics together would take over two hours on kind.
+/// The fewest trials that give a confidence interval.
 const TRIALS: u32 = 6;
 
 const SCALER: &str = "platform.scaler";
@@ -156,7 +156,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With 20 functions, most of them rarely called",
         baseline: "a Deployment for each function",
         second_baseline: Some(SCALED_TO_ZERO),
-        is_extra: false,
         description: "Twenty functions get 13 calls/s together. The busiest gets 10 a second, and eight get fewer than one a \
             minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them, \
             with at most a quarter as many pods as there are functions. One baseline \
@@ -190,7 +189,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With 100 functions, most of them rarely called",
         baseline: "a Deployment for each function",
         second_baseline: Some(SCALED_TO_ZERO),
-        is_extra: false,
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
             one. The pool may grow five times as large.",
         cluster_arms: None,
@@ -210,7 +208,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When the load jumped from 4 to 140 requests/s and each worker held one task",
         baseline: "a tuned Kubernetes autoscaler",
         second_baseline: None,
-        is_extra: false,
         description: "The load rises from 4 to 140 requests/s for 35 s, over four operations of 70 ms each, and is then quiet \
             for a minute. Every pod has one slot, and no arm has replicas. The kalman policy and the autoscaler were \
             tuned on another burst, the autoscaler also in the number of its Deployments. The fixed capacity \
@@ -261,7 +258,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When each worker held 16 tasks in the same burst",
         baseline: "one Deployment of the same workers",
         second_baseline: None,
-        is_extra: false,
         description: "The burst of 140 requests/s meets workers with 16 slots. Its tasks only wait, and keep ten slots busy, \
             so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
         cluster_arms: Some(Arms {
@@ -287,7 +283,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With expressions whose parts depend on each other",
         baseline: "one worker for each whole expression",
         second_baseline: None,
-        is_extra: true,
         description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
             splits an expression into tasks and runs the independent ones in parallel.",
         cluster_arms: Some(WHOLE_AND_SPLIT),
@@ -304,7 +299,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When the load on one operation jumped from 4 to 45 requests/s",
         baseline: "an eager Kubernetes autoscaler",
         second_baseline: None,
-        is_extra: true,
         description: "The load on one operation of 50 ms rises from 4 to 45 requests/s. The reaction lasts from the onset of \
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
@@ -343,7 +337,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With bursts between long silences",
         baseline: "KEDA",
         second_baseline: None,
-        is_extra: false,
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -370,7 +363,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "On a production trace",
         baseline: "a tuned Kubernetes autoscaler",
         second_baseline: None,
-        is_extra: false,
         description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
             as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -395,7 +387,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "At the first call of a function",
         baseline: "a Deployment that is scaled up from zero",
         second_baseline: None,
-        is_extra: true,
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
         cluster_arms: Some(Arms {
@@ -417,7 +408,6 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When a worker was killed",
         baseline: "two plain pods",
         second_baseline: None,
-        is_extra: false,
         description: "Under 35 requests/s, each trial has a window of 12 s without a fault, the control, and then one for \
             each fault: a member is killed (F1), hangs for 8 s (F2), and lies for 8 s (F3). Each arm is one shared \
             pool: the baseline has two plain pods, and direct has one set of three \
