@@ -6,7 +6,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tally_model::AnswerMessage;
-use tally_model::function::MAX_CALL_TIME;
 
 use crate::counters::LATENCY_BOUNDS;
 
@@ -32,7 +31,7 @@ impl FunctionMetrics {
     }
 
     /// Counts the calls of an answer.
-    pub(crate) fn record(&self, answer: &AnswerMessage) {
+    pub(crate) fn record(&self, answer: &AnswerMessage, time_limit: impl FnOnce() -> Duration) {
         let is_server_error = answer.response().is_some_and(|response| response.status >= 500);
         for task in &answer.tasks {
             if let Some(function) = task.job.function_name() {
@@ -46,7 +45,7 @@ impl FunctionMetrics {
             .as_ref()
             .and_then(|output| output.out_of_time.as_ref())
         {
-            self.record_call(function, MAX_CALL_TIME, true);
+            self.record_call(function, time_limit(), true);
         }
     }
 

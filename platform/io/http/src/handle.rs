@@ -209,7 +209,10 @@ impl GatewayHandle {
     /// Publishes a stored answer to the subscribers of its tag, counts it, and keeps the logs of its calls.
     pub fn publish(&self, answer: &Arc<AnswerMessage>) {
         self.inner.metrics.record_answer(answer, (self.inner.now)());
-        self.inner.function_metrics.record(answer);
+        self.inner.function_metrics.record(answer, || {
+            let config = self.inner.status_source.status().config;
+            config.unwrap_or_default().call_time_limit()
+        });
         self.inner.function_logs.append(answer);
         self.inner.subscribers.publish(answer);
     }

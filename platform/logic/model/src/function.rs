@@ -15,9 +15,9 @@ pub const MAX_INPUT_BYTES: usize = 16 << 10;
 pub const MAX_OUTPUT_BYTES: usize = 16 << 10;
 /// Bytes of what one call adds to the log: its standard error as UTF-8, and the cause of its failure.
 pub const MAX_CALL_LOG_BYTES: usize = 8 << 10;
-/// CPU time after which a call is stopped. The limit on instructions (fuel) does not bound it,
-/// because instructions differ a thousandfold in duration.
-pub const MAX_CALL_TIME: Duration = Duration::from_secs(10);
+/// The default and the least value of [`crate::PlatformConfig::call_time_limit`]. The limit on instructions (fuel) does
+/// not bound a call's time, because instructions differ a thousandfold in duration.
+pub const MIN_CALL_TIME_LIMIT: Duration = Duration::from_secs(10);
 /// Bytes of a function's variables, each as `NAME=VALUE` and a NUL.
 pub const MAX_VARIABLE_BYTES: usize = 4 << 10;
 /// The most variables of a function. Each is a header of the request that deploys it.

@@ -20,7 +20,7 @@ pub enum Failure {
     DivByZero,
     /// A numerator or denominator beyond 4,096 bits.
     Overflow,
-    /// A call was stopped after [`crate::function::MAX_CALL_TIME`]. Members differ in speed, so it is never certified.
+    /// A call was stopped after [`crate::PlatformConfig::call_time_limit`]. Members differ in speed, so it is never certified.
     Deadline,
     /// Received five times without success.
     DeadLettered,

@@ -4,9 +4,11 @@
 //! a member's *slots* are the tasks that it can serve at once.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use tally_scaling::Scaler;
 
+use crate::function::MIN_CALL_TIME_LIMIT;
 use crate::{Job, Layer, Operation, PlatformConfig, Pools, Timing};
 
 /// What a member requests of a Kubernetes node, with the manifests of deploy/.
@@ -59,6 +61,14 @@ impl PlatformConfig {
         [self.initial_layers().as_slice(), self.on_demand_layers()].concat()
     }
 
+    /// The operations that share a pool. Each is also reported by itself, under the name that its own layer would have.
+    pub const fn pooled_operations(&self) -> &'static [Operation] {
+        match self.pools {
+            Pools::Shared => &Operation::TASKS,
+            Pools::PerOperation | Pools::PerFunction => &[],
+        }
+    }
+
     /// The layer that takes an operation, apart from the calls of functions with a layer of their own.
     pub fn layer_of(&self, operation: Operation) -> Layer {
         match self.pools {
@@ -105,6 +115,14 @@ impl PlatformConfig {
             timing.task_timeout *= 4;
         }
         timing
+    }
+
+    /// The CPU time after which a call is stopped: twice `task_timeout`, which is half of what its layer waits for it.
+    pub fn call_time_limit(&self) -> Duration {
+        self.timing
+            .task_timeout
+            .saturating_mul(2)
+            .max(MIN_CALL_TIME_LIMIT)
     }
 
     /// The configuration as it applies to one layer.
@@ -174,6 +192,16 @@ mod tests {
             assert_eq!(config.layer_of_function(name), layer);
             let own = config.for_layer(layer);
             assert_eq!((own.bounds.min, own.scaler), (min, scaler), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_task_timeout_raises_the_time_limit_of_calls_and_never_lowers_it() {
+        let mut config = PlatformConfig::default();
+        assert_eq!(config.call_time_limit().as_secs(), 10);
+        for (timeout, limit) in [(1, 10), (60, 120)] {
+            config.timing.task_timeout = Duration::from_secs(timeout);
+            assert_eq!(config.call_time_limit().as_secs(), limit);
         }
     }
 

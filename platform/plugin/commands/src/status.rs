@@ -42,7 +42,8 @@ pub(crate) fn run(args: &Status, output: &Output) -> Exit {
         Err(error) => {
             output.error(
                 &error.to_string(),
-                Some("`tally down` forgets a platform that is gone"),
+                Some("if the platform is gone, `tally up` with its earlier arguments brings it back with its functions \
+                     and answers; `tally down` deletes them"),
             );
             Exit::Environment
         }
@@ -116,8 +117,11 @@ fn print_backlog(status: &GatewayStatus, output: &Output) {
     for layer in &status.layers {
         // The `Display` of a layer ignores the width.
         let name = layer.operation.to_string();
+        let remark = layer
+            .part_of
+            .map_or_else(String::new, |pool| format!(" (part of {pool})"));
         output.line(&format!(
-            "layer {name:<9}{} waiting, {} in flight, {} set(s) ready, {} starting",
+            "layer {name:<9}{} waiting, {} in flight, {} set(s) ready, {} starting{remark}",
             layer.visible, layer.in_flight, layer.ready, layer.starting
         ));
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tally_config::Experiment;
 use tally_core::Context;
 use tally_expression::Call;
-use tally_model::function::{Function, MAX_CALL_TIME, Version, Versions};
+use tally_model::function::{Function, Version, Versions};
 use tally_model::{Failure, Job, Outcome};
 use tally_platform_config::{CallingExpression, ECHO, PlatformExperiment as _, calling_expressions};
 use tally_platform_history::{Oracle, Reference};
@@ -31,6 +31,7 @@ pub struct Functions {
     /// The version of every function, including the synthetic ones.
     versions: Versions,
     expressions: Vec<CallingExpression>,
+    call_time_limit: Duration,
 }
 
 impl Functions {
@@ -39,7 +40,10 @@ impl Functions {
     /// # Errors
     /// The first that cannot be a function.
     pub fn of(experiment: &Experiment) -> Result<Self, String> {
-        let mut functions = Self::default();
+        let mut functions = Self {
+            call_time_limit: experiment.platform().call_time_limit(),
+            ..Self::default()
+        };
         for (name, path) in experiment.functions() {
             read_module(path)
                 .map_err(|error| error.to_string())
@@ -103,13 +107,13 @@ impl Functions {
         };
 
         let (_, program) = &self.modules[&call.name];
-        let completion = program.call(&call, MAX_CALL_TIME);
+        let completion = program.call(&call, self.call_time_limit);
         let completion = completion.map_err(|error| TrialError::Environment(error.to_string()))?;
         if completion.outcome == Outcome::Error(Failure::Deadline) {
             return Err(TrialError::Refused(format!(
-                "a call of `{}` runs for more than {} CPU-seconds, so it has no answer",
+                "a call of `{}` runs for more than {} CPU-seconds, so it has no answer; a longer `task_timeout` raises that limit",
                 call.name,
-                MAX_CALL_TIME.as_secs()
+                self.call_time_limit.as_secs_f64()
             )));
         }
         Ok(completion.outcome)

@@ -8,10 +8,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use tally_consensus::Message;
 use tally_expression::Call;
-use tally_model::function::MAX_CALL_TIME;
 use tally_model::{Job, NodeId, Outcome};
 use tally_ports::Transport;
 use tally_roles::packet::{CallOutput, Packet};
@@ -77,11 +77,11 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    pub(crate) fn new(me: NodeId, transport: impl Transport) -> Arc<Self> {
+    pub(crate) fn new(me: NodeId, transport: impl Transport, time_limit: Duration) -> Arc<Self> {
         // A replica tries a little longer, so that it can vote on what its worker has just finished in time.
         let cpu_time = match me {
-            NodeId::Replica(..) => MAX_CALL_TIME * 5 / 4,
-            NodeId::Worker(_) | NodeId::Control => MAX_CALL_TIME,
+            NodeId::Replica(..) => time_limit.saturating_add(time_limit / 4),
+            NodeId::Worker(_) | NodeId::Control => time_limit,
         };
         Arc::new(Self {
             me,

@@ -110,7 +110,11 @@ async fn run_until_terminated(settings: Settings, listener: TcpListener) -> Resu
 
     let node = Node {
         me: settings.node,
-        calls: Calls::new(settings.node, streams.clone()),
+        calls: Calls::new(
+            settings.node,
+            streams.clone(),
+            settings.platform.call_time_limit(),
+        ),
         corruptible: settings.platform.corruptible,
         streams,
         clock: SystemClock::start(),

@@ -3,7 +3,6 @@
 //! Members differ in speed, so they cannot agree on a timeout, and it has no certificate. A faulty worker can therefore fail a
 //! request that has waited for the whole time limit, but it cannot forge a result.
 
-use tally_model::function::MAX_CALL_TIME;
 use tally_model::{Instant, NodeId, QueueName};
 
 use super::{Command, Scheduler};
@@ -26,8 +25,8 @@ impl Scheduler {
         };
         let task = done.job.task;
         let ready = self.tasks.ready_since(&done.job);
-        let is_plausible =
-            done.job.runs_module() && ready.is_some_and(|ready| now.since(ready) >= MAX_CALL_TIME);
+        let limit = self.config.call_time_limit();
+        let is_plausible = done.job.runs_module() && ready.is_some_and(|ready| now.since(ready) >= limit);
         if !is_plausible {
             return;
         }
@@ -45,7 +44,7 @@ impl Scheduler {
         answered
             .receipts
             .delete(QueueName::Layer(done.job.operation.into()), out);
-        self.requests.end_out_of_time(done);
+        self.requests.end_out_of_time(done, limit);
         self.advance_request(now, task.request, out);
         self.on_capacity_freed(now, set, out);
     }

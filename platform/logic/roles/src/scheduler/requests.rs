@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use tally_expression::Frontier;
-use tally_model::function::{MAX_CALL_LOG_BYTES, MAX_CALL_TIME, Version};
+use tally_model::function::{MAX_CALL_LOG_BYTES, Version};
 use tally_model::{
     AnswerMessage, AnswerOutput, CallLog, CertifiedTask, Dispatch, Failure, Instant, Job, Outcome, Receipt,
     RequestId, RequestMessage, TaskId, TaskMessage,
@@ -267,12 +267,12 @@ impl Requests {
     }
 
     /// Ends the request of a call that exceeded its time limit.
-    pub(super) fn end_out_of_time(&mut self, done: &TaskDone) {
+    pub(super) fn end_out_of_time(&mut self, done: &TaskDone, limit: std::time::Duration) {
         let id = done.job.task.request;
         let name = done.job.function_name().unwrap_or_default();
         let detail = format!(
-            "`{name}` was stopped: it used {} CPU-seconds, or ran for four times as long",
-            MAX_CALL_TIME.as_secs()
+            "`{name}` was stopped: it used {} CPU-seconds, or ran for four times as long; a longer `task_timeout` raises that limit",
+            limit.as_secs_f64()
         );
         if self.force_outcome(id, Outcome::Error(Failure::Deadline), &detail)
             && let Some(request) = self.pending.get_mut(&id)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tally_model::function::{MAX_CALL_LOG_BYTES, MAX_CALL_TIME, Version};
+use tally_model::function::{MAX_CALL_LOG_BYTES, Version};
 use tally_model::http::{
     Headers, HttpRequest, HttpResponse, MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_REQUEST_JSON_BYTES,
 };
@@ -147,7 +147,7 @@ fn a_call_is_out_of_time_only_once_it_can_have_run_for_so_long() {
         None
     );
 
-    bench.advance(MAX_CALL_TIME);
+    bench.advance(bench.scheduler.config.call_time_limit());
     // The task has left its set by now.
     bench.event(Event::PeerLost(worker));
     let body = report(&mut bench, worker, &task, stopped.clone(), CallOutput::default()).unwrap();
@@ -165,7 +165,7 @@ fn one_replica_cannot_end_a_call_for_its_time() {
         bench.event(Event::PeerUp(NodeId::Replica(set, index)));
     }
     let (_, task) = bench.assigned().pop().unwrap();
-    bench.advance(MAX_CALL_TIME);
+    bench.advance(bench.scheduler.config.call_time_limit());
 
     // The first replica reports twice.
     for index in std::iter::once(0).chain(0..=faulty) {
