@@ -1,34 +1,41 @@
-//! Remembers how much capacity the last *surge*, a sudden jump of the arrival rate, kept busy.
+//! Remembers how much capacity recurring *surges*, sudden jumps of the arrival rate, kept busy.
 //!
-//! A surge is served late for as long as new *sets* (units of scaling, such as pods) take to start. Load that jumped
-//! once is likely to jump again, and only sets that are already running help then. *Work* is measured in busy slots,
-//! each of which runs one task at a time: 100 tasks a second of 50 ms each are a work of 5.
+//! A surge is served late for as long as new *sets* (units of scaling, such as pods) take to start, so only sets that
+//! are already running help. One surge is no evidence of another: the reserve is the work that two of them needed.
+//! *Work* is measured in busy slots, each of which runs one task at a time: 100 tasks a second of 50 ms each are a work of 5.
 
 use std::time::Duration;
 
 use tally_base::Instant;
 
 use crate::Interval;
+use crate::peak::SlidingMax;
 
-/// The last surge.
-#[derive(Clone, Copy, Debug, Default)]
+/// The recent surges.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Reserve {
-    /// Its mean rate, in tasks per second.
-    rate: f64,
-    /// The slots that it kept busy. Fixed when it ends, so that noise in later service times removes no sets.
-    work: f64,
-    /// The number of reports averaged in `rate`; none once the surge has ended.
-    reports: Option<u32>,
-    /// When its last report came; none if there was no surge, or it has expired.
-    last_seen: Option<Instant>,
-    /// The work and the end of an earlier surge, which a smaller one must not displace.
-    earlier: Option<PastSurge>,
+    current: Option<CurrentSurge>,
+    /// The work of the surges that have ended.
+    ended: SlidingMax<f64>,
+    /// For each of them, the part that an earlier one had needed too.
+    recurred: SlidingMax<f64>,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct PastSurge {
+#[derive(Clone, Copy, Debug, Default)]
+struct CurrentSurge {
+    /// Its mean rate, in tasks per second.
+    rate: f64,
+    /// The number of reports averaged in `rate`.
+    reports: u32,
     work: f64,
-    last_seen: Instant,
+    /// The most work of the surges that were remembered when it began.
+    earlier_work: f64,
+}
+
+impl CurrentSurge {
+    const fn recurring_work(self) -> f64 {
+        self.work.min(self.earlier_work)
+    }
 }
 
 impl Reserve {
@@ -44,39 +51,32 @@ impl Reserve {
         service_seconds: f64,
         retention: Duration,
     ) {
-        self.earlier
-            .take_if(|earlier| now.since(earlier.last_seen) >= retention);
-        self.last_seen
-            .take_if(|last_seen| now.since(*last_seen) >= retention);
+        // Adding nothing moves the windows.
+        let earlier_work = self.ended.add(now, 0.0, retention);
+        self.recurred.add(now, 0.0, retention);
 
         if surge_detected {
-            if let Some(last_seen) = self.last_seen
-                && self.earlier.is_none_or(|earlier| earlier.work <= self.work)
-            {
-                self.earlier = Some(PastSurge {
-                    work: self.work,
-                    last_seen,
-                });
-            }
+            let surge = self.current.get_or_insert_default();
+            surge.earlier_work = earlier_work;
             // The average restarts with the next report, because one that contains the jump partly covers the time before it.
-            self.reports = Some(0);
-        } else if let (Some(reports), Some(interval)) = (self.reports, interval) {
+            surge.reports = 0;
+        } else if let (Some(surge), Some(interval)) = (&mut self.current, interval) {
             let rate = interval.arrivals as f64 / interval.length.as_secs_f64();
-            if reports > 0 && rate <= Self::END_RATIO * self.rate {
-                self.reports = None;
+            if surge.reports > 0 && rate <= Self::END_RATIO * surge.rate {
+                self.ended.add(now, surge.work, retention);
+                self.recurred.add(now, surge.recurring_work(), retention);
+                self.current = None;
             } else {
-                let reports = reports.saturating_add(1);
-                self.rate += (rate - self.rate) / f64::from(reports);
-                self.work = self.rate * service_seconds;
-                self.reports = Some(reports);
-                self.last_seen = Some(now);
+                surge.reports = surge.reports.saturating_add(1);
+                surge.rate += (rate - surge.rate) / f64::from(surge.reports);
+                surge.work = surge.rate * service_seconds;
             }
         }
     }
 
-    /// The most work, in busy slots, of the surges that are remembered; 0 if there is none.
+    /// The most work, in busy slots, that has recurred; 0 if none has.
     pub(crate) fn busy_slots(&self) -> f64 {
-        let last = if self.last_seen.is_some() { self.work } else { 0.0 };
-        self.earlier.map_or(last, |earlier| earlier.work.max(last))
+        let current = self.current.map_or(0.0, CurrentSurge::recurring_work);
+        self.recurred.largest().unwrap_or(0.0).max(current)
     }
 }

@@ -8,20 +8,37 @@ use tally_base::Instant;
 
 use crate::peak::SlidingMax;
 
+/// Keeps the last set for a minute after the last work, because a task that finds none waits for a whole start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LastSet {
+    last_busy: Option<Instant>,
+}
+
+impl LastSet {
+    const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
+
+    /// How many existing sets must stay: 1 or 0. If there has never been work, the minute runs from the first call.
+    pub(crate) fn min_sets(&mut self, now: Instant, has_work: bool) -> u32 {
+        let last_busy = self.last_busy.get_or_insert(now);
+        if has_work {
+            *last_busy = now;
+        }
+        u32::from(now.since(*last_busy) < Self::IDLE_TIMEOUT)
+    }
+}
+
 /// Keeps the largest number of sets that was needed within a window, halves it at most every 15 s, and keeps the last set
 /// for a minute without work. Adding sets is not limited.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ScaleDown {
     recent_needs: SlidingMax<u32>,
     last_step_down: Option<Instant>,
-    last_busy: Option<Instant>,
+    last_set: LastSet,
 }
 
 impl ScaleDown {
     /// Time between two steps down.
     const STEP_INTERVAL: Duration = Duration::from_secs(15);
-    /// Time without work before the last set is removed.
-    const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
     /// How many sets to have next, if there are `current` now and `needed` would be enough.
     pub(crate) fn next(
@@ -32,11 +49,7 @@ impl ScaleDown {
         window: Duration,
         has_work: bool,
     ) -> u32 {
-        // If there has never been work, the idle timeout runs from the first call.
-        if has_work || self.last_busy.is_none() {
-            self.last_busy = Some(now);
-        }
-
+        let min_sets = self.last_set.min_sets(now, has_work);
         let peak_needed = self.recent_needs.add(now, needed, window);
         if peak_needed >= current {
             return needed.max(current);
@@ -48,11 +61,6 @@ impl ScaleDown {
             return current;
         }
 
-        let is_idle = self
-            .last_busy
-            .is_some_and(|last| now.since(last) >= Self::IDLE_TIMEOUT);
-        // The last set stays until the idle timeout.
-        let min_sets = u32::from(!is_idle);
         let next = peak_needed.max(current / 2).max(min_sets);
         if next < current {
             self.last_step_down = Some(now);

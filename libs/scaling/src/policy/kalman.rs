@@ -15,7 +15,7 @@ use crate::observed::Estimator;
 use crate::peak::SlidingMax;
 use crate::reserve::Reserve;
 use crate::saturation::Saturation;
-use crate::scale_down::ScaleDown;
+use crate::scale_down::LastSet;
 use crate::surge::Surge;
 use crate::{Decision, Interval, Policy, Rules, Signal};
 
@@ -26,9 +26,9 @@ pub struct Kalman {
     estimator: Estimator,
     surge: Surge,
     reserve: Reserve,
-    /// The sets for the expected rate, which `scale_down` reduces.
-    steady_sets: u32,
-    scale_down: ScaleDown,
+    /// The most sets that the expected rate needed within `scale_down_after`.
+    steady_peak: SlidingMax<u32>,
+    last_set: LastSet,
     /// The recent peak of needed sets, including those for a backlog.
     recent_peak: SlidingMax<u32>,
     saturation: Saturation,
@@ -59,7 +59,7 @@ impl Kalman {
     /// objective less often, and costs more sets.
     const RATE_MARGIN: f64 = 0.45;
     const SERVICE_MARGIN: f64 = 0.6;
-    /// How many times `scale_down_after` the sets for a past surge are kept.
+    /// How many times `scale_down_after` a surge is remembered.
     const RESERVE_WINDOW_FACTOR: u32 = 8;
     /// A backlog may take this many start-up times to drain. Sets that would drain it sooner would arrive when most of it is
     /// gone, and their starts take CPU time from those that work.
@@ -75,8 +75,8 @@ impl Kalman {
             estimator: Estimator::new(&rules),
             surge: Surge::default(),
             reserve: Reserve::default(),
-            steady_sets: rules.min(),
-            scale_down: ScaleDown::default(),
+            steady_peak: SlidingMax::default(),
+            last_set: LastSet::default(),
             recent_peak: SlidingMax::default(),
             saturation: Saturation::default(),
             last_scale_up: None,
@@ -208,8 +208,8 @@ impl Kalman {
         )
     }
 
-    /// Delays scaling down to `needed`. Sets for the expected rate are removed late and in steps, and those for a
-    /// backlog after one lead time. Those that a past surge kept busy stay longest.
+    /// Delays scaling down to `needed`. Sets for the expected rate are removed after `scale_down_after`, and those
+    /// for a backlog after one lead time. Those that recurring surges kept busy, and the last one, stay longer.
     fn stabilize(&mut self, signal: &Signal, prediction: &Prediction, needed: u32, backlog: u64) -> u32 {
         let now = signal.now;
         let busy = backlog > 0 || signal.arrivals > 0;
@@ -220,10 +220,12 @@ impl Kalman {
         };
         let (steady_need, _) = self.needed_sets(&steady_state);
         let steady_need = steady_need.min(needed);
-        let window = self.rules.scale_down_after.max(prediction.lead.saturating_mul(2));
-        self.steady_sets = self
-            .scale_down
-            .next(now, self.steady_sets, steady_need, window, busy);
+        let window = self.rules.scale_down_after;
+        if self.steady_peak.largest().is_none() {
+            // The sets of an earlier process count as needed until now.
+            self.steady_peak.add(now, self.wanted, window);
+        }
+        let steady_sets = self.steady_peak.add(now, steady_need, window);
 
         let recent_peak = self.recent_peak.add(now, needed, prediction.lead);
         let reserve = (self.reserve.busy_slots() / f64::from(self.rules.slots)).ceil() as u32;
@@ -234,10 +236,11 @@ impl Kalman {
             0
         };
 
-        // The reserve and the backlog only keep existing sets, and never add one.
-        let retained = reserve.max(sets_with_backlog).min(self.wanted);
+        // These only keep existing sets, and never add one.
+        let last_set = self.last_set.min_sets(now, busy);
+        let retained = reserve.max(sets_with_backlog).max(last_set).min(self.wanted);
         self.rules
-            .clamp(u64::from(self.steady_sets.max(recent_peak).max(retained)))
+            .clamp(u64::from(steady_sets.max(recent_peak).max(retained)))
     }
 }
 
@@ -252,7 +255,6 @@ impl Policy for Kalman {
     fn start(&mut self, previous: Option<u32>) -> Decision {
         *self = Self::new(self.rules);
         self.wanted = self.rules.clamp(previous.map_or(0, u64::from));
-        self.steady_sets = self.wanted;
         Decision::first(self.wanted, previous)
     }
 
